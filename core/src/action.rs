@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::client::Token;
 use crate::code::{
     CloseReason, ObjectFault, OutcomeCode, PublishRefusal, SealPolicy, UnopenedReason,
 };
@@ -19,6 +18,7 @@ use crate::crypto::{Profile, PublicKey};
 use crate::diagnostic::Diagnostic;
 use crate::inbound::sources::SourceAnswer;
 use crate::keyring::{AnswerReader, KeyPeriod, KeysFault, MOST_PERIODS, Which};
+use crate::request::Token;
 use crate::time::Instant;
 use crate::wire::{Object, object::PUBLICATION_LABEL};
 use crate::{AskId, GroupId, LinkId, NodeId, RealmId, SubscriptionId, Ticket};

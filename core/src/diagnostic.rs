@@ -5,6 +5,7 @@
 
 use crate::action::StationRef;
 use crate::code::DiagnosticCode;
+use crate::code::ObjectFault;
 use crate::time::{Duration, Instant};
 
 /// After a report of a code, further ones are counted for so long, and reported together.
@@ -97,6 +98,29 @@ impl Window {
 
 fn place(code: DiagnosticCode) -> Option<usize> {
     DiagnosticCode::ALL.iter().position(|one| *one == code)
+}
+
+/// How many objects were passed over, by reason (WIRE.md table 10.12).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FaultCounts([u64; ObjectFault::ALL.len()]);
+
+impl FaultCounts {
+    pub(crate) fn add(&mut self, fault: ObjectFault) {
+        // `ALL` lists the variants as they are declared.
+        if let Some(count) = self.0.get_mut(fault as usize) {
+            *count = count.saturating_add(1);
+        }
+    }
+
+    /// How many for this reason.
+    pub fn of(&self, fault: ObjectFault) -> u64 {
+        self.0.get(fault as usize).copied().unwrap_or(0)
+    }
+
+    /// Every reason with its count, in the order of the table.
+    pub fn iter(&self) -> impl Iterator<Item = (ObjectFault, u64)> + '_ {
+        ObjectFault::ALL.iter().copied().zip(self.0)
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,12 @@
 //! Decides: the fine reasons kept here and the coarse code told to the other side. Leaves to others: closing. Believes: no clock.
 //! Bounded by: one `Copy` value.
 
+#[cfg(feature = "alloc")]
+mod call;
+
+#[cfg(feature = "alloc")]
+pub use call::{ConfigError, Misuse, Refusal, Refused};
+
 use core::fmt;
 
 use crate::code::{CloseReason, HandshakeRefusal};

@@ -139,7 +139,7 @@ macro_rules! handle {
         }
 
         #[cfg(feature = "alloc")]
-        crate::arena::arena_handle!($name);
+        crate::collections::arena::arena_handle!($name);
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

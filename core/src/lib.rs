@@ -165,20 +165,15 @@ extern crate std;
 #[cfg(feature = "alloc")]
 mod action;
 #[cfg(feature = "alloc")]
-mod arena;
-#[cfg(feature = "alloc")]
 mod client;
 pub mod code;
-#[cfg(feature = "alloc")]
-mod counters;
+mod collections;
 pub mod crypto;
 #[cfg(feature = "alloc")]
 mod delivery;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
 mod error;
-#[cfg(feature = "alloc")]
-mod filters;
 mod id;
 pub mod inbound;
 pub mod keyring;
@@ -189,27 +184,23 @@ pub mod link;
 pub mod manual;
 #[cfg(feature = "alloc")]
 mod notice;
-mod numbers;
-#[cfg(feature = "alloc")]
-mod publishers;
 #[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
-mod refusal;
+mod request;
 pub mod ring;
 mod rng;
 #[cfg(feature = "alloc")]
-mod side;
+mod sequences;
 #[cfg(feature = "sim")]
 pub mod sim;
 #[cfg(feature = "alloc")]
 mod station;
-mod storage;
 pub mod table;
-#[cfg(feature = "alloc")]
-mod tags;
 mod time;
 pub mod topic;
+#[cfg(feature = "alloc")]
+mod verifier;
 pub mod wire;
 
 #[cfg(feature = "alloc")]
@@ -219,15 +210,16 @@ pub use action::{
 };
 #[cfg(feature = "alloc")]
 pub use client::{
-    Client, ClientConfig, ClientStatus, Group, GroupStatus, LinkState, LinkStatus, Publish,
-    RefusedInClear, SourceStatus, Sources, Subscribe, SubscriptionStatus, Token, ValidClientConfig,
-    Verification,
+    Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedInClear,
+    SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
 };
 #[cfg(feature = "alloc")]
-pub use counters::FaultCounts;
-#[cfg(feature = "alloc")]
 pub use delivery::Delivery;
+#[cfg(feature = "alloc")]
+pub use diagnostic::FaultCounts;
 pub use error::LinkError;
+#[cfg(feature = "alloc")]
+pub use error::{ConfigError, Misuse, Refusal, Refused};
 pub use id::{
     AskId, BadHex, GroupId, KeyId, LinkId, NodeId, PublicationHash, PublisherId, RealmId, RunId,
     SubscriptionId, Ticket,
@@ -240,7 +232,7 @@ pub use link::Binding;
 #[cfg(feature = "alloc")]
 pub use notice::{Item, Notice, Numbering};
 #[cfg(feature = "alloc")]
-pub use refusal::{ConfigError, Misuse, Refusal, Refused};
+pub use request::{Group, Publish, Sources, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{

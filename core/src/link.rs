@@ -17,11 +17,17 @@
 //! Every input may leave a probe in [`poll_transmit`](Link::poll_transmit). An owner counts the frames it writes itself with
 //! [`handle_queued`](Link::handle_queued), in their order with those of the link.
 
+#[cfg(feature = "alloc")]
+pub(crate) mod backoff;
+#[cfg(feature = "alloc")]
+pub(crate) mod connection;
 mod exporter;
 mod live;
 mod peer;
 mod probe;
 mod proof;
+#[cfg(feature = "alloc")]
+mod transit;
 mod watch;
 mod writes;
 

@@ -24,7 +24,7 @@ use bytes::{Bytes, BytesMut};
 use crate::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
 use crate::code::CloseReason;
 use crate::error::LinkError;
-use crate::refusal::Misuse;
+use crate::error::Misuse;
 use crate::time::{Instant, Now};
 use crate::{Client, LinkId, Station};
 

@@ -6,7 +6,7 @@
 //! A position is the number of items pushed before that one, so it never repeats and never moves. A reader keeps the position of the
 //! next item it wants: `end()` when it is level. Any number of readers cost the ring nothing.
 
-use crate::storage::Room;
+use crate::collections::growth::Growth;
 
 /// An absolute place in a ring: of an item, or of the next one a reader wants.
 pub type Position = u64;
@@ -62,7 +62,7 @@ pub enum Resume {
 #[derive(Debug)]
 pub struct Ring<T, S> {
     slots: S,
-    room: Room<S>,
+    room: Growth<S>,
     max_bytes: usize,
     bytes: usize,
     /// Where the oldest item lies in `slots`.
@@ -77,18 +77,18 @@ impl<T> HeapRing<T> {
     /// At most `capacity` items of at most `max_bytes` together. Nothing is allocated until items come; storage doubles up to exactly
     /// `capacity` slots, and halves when three quarters are empty, down to 16 slots.
     pub fn with_capacity(capacity: usize, max_bytes: usize) -> Self {
-        Self::build(alloc::vec::Vec::new(), Room::heap(capacity), max_bytes)
+        Self::build(alloc::vec::Vec::new(), Growth::heap(capacity), max_bytes)
     }
 }
 
 impl<T, S: AsRef<[Slot<T>]> + AsMut<[Slot<T>]>> Ring<T, S> {
     /// As many items as there are slots, of at most `max_bytes` together.
     pub fn new(slots: S, max_bytes: usize) -> Self {
-        let room = Room::fixed(slots.as_ref().len());
+        let room = Growth::fixed(slots.as_ref().len());
         Self::build(slots, room, max_bytes)
     }
 
-    fn build(slots: S, room: Room<S>, max_bytes: usize) -> Self {
+    fn build(slots: S, room: Growth<S>, max_bytes: usize) -> Self {
         Self {
             slots,
             room,

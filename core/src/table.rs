@@ -9,9 +9,9 @@
 
 use core::fmt;
 
-use crate::id::{AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId};
 #[cfg(feature = "alloc")]
-pub use crate::numbers::Numbers;
+pub use crate::collections::hash_index::Numbers;
+use crate::id::{AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId};
 use crate::rng::Rng;
 
 /// One place of a table's storage.

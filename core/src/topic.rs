@@ -3,6 +3,9 @@
 //! Decides: which texts are topics, filters and names, and what a filter matches. Leaves to others: who may publish where. Believes: no
 //! clock. Bounded by: 512 bytes and 16 segments; nothing here allocates.
 
+#[cfg(feature = "alloc")]
+pub(crate) mod filter_trie;
+
 use core::fmt;
 
 /// The longest topic or filter in bytes.

@@ -13,11 +13,11 @@ use super::streams::Subscription;
 use super::{Client, LaneId, TopicId};
 use crate::SubscriptionId;
 use crate::code::{DropReason, ObjectFault};
+use crate::collections::interner;
 use crate::delivery::Delivery;
 use crate::inbound::dedup::{Full, NewEntry, SignatureKey};
 use crate::inbound::lane::{Admit, Offer};
 use crate::notice::{Item, Notice};
-use crate::tags;
 use crate::time::Now;
 
 /// Remembered publications looked at for one that may be forgotten early.
@@ -89,9 +89,9 @@ impl Client {
         let until = delivery.expires_at();
         // An anycast has no place in any lane, so nothing but its entry remembers it: that is never given up early.
         let tag = match delivery.anycast() {
-            true => tags::NONE,
+            true => interner::NONE,
             false => {
-                let hint = hint.map_or(tags::NONE, |hint| hint.tag);
+                let hint = hint.map_or(interner::NONE, |hint| hint.tag);
                 self.tags.tag_again(now, hint, numbering, until)
             }
         };

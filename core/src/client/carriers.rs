@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::lanes::LaneSlot;
-use super::redial::Redial;
 use super::subscriptions::Refusal;
 use super::timers::Timer;
 use super::{Client, LaneId, WireId};
@@ -16,6 +15,7 @@ use crate::LinkId;
 use crate::code::{CloseReason, DiagnosticCode, SkipReason, SubscribeRefusal};
 use crate::error::LinkError;
 use crate::inbound::continuity::{Accepted, Moved, Resume, Skip, Told};
+use crate::link::backoff::Backoff;
 use crate::notice::Notice;
 use crate::time::Now;
 use crate::wire::{self, ResumeOutcome};
@@ -117,7 +117,7 @@ impl Client {
         let mut waits = before.map_or_else(
             || {
                 self.asking.below(2);
-                Redial::new(self.asking.clone())
+                Backoff::new(self.asking.clone())
             },
             |before| before.waits,
         );

@@ -9,10 +9,11 @@ use core::time::Duration;
 use crate::NodeId;
 use crate::action::StationRef;
 use crate::crypto::Signer;
+use crate::crypto::SignerBox;
+use crate::error::ConfigError;
 use crate::inbound::sources::SourceLimitsFault;
 use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
-use crate::refusal::ConfigError;
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
 
 /// Where signatures of arriving publications are checked.
@@ -40,15 +41,6 @@ pub struct ClientConfig {
     pub(crate) last_epoch: u64,
     pub(crate) keep_epochs: bool,
     pub(crate) limits: ClientLimits,
-}
-
-/// A signer, hidden in `Debug`.
-pub(crate) struct SignerBox(pub(crate) Box<dyn Signer>);
-
-impl core::fmt::Debug for SignerBox {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("Signer")
-    }
 }
 
 impl ClientConfig {

@@ -10,16 +10,16 @@ use core::time::Duration;
 use bytes::{Buf, BytesMut};
 
 use super::receive::Reading;
-use super::redial::Redial;
 use super::timers::Timer;
 use super::{Client, WireId};
 use crate::action::{Action, Intake, LinkEvent, Ready, StationRef, Transmit};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::error::LinkError;
+use crate::error::Misuse;
+use crate::link::backoff::Backoff;
+use crate::link::connection::{Connection, NextFrame};
 use crate::link::{Binding, Link, LinkSettings, Step};
-use crate::refusal::Misuse;
 use crate::rng::Rng;
-use crate::side::{Next, Side};
 use crate::time::{Instant, Now};
 use crate::wire::{
     Frame, MAX_HEAD, Object, PREFIX, Phase, Role, plain_event, publish_head, whole_frame,
@@ -33,7 +33,7 @@ pub(super) struct Dialled {
     /// A `Dial` is with the driver.
     dialling: bool,
     pub(super) link: Option<LinkId>,
-    redial: Redial,
+    redial: Backoff,
     /// When its link came up.
     up_at: Option<Instant>,
     pub(super) retry_at: Option<Instant>,
@@ -53,7 +53,7 @@ impl Dialled {
             pin,
             dialling: false,
             link: None,
-            redial: Redial::new(jitter),
+            redial: Backoff::new(jitter),
             up_at: None,
             retry_at: None,
             since: now,
@@ -77,7 +77,7 @@ pub(super) enum Out {
 /// A link as the node sees it.
 #[derive(Debug)]
 pub(super) struct NodeSide {
-    pub(super) base: Side,
+    pub(super) base: Connection,
     pub(super) station: StationRef,
     /// What it carries, by the id of the `subscribe`.
     pub(super) wires: BTreeMap<u64, WireId>,
@@ -232,7 +232,7 @@ impl Client {
         let link = Link::dial(now.mono, settings, dialled.pin, binding, nonce)
             .map_err(|_| Misuse::LocalNotAllowed)?;
         let id = self.links.insert(NodeSide {
-            base: Side::new(now, link),
+            base: Connection::new(now, link),
             station,
             wires: BTreeMap::new(),
             last_id: 0,
@@ -324,9 +324,9 @@ impl Client {
             };
             let answers = self.config.limits.answers;
             let (body, taken) = match side.base.next(now, held, answers, input)? {
-                Next::Frame { body, taken } => (body, taken),
-                Next::More { .. } => return Ok(Intake::Open),
-                Next::Stop(intake) => return Ok(intake),
+                NextFrame::Frame { body, taken } => (body, taken),
+                NextFrame::More { .. } => return Ok(Intake::Open),
+                NextFrame::Stop(intake) => return Ok(intake),
             };
             if !side.base.link.is_up() {
                 self.handshake(now, link, body)?;

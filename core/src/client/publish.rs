@@ -9,7 +9,6 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::counter::Number;
 use super::pool::Out;
 use super::timers::Timer;
 use super::{Client, Publish};
@@ -17,7 +16,8 @@ use crate::action::{Action, Outcome, StationRef};
 use crate::code::{OutcomeCode, UnopenedReason};
 use crate::crypto::{Seal, SealError};
 use crate::error::LinkError;
-use crate::refusal::{Misuse, Refusal, Refused};
+use crate::error::{Misuse, Refusal, Refused};
+use crate::sequences::Number;
 use crate::time::{Instant, Now};
 use crate::topic;
 use crate::wire::{self, Body, Draft, PayloadError, Published, Route};

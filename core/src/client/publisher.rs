@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use super::{Client, Publish};
 use crate::action::Outcome;
-use crate::refusal::{Misuse, Refusal};
+use crate::error::{Misuse, Refusal};
 use crate::time::Now;
 use crate::wire::cbor::Writer;
 use crate::{LinkId, PublisherId, RealmId};

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::receive::Arrived;
-use crate::arena::Arena;
+use crate::collections::arena::Arena;
 use crate::inbound::dedup::SignatureKey;
 use crate::time::Instant;
 use crate::{AskId, PublicationHash};

@@ -13,10 +13,10 @@ use super::lanes::LaneKey;
 use super::strangers::Claimed;
 use super::{Client, LaneId, TopicId, Verification, WireId};
 use crate::code::{ObjectFault, SourceRefusal};
+use crate::collections::interner;
 use crate::delivery::Delivery;
 use crate::error::LinkError;
 use crate::inbound::dedup::SignatureKey;
-use crate::tags;
 use crate::time::{Now, WallMs};
 use crate::wire::{Event, Object, Publication, SKEW_MS, Via};
 use crate::{LinkId, NodeId, PublicationHash, SubscriptionId};
@@ -64,7 +64,7 @@ impl Default for Last {
     fn default() -> Self {
         Self {
             lane: u32::MAX,
-            tag: tags::NONE,
+            tag: interner::NONE,
         }
     }
 }

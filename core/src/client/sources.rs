@@ -21,11 +21,11 @@ use super::{Client, Sources, TopicId, WireId};
 use crate::action::{Action, Question, Source, SourceQuestion};
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
 use crate::delivery::Delivery;
+use crate::error::Misuse;
 use crate::id::Asked;
 use crate::inbound::sources::{
     self, Judgement, Lookup, LookupId, Share, Slot, SourceAnswer, SourceLimits,
 };
-use crate::refusal::Misuse;
 use crate::rng::Rng;
 use crate::table::TableKey;
 use crate::time::{Instant, Now};

@@ -9,7 +9,7 @@ use super::opening::RefusedInClear;
 use super::timers::Timer;
 use crate::action::{Action, StationRef};
 use crate::code::{CloseReason, DiagnosticCode, DropReason, SourceRefusal, SubscribeRefusal};
-use crate::counters::FaultCounts;
+use crate::diagnostic::FaultCounts;
 use crate::error::LinkError;
 use crate::limits::MemoryReport;
 use crate::link::Probes;

@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::commit::STATIONS;
-use super::redial::Redial;
 use super::streams::Subscription;
 use super::timers::Timer;
 use super::{Client, Sources, Subscribe, WireId};
 use crate::code::{CloseReason, EndReason, SubscribeRefusal};
 use crate::error::LinkError;
+use crate::error::{self, Misuse, Refused};
 use crate::inbound::continuity;
-use crate::refusal::{self, Misuse, Refused};
+use crate::link::backoff::Backoff;
 use crate::time::{Instant, Now};
 use crate::topic;
 use crate::wire::{self, Frame, StationPosition};
@@ -34,7 +34,7 @@ pub(super) struct Refusal {
     pub(super) link: LinkId,
     pub(super) reason: SubscribeRefusal,
     /// How long it is left alone.
-    pub(super) waits: Redial,
+    pub(super) waits: Backoff,
 }
 
 /// One (realm, filter) asked of every station.
@@ -122,22 +122,22 @@ impl Client {
         Ok(id)
     }
 
-    fn judge_subscribe(&self, request: &Subscribe) -> Result<(), refusal::Refusal> {
+    fn judge_subscribe(&self, request: &Subscribe) -> Result<(), error::Refusal> {
         if self.closed {
-            return Err(refusal::Refusal::Closed);
+            return Err(error::Refusal::Closed);
         }
-        topic::check_filter(&request.filter).map_err(refusal::Refusal::BadFilter)?;
+        topic::check_filter(&request.filter).map_err(error::Refusal::BadFilter)?;
         if topic::is_system(&request.filter) {
-            return Err(refusal::Refusal::SystemTopic);
+            return Err(error::Refusal::SystemTopic);
         }
         if matches!(&request.sources, Sources::Nodes(nodes) if nodes.is_empty()) {
-            return Err(refusal::Refusal::NoSources);
+            return Err(error::Refusal::NoSources);
         }
         if matches!(&request.sources, Sources::Org(name) if !topic::is_topic_segment(name)) {
-            return Err(refusal::Refusal::BadOrg);
+            return Err(error::Refusal::BadOrg);
         }
         if self.subscriptions.len() >= self.config.limits.subscriptions {
-            return Err(refusal::Refusal::TooManySubscriptions);
+            return Err(error::Refusal::TooManySubscriptions);
         }
         self.check_group(request.group, &request.realm, &request.filter)?;
         // A group that never had keys gives none to this one either.
@@ -145,7 +145,7 @@ impl Client {
             && let Some(status) = self.group(group)
             && let (None, Some(reason)) = (status.policy, status.failed)
         {
-            return Err(refusal::Refusal::Group { group, reason });
+            return Err(error::Refusal::Group { group, reason });
         }
         Ok(())
     }

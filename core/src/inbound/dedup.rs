@@ -24,11 +24,11 @@ use self::hashes::{Hashes, prefix};
 use self::lists::{FREE_BACK, FREE_FRONT, Lists, WAITING, grains};
 pub use self::shares::SHARES;
 use self::shares::Shares;
+use crate::collections::growth::Growth;
+pub use crate::collections::hash_index::{Group, groups_for};
+use crate::collections::hash_index::{Index, LOAD, MOST, Place};
 use crate::id::PublicationHash;
-pub use crate::numbers::{Group, groups_for};
-use crate::numbers::{Index, LOAD, MOST, Place};
 use crate::rng::Rng;
-use crate::storage::Room;
 use crate::time::{Duration, Instant, Now, WallMs};
 
 /// With one commit of so many due entries are looked at, in one go.
@@ -125,7 +125,7 @@ pub type HeapDedup = Dedup<alloc::vec::Vec<Slot>, alloc::vec::Vec<Group>, alloc:
 #[derive(Debug)]
 pub struct Dedup<S, I, C> {
     slots: S,
-    room: Room<S>,
+    room: Growth<S>,
     index: Index<I, 2>,
     shares: Shares<C>,
     hashes: Hashes,
@@ -154,7 +154,7 @@ impl HeapDedup {
         let capacity = capacity.min(MOST);
         Self::build(
             alloc::vec::Vec::new(),
-            Room::heap(capacity),
+            Growth::heap(capacity),
             Index::heap(capacity),
             Shares::heap(shares),
             rng,
@@ -173,14 +173,14 @@ where
     /// its quarter.
     pub fn new(slots: S, groups: I, counts: C, rng: &mut Rng) -> Self {
         let suited = groups.as_ref().len() / 2 * LOAD;
-        let room = Room::fixed(slots.as_ref().len().min(suited).min(MOST));
+        let room = Growth::fixed(slots.as_ref().len().min(suited).min(MOST));
         let index = Index::new(groups, room.max);
         Self::build(slots, room, index, Shares::new(counts), rng)
     }
 
     fn build(
         slots: S,
-        room: Room<S>,
+        room: Growth<S>,
         index: Index<I, 2>,
         shares: Shares<C>,
         rng: &mut Rng,

@@ -11,7 +11,7 @@ mod window;
 use core::hint::select_unpredictable;
 use core::mem;
 
-use crate::storage::Room;
+use crate::collections::growth::Growth;
 
 /// One entry lives beside the slots, so that a queue that never holds two at once never touches them and, where they grow, never
 /// allocates.
@@ -27,7 +27,7 @@ pub(crate) struct Held<E, S> {
     window: u64,
     slots: S,
     lone: Option<E>,
-    room: Room<S>,
+    room: Growth<S>,
 }
 
 /// The first step of storage that grows.
@@ -37,7 +37,7 @@ const KEPT: usize = 64;
 
 impl<E, S: AsRef<[Option<E>]> + AsMut<[Option<E>]>> Held<E, S> {
     pub(crate) fn new(slots: S) -> Self {
-        let room = Room::fixed(slots.as_ref().len());
+        let room = Growth::fixed(slots.as_ref().len());
         Self {
             len: 0,
             slotted: 0,
@@ -265,7 +265,7 @@ impl<E, S: AsRef<[Option<E>]> + AsMut<[Option<E>]>> Held<E, S> {
 impl<E> Held<E, alloc::vec::Vec<Option<E>>> {
     /// Slots that are allocated when a second entry comes, at most `limit` (at least 1), and given back when a burst has passed.
     pub(crate) fn growing(limit: usize) -> Self {
-        let room = Room::heap(limit.max(1));
+        let room = Growth::heap(limit.max(1));
         Self {
             len: 0,
             slotted: 0,

@@ -21,8 +21,8 @@ pub use self::slots::Slot;
 use self::slots::{List, Slots};
 pub use self::window::{Share, Window};
 use crate::code::SourceRefusal;
+use crate::collections::growth::Growth;
 use crate::rng::Rng;
-use crate::storage::Room;
 use crate::table::TableKey;
 use crate::time::{Instant, Now, WallMs};
 
@@ -94,7 +94,7 @@ impl<K: TableKey + Copy> Sources<K, alloc::vec::Vec<Slot<K>>> {
 
     /// The same with limits that were checked.
     pub(crate) fn heap(limits: SourceLimits, rng: &mut Rng) -> Self {
-        let room = |_| Room::heap(limits.slots());
+        let room = |_| Growth::heap(limits.slots());
         let slots = Slots::new(alloc::vec::Vec::new(), room, rng);
         Self::build(slots, limits)
     }
@@ -107,7 +107,7 @@ impl<K: TableKey + Copy, S: AsRef<[Slot<K>]> + AsMut<[Slot<K>]>> Sources<K, S> {
     /// The first setting that contradicts another or itself.
     pub fn new(slots: S, limits: SourceLimits, rng: &mut Rng) -> Result<Self, SourceLimitsFault> {
         limits.check()?;
-        let room = |slots: usize| Room::fixed(slots.min(limits.slots()));
+        let room = |slots: usize| Growth::fixed(slots.min(limits.slots()));
         Ok(Self::build(Slots::new(slots, room, rng), limits))
     }
 

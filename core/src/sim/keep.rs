@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use super::net::Kind;
 use super::plan::Fault;
 use super::world::{Earlier, Told, World};
+use crate::error::{Refusal, Refused};
 use crate::notice::Notice;
-use crate::refusal::{Refusal, Refused};
 use crate::{Now, Publish, PublisherId, Subscribe, Ticket};
 
 /// More epochs than the one that was asked for are written down, as far as it is ahead: so many microseconds.

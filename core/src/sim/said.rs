@@ -7,7 +7,7 @@
 //! of the oldest that is not answered yet, and than was not read since. A client may take it for as early as that, counting all that may not have been
 //! read, and for no later than it was said; or, where it was under way for longer, than that, counting what surely was not read.
 
-use crate::side::SILENT;
+use crate::link::connection::SILENT;
 use crate::{Duration, Instant, Now};
 
 /// Something was said between these two; the client may take it for any moment in between.

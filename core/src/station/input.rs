@@ -13,7 +13,7 @@ use crate::action::Intake;
 use crate::code::{CloseReason, HandshakeRefusal};
 use crate::error::LinkError;
 use crate::link::Step;
-use crate::side::Next;
+use crate::link::connection::NextFrame;
 use crate::time::Now;
 use crate::wire::{Frame, Phase, Role};
 
@@ -52,9 +52,9 @@ impl Station {
             };
             let answers = self.config.limits.answers;
             let (body, taken) = match side.base.next(now, false, answers, input)? {
-                Next::Frame { body, taken } => (body, taken),
-                Next::More { whole } => return Ok(self.begin_frame(now, link, whole)),
-                Next::Stop(intake) => {
+                NextFrame::Frame { body, taken } => (body, taken),
+                NextFrame::More { whole } => return Ok(self.begin_frame(now, link, whole)),
+                NextFrame::Stop(intake) => {
                     if intake == Intake::Paused {
                         self.stall(now, link)?;
                     }

@@ -13,11 +13,11 @@ use super::timers::Timer;
 use super::topics::{self, Entry};
 use super::{Station, TopicId};
 use crate::LinkId;
-use crate::client::Publish;
 use crate::code::{ObjectFault, OutcomeCode, PublishRefusal};
+use crate::collections::interner;
+use crate::error::{Refusal, Refused};
 use crate::inbound::dedup::NewEntry;
-use crate::refusal::{Refusal, Refused};
-use crate::tags;
+use crate::request::Publish;
 use crate::time::Now;
 use crate::topic;
 use crate::wire::{self, Body, Draft, Frame, PayloadError, Publication, Published, Route};
@@ -197,7 +197,7 @@ impl Station {
             .map_err(|(fault, _)| self.fault(fault))?;
         // Without an epoch a restart is not seen here, so nothing of such a numbering is forgotten early.
         let tag = match publication.epoch {
-            None => tags::NONE,
+            None => interner::NONE,
             Some(_) => {
                 let until = publication.expires_at();
                 self.runs.tag(now, numbering(publication), until)

@@ -10,7 +10,7 @@ use core::cmp::Reverse;
 use core::time::Duration;
 
 use super::{ReaderId, TopicId};
-use crate::arena::Arena;
+use crate::collections::arena::Arena;
 use crate::time::Instant;
 use crate::wire::EventStart;
 use crate::{LinkId, RealmId};
@@ -103,7 +103,7 @@ impl Reader {
             Some(_) => self.behind.push(offset, topic, place),
             // Put together where it stays: a handle that is moved just after it was written in parts is waited for.
             first => {
-                *first = Some(Unread {
+                *first = Some(BlindTime {
                     offset,
                     topic,
                     place: Some(place),
@@ -115,7 +115,7 @@ impl Reader {
 
     /// The oldest it has not read: what it reads next.
     #[inline]
-    pub(super) fn unread(&self) -> Option<Unread> {
+    pub(super) fn unread(&self) -> Option<BlindTime> {
         self.behind.first
     }
 
@@ -145,7 +145,7 @@ impl Reader {
         let read = self.behind.first.take();
         self.behind.first = self.behind.others.pop().map(|Reverse((offset, topic))| {
             let place = self.place_in(topic);
-            Unread {
+            BlindTime {
                 offset,
                 topic,
                 place,
@@ -171,7 +171,7 @@ impl Reader {
 
 /// Where a reader goes on in one of its topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Unread {
+pub(super) struct BlindTime {
     /// The realm's offset of what it has not read.
     pub(super) offset: u64,
     pub(super) topic: TopicId,
@@ -182,7 +182,7 @@ pub(super) struct Unread {
 /// The topics with something unread, by the realm's offset of it. Most readers have one, which needs no heap.
 #[derive(Debug, Default)]
 struct Behind {
-    first: Option<Unread>,
+    first: Option<BlindTime>,
     /// None of them is before the first.
     others: BinaryHeap<Reverse<(u64, TopicId)>>,
 }
@@ -191,7 +191,7 @@ impl Behind {
     /// Adds one where there is a first.
     #[inline(never)]
     fn push(&mut self, offset: u64, topic: TopicId, place: u32) {
-        let mut later = Unread {
+        let mut later = BlindTime {
             offset,
             topic,
             place: Some(place),

@@ -13,9 +13,9 @@ use super::timers::Timer;
 use super::topics::{self, Topic};
 use super::{ReaderId, Station, TopicId};
 use crate::code::SubscribeRefusal;
-use crate::filters::Filters;
 use crate::time::{Instant, Now};
 use crate::topic;
+use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{self, Frame};
 use crate::{LinkId, NodeId, RealmId, RunId};
 
@@ -36,7 +36,7 @@ pub(super) struct Realm {
     pub(super) offset: u64,
     pub(super) topics: BTreeMap<String, TopicId>,
     /// Exact topics are filters without wildcards.
-    pub(super) interests: Filters<Interest>,
+    pub(super) interests: FilterTrie<Interest>,
     /// Filters nobody holds, by when they end.
     pub(super) lingering: BTreeSet<(Instant, String)>,
     /// The deadline in the timer index.
@@ -85,7 +85,7 @@ impl Realm {
             .chain(all.filter(move |(name, _)| topic::matches(filter, name)))
     }
 
-    pub(super) fn interests(&self) -> &Filters<Interest> {
+    pub(super) fn interests(&self) -> &FilterTrie<Interest> {
         &self.interests
     }
 }
@@ -101,7 +101,7 @@ impl Station {
                 run: RunId::new(run),
                 offset: 0,
                 topics: BTreeMap::new(),
-                interests: Filters::default(),
+                interests: FilterTrie::default(),
                 lingering: BTreeSet::new(),
                 linger_at: None,
                 pinned: opened_by.is_none(),

@@ -82,7 +82,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::arena::Handle;
+    use crate::collections::arena::Handle;
 
     fn round(of: core::ops::Range<u32>) -> (Round, Vec<ReaderId>) {
         let ids: Vec<ReaderId> = of.map(|n| ReaderId::from_parts(n, 0)).collect();

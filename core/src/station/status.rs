@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Station, TopicId};
-use crate::counters::FaultCounts;
+use crate::diagnostic::FaultCounts;
 use crate::limits::MemoryReport;
 use crate::link::Probes;
 use crate::time::{Duration, Now, WallMs};

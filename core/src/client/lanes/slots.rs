@@ -6,9 +6,9 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{LaneKey, LaneSlot, Work, lane_prefix};
-use crate::arena::Arena;
 use crate::client::LaneId;
-use crate::numbers::{MOST, Numbers};
+use crate::collections::arena::Arena;
+use crate::collections::hash_index::{MOST, Numbers};
 use crate::rng::Rng;
 use crate::table::TableKey;
 

@@ -7,7 +7,7 @@
 //! epochs it numbers in. Two publishers that share a counter share a quarter; which ones do is another chance with every seed,
 //! among 4096 counters one in 4096.
 
-use crate::storage::Room;
+use crate::collections::growth::Growth;
 
 /// Bits of a signature key that are its publisher's share.
 pub(super) const SHARE_BITS: u32 = 16;
@@ -19,7 +19,7 @@ pub const SHARES: usize = 4096;
 #[derive(Debug)]
 pub(super) struct Shares<C> {
     counts: C,
-    room: Room<C>,
+    room: Growth<C>,
 }
 
 #[cfg(feature = "alloc")]
@@ -27,14 +27,14 @@ impl Shares<alloc::vec::Vec<u32>> {
     pub(super) fn heap(wanted: usize) -> Self {
         Self {
             counts: alloc::vec::Vec::new(),
-            room: Room::heap(used_of(wanted)),
+            room: Growth::heap(used_of(wanted)),
         }
     }
 }
 
 impl<C: AsRef<[u32]> + AsMut<[u32]>> Shares<C> {
     pub(super) fn new(counts: C) -> Self {
-        let room = Room::fixed(used_of(counts.as_ref().len()));
+        let room = Growth::fixed(used_of(counts.as_ref().len()));
         Self { counts, room }
     }
 

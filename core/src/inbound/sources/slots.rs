@@ -3,8 +3,8 @@
 //! Decides: which slot an entry has. Leaves to others: what an entry means, and which one goes. Believes: no clock. Bounded by: its slots; a
 //! look-up walks one short chain. An entry does not move while it is kept.
 
+use crate::collections::growth::Growth;
 use crate::rng::Rng;
-use crate::storage::Room;
 use crate::table::{TableKey, fold};
 
 /// No slot.
@@ -78,7 +78,7 @@ const AFTER: usize = 1;
 pub(super) struct Slots<K, S> {
     slots: S,
     hash_key: [u64; 2],
-    room: Room<S>,
+    room: Growth<S>,
     len: usize,
     /// Slots from here on were never used.
     begun: usize,
@@ -87,7 +87,7 @@ pub(super) struct Slots<K, S> {
 }
 
 impl<K: TableKey + Copy, S: AsRef<[Slot<K>]> + AsMut<[Slot<K>]>> Slots<K, S> {
-    pub(super) fn new(mut slots: S, room: impl FnOnce(usize) -> Room<S>, rng: &mut Rng) -> Self {
+    pub(super) fn new(mut slots: S, room: impl FnOnce(usize) -> Growth<S>, rng: &mut Rng) -> Self {
         slots.as_mut().fill_with(Slot::default);
         let len = slots.as_ref().len();
         Self {

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Net, Seen, What};
+use crate::link::connection::PROMPT;
 use crate::pump::Machine;
-use crate::side::PROMPT;
 use crate::sim::cable::STATION;
 use crate::sim::clock::Clock;
 use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};

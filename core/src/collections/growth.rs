@@ -6,14 +6,14 @@
 /// How many slots a machine may come to use, and how it asks for another number of them. One machine serves every storage: for an
 /// array or a slice `resize` does nothing, for a heap vector it allocates.
 #[derive(Debug)]
-pub(crate) struct Room<S> {
+pub(crate) struct Growth<S> {
     pub(crate) max: usize,
     /// Whether asking can help.
     pub(crate) grows: bool,
     resize: fn(&mut S, usize),
 }
 
-impl<S> Room<S> {
+impl<S> Growth<S> {
     /// Storage that stays as it is.
     pub(crate) fn fixed(slots: usize) -> Self {
         Self {
@@ -30,7 +30,7 @@ impl<S> Room<S> {
 }
 
 #[cfg(feature = "alloc")]
-impl<T: Default> Room<alloc::vec::Vec<T>> {
+impl<T: Default> Growth<alloc::vec::Vec<T>> {
     /// A vector of exactly as many slots as were asked for last.
     pub(crate) fn heap(max: usize) -> Self {
         Self {

@@ -14,7 +14,7 @@ pub(crate) trait Handle: Copy {
 /// Makes a type of an index and a generation a handle.
 macro_rules! arena_handle {
     ($name:ident) => {
-        impl $crate::arena::Handle for $name {
+        impl $crate::collections::arena::Handle for $name {
             fn from_parts(index: u32, generation: u32) -> Self {
                 Self { index, generation }
             }
@@ -36,7 +36,7 @@ macro_rules! inner_handle {
             generation: u32,
         }
 
-        $crate::arena::arena_handle!($name);
+        $crate::collections::arena::arena_handle!($name);
     };
 }
 

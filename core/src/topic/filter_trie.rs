@@ -31,13 +31,13 @@ impl<T> Default for Node<T> {
 
 /// Values by filter.
 #[derive(Debug)]
-pub(crate) struct Filters<T> {
+pub(crate) struct FilterTrie<T> {
     root: Node<T>,
     len: usize,
     nodes: usize,
 }
 
-impl<T> Default for Filters<T> {
+impl<T> Default for FilterTrie<T> {
     fn default() -> Self {
         Self {
             root: Node::default(),
@@ -47,7 +47,7 @@ impl<T> Default for Filters<T> {
     }
 }
 
-impl<T> Filters<T> {
+impl<T> FilterTrie<T> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -207,7 +207,7 @@ mod tests {
             script in prop::collection::vec((filter(), any::<bool>()), 0..40),
             topics in prop::collection::vec(topic(), 1..10),
         ) {
-            let mut tree = Filters::<String>::default();
+            let mut tree = FilterTrie::<String>::default();
             let mut list: Vec<String> = Vec::new();
             for (filter, insert) in script {
                 if insert {

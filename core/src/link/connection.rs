@@ -4,23 +4,21 @@
 //! this side slept. Leaves to others: what frames mean, how long they were under way (`way`), and the index of deadlines, in which it keeps
 //! its own up to date. Believes: mono; the wall is told, and compared with it. Bounded by: the answers allowed.
 
-mod way;
-
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
+use super::transit::TransitTime;
+pub(crate) use super::transit::{BlindTime, prompt};
+#[cfg(feature = "sim")]
+pub(crate) use super::transit::{PROMPT, SILENT};
 use crate::action::Intake;
 use crate::code::CloseReason;
 use crate::error::LinkError;
 use crate::link::{Answered, Link, Peer, Probes};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Frame, Goodbye, Split, next_frame};
-use way::Way;
-#[cfg(feature = "sim")]
-pub(crate) use way::{PROMPT, SILENT};
-pub(crate) use way::{Unread, prompt};
 
 /// What went out once does not keep more room than this.
 const KEPT: usize = 64 * 1024;
@@ -41,7 +39,7 @@ pub(crate) fn slept(before: Now, now: Now, due: impl FnOnce() -> Option<Instant>
 
 /// What is at the front of a read buffer.
 #[derive(Debug)]
-pub(crate) enum Next<'a> {
+pub(crate) enum NextFrame<'a> {
     /// A whole frame. Take `taken` bytes off the buffer when it was handled.
     Frame { body: &'a [u8], taken: usize },
     /// Less than a frame; with its length it will be `whole` bytes, as far as is known.
@@ -52,7 +50,7 @@ pub(crate) enum Next<'a> {
 
 /// A link with its bookkeeping.
 #[derive(Debug)]
-pub(crate) struct Side {
+pub(crate) struct Connection {
     pub(crate) link: Link,
     /// Whole frames that go before everything else: the handshake, answers, pongs, the goodbye.
     first: Vec<u8>,
@@ -66,14 +64,14 @@ pub(crate) struct Side {
     armed: Option<Instant>,
     /// Since when it is what it is.
     since: Now,
-    way: Way,
+    way: TransitTime,
     /// How long this side would not read it; since when it does not, and what had not been read by then. What it could not read, and silences,
     /// are `way`'s alone: a peer is given no more time for what it makes itself.
     unread: Duration,
     unread_since: Option<(Instant, u64)>,
 }
 
-impl Side {
+impl Connection {
     pub(crate) fn new(now: Now, link: Link) -> Self {
         let mut side = Self {
             link,
@@ -83,7 +81,7 @@ impl Side {
             closed: false,
             armed: None,
             since: now,
-            way: Way::new(now),
+            way: TransitTime::new(now),
             unread: Duration::ZERO,
             unread_since: None,
         };
@@ -118,26 +116,29 @@ impl Side {
         held: bool,
         answers: usize,
         input: &'a mut BytesMut,
-    ) -> Result<Next<'a>, LinkError> {
+    ) -> Result<NextFrame<'a>, LinkError> {
         if self.closed {
             input.clear();
-            return self.link.error().map_or(Ok(Next::Stop(Intake::Open)), Err);
+            return self
+                .link
+                .error()
+                .map_or(Ok(NextFrame::Stop(Intake::Open)), Err);
         }
         let paused = held || self.answers >= answers;
         self.pause(now, paused);
         if paused {
-            return Ok(Next::Stop(Intake::Paused));
+            return Ok(NextFrame::Stop(Intake::Paused));
         }
         let buffered = input.len();
         match next_frame(input, self.link.frame_cap())? {
             Split::Frame { body, taken } => {
                 self.way.take(now);
                 self.link.handle_partial(now.mono, false);
-                Ok(Next::Frame { body, taken })
+                Ok(NextFrame::Frame { body, taken })
             }
             Split::More(missing) => {
                 self.link.handle_partial(now.mono, buffered > 0);
-                Ok(Next::More {
+                Ok(NextFrame::More {
                     whole: buffered + missing,
                 })
             }
@@ -158,7 +159,7 @@ impl Side {
     }
 
     /// This side was away for a while: what came meanwhile was not read.
-    pub(crate) fn miss(&mut self, unread: Unread) {
+    pub(crate) fn miss(&mut self, unread: BlindTime) {
         self.way.miss(unread);
     }
 

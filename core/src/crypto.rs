@@ -20,3 +20,14 @@ pub use subkeys::{SubkeyCache, SubkeySlot};
 
 /// What separates a label from what follows it.
 pub(crate) const SEPARATOR: &[u8] = &[0];
+
+/// A boxed signer whose `Debug` output hides the key.
+#[cfg(feature = "alloc")]
+pub(crate) struct SignerBox(pub(crate) alloc::boxed::Box<dyn Signer>);
+
+#[cfg(feature = "alloc")]
+impl core::fmt::Debug for SignerBox {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("Signer")
+    }
+}

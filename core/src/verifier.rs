@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 
 use crate::NodeId;
 use crate::code::ObjectFault;
+use crate::collections::hash_index::{MOST, Numbers};
 use crate::crypto::{Profile, PublicKey};
-use crate::numbers::{MOST, Numbers};
 use crate::rng::Rng;
 use crate::table::TableKey;
 use crate::wire::{Object, Publication};
@@ -45,7 +45,7 @@ impl Use {
 
 /// Decoded keys by node, each with what its owner keeps for it.
 #[derive(Debug)]
-pub(crate) struct Publishers<P> {
+pub(crate) struct Verifier<P> {
     profile: Profile,
     index: Numbers,
     /// Without a gap: the last one takes the place of one that goes.
@@ -65,7 +65,7 @@ const OLDEST: u8 = 20;
 /// Places that may be kept without being used.
 const SLACK: usize = 16;
 
-impl<P: Default> Publishers<P> {
+impl<P: Default> Verifier<P> {
     pub(crate) fn new(profile: Profile, capacity: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.min(MOST);
         Self {

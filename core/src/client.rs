@@ -10,7 +10,6 @@ mod asked;
 mod carriers;
 mod commit;
 mod config;
-mod counter;
 mod groups;
 mod holds;
 mod lanes;
@@ -20,8 +19,6 @@ mod publish;
 mod publisher;
 mod questions;
 mod receive;
-mod redial;
-mod request;
 mod sources;
 mod status;
 mod strangers;
@@ -34,9 +31,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub(crate) use self::config::SignerBox;
 pub use self::config::{ClientConfig, ValidClientConfig, Verification};
-use self::counter::Counters;
 pub use self::groups::GroupStatus;
 use self::groups::Groups;
 use self::lanes::{LaneKey, Lanes, NumberingKey, Topic, Work};
@@ -46,26 +41,27 @@ use self::publish::Outgoing;
 use self::publisher::OpenPublisher;
 use self::questions::Questions;
 use self::receive::Last;
-pub use self::request::{Group, Publish, Sources, Subscribe, Token};
 use self::sources::Verdicts;
 pub use self::status::{ClientStatus, LinkState, LinkStatus, SourceStatus, SubscriptionStatus};
 use self::streams::Subscription;
 use self::subscriptions::Wire;
 use self::timers::Timer;
 use crate::action::{Action, Ready};
-use crate::arena::{Arena, inner_handle};
 use crate::code::DiagnosticCode;
-use crate::counters::FaultCounts;
+use crate::collections::arena::{Arena, inner_handle};
+use crate::collections::interner::Interner;
 use crate::crypto::Profile;
 use crate::diagnostic::Diagnostics;
+use crate::diagnostic::FaultCounts;
 use crate::inbound::dedup::{self, HeapDedup};
 use crate::inbound::lane::Resting;
-use crate::publishers::Publishers;
+use crate::link::connection::{BlindTime, prompt, slept};
+use crate::request::{Group, Publish, Sources, Subscribe, Token};
 use crate::rng::{Entropy, Rng, Seed};
-use crate::side::{Unread, prompt, slept};
+use crate::sequences::Sequences;
 use crate::table::HeapTable;
-use crate::tags::Tags;
 use crate::time::{Instant, Now, WallMs};
+use crate::verifier::Verifier;
 use crate::{LinkId, NodeId, PublisherId, RealmId, SubscriptionId, Ticket};
 
 inner_handle!(/** One publisher on one topic in one subscription. */ LaneId);
@@ -109,8 +105,8 @@ pub struct Client {
     resting: HeapTable<LaneKey, Resting>,
     resting_hand: usize,
     dedup: HeapDedup,
-    tags: Tags<NumberingKey, ()>,
-    publishers: Publishers<Last>,
+    tags: Interner<NumberingKey, ()>,
+    publishers: Verifier<Last>,
     /// Facts whose signature is being checked elsewhere.
     unverified: Questions,
     /// Whom the publication at hand is for; kept for its memory.
@@ -123,7 +119,7 @@ pub struct Client {
     open_publishers: Arena<PublisherId, OpenPublisher>,
     groups: Groups,
     verdicts: Verdicts,
-    counters: Counters,
+    counters: Sequences,
     timers: BTreeSet<(Instant, Timer)>,
     actions: VecDeque<Action>,
     /// Bytes of publications in lanes, streams and questions.
@@ -181,8 +177,8 @@ impl Client {
             resting: HeapTable::with_capacity(limits.resting_lanes, &mut tables),
             resting_hand: 0,
             dedup: HeapDedup::with_capacity(limits.dedup_entries, dedup::SHARES, &mut tables),
-            tags: Tags::new(limits.lanes.saturating_mul(2), &mut tables),
-            publishers: Publishers::new(profile, limits.publishers, &mut tables),
+            tags: Interner::new(limits.lanes.saturating_mul(2), &mut tables),
+            publishers: Verifier::new(profile, limits.publishers, &mut tables),
             unverified: Questions::new(questions),
             readers: Vec::new(),
             published: WallMs::new(0),
@@ -191,7 +187,7 @@ impl Client {
             open_publishers: Arena::default(),
             groups: Groups::new(seed),
             verdicts: Verdicts::new(limits.sources, &mut sources),
-            counters: Counters::new(
+            counters: Sequences::new(
                 config.last_epoch,
                 config.keep_epochs.then_some(config.last_epoch),
                 limits.counters,
@@ -244,7 +240,7 @@ impl Client {
         if prompt(before, self.now) {
             return self.now;
         }
-        if let Some(unread) = Unread::between(before, self.now, || self.poll_timeout()) {
+        if let Some(unread) = BlindTime::between(before, self.now, || self.poll_timeout()) {
             for (_, side) in self.links.iter_mut() {
                 side.base.miss(unread);
             }

@@ -29,12 +29,12 @@ pub(crate) fn prompt(before: Now, now: Now) -> bool {
 
 /// Time in which a side did not read: while its mono ran, and while it stood still. In microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Unread {
+pub(crate) struct BlindTime {
     ran: u64,
     stood: u64,
 }
 
-impl Unread {
+impl BlindTime {
     /// What may not have been read between two inputs, as the clocks show it: mono stood still for a part of it, or what was `due` then is
     /// long past. A wall that was set forward looks like a mono that stood still. `None`: this side was there.
     pub(crate) fn between(
@@ -60,17 +60,17 @@ impl Unread {
 #[derive(Clone, Copy, Debug)]
 struct Ask {
     at: Now,
-    unread: Unread,
+    unread: BlindTime,
 }
 
 /// What is known of one link.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Way {
+pub(super) struct TransitTime {
     /// What is read now was said after that.
     after: Now,
     /// How long the answer to that took, and what had not been read when it was asked.
     trip: u64,
-    base: Unread,
+    base: BlindTime,
     /// The last probe, whose answer alone counts, and the first one since that answer.
     asked: Ask,
     oldest: Option<Ask>,
@@ -78,13 +78,13 @@ pub(super) struct Way {
     heard: Option<Now>,
     ran: u64,
     /// What was not read so far.
-    unread: Unread,
+    unread: BlindTime,
 }
 
-impl Way {
+impl TransitTime {
     /// A transport that came up at that moment.
     pub(super) const fn new(now: Now) -> Self {
-        const NONE: Unread = Unread { ran: 0, stood: 0 };
+        const NONE: BlindTime = BlindTime { ran: 0, stood: 0 };
         Self {
             after: now,
             trip: 0,
@@ -133,7 +133,7 @@ impl Way {
     }
 
     /// This side was away.
-    pub(super) fn miss(&mut self, unread: Unread) {
+    pub(super) fn miss(&mut self, unread: BlindTime) {
         self.unread.ran = self.unread.ran.saturating_add(unread.ran);
         self.unread.stood = self.unread.stood.saturating_add(unread.stood);
     }
@@ -208,14 +208,14 @@ mod tests {
     }
 
     /// Up since 1,000, after a handshake of 40 ms.
-    fn way() -> Way {
-        let mut way = Way::new(both(960));
+    fn way() -> TransitTime {
+        let mut way = TransitTime::new(both(960));
         way.take(both(1000));
         way.rise(both(1000));
         way
     }
 
-    fn probed(way: &mut Way, asked: Now, heard: Now) {
+    fn probed(way: &mut TransitTime, asked: Now, heard: Now) {
         way.ask(asked);
         way.take(heard);
         way.answer(heard);
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn a_silence_counts_once_with_what_was_not_read_in_it() {
         let mut way = way();
-        let sleep = Unread {
+        let sleep = BlindTime {
             ran: 9_000_000,
             stood: 0,
         };
@@ -292,13 +292,13 @@ mod tests {
 
     #[test]
     fn a_side_was_away_when_mono_stood_still_or_when_what_was_due_is_past() {
-        let between = |before, now, due| Unread::between(before, now, || due);
+        let between = |before, now, due| BlindTime::between(before, now, || due);
         assert!(prompt(both(0), both(100)) && !prompt(both(0), both(101)));
         assert!(!prompt(both(0), at(0, 101)) && !prompt(at(0, 1), both(0)));
         assert_eq!(between(both(0), both(60_000), None), None);
         assert_eq!(between(both(0), both(60_000), ms(59_900)), None);
         let unread = |ran: u64, stood: u64| {
-            Some(Unread {
+            Some(BlindTime {
                 ran: ran * 1000,
                 stood: stood * 1000,
             })
@@ -320,13 +320,13 @@ mod tests {
     fn a_suspend_is_taken_off_the_wall_alone() {
         let mut way = way();
         let awake = at(2050, 5050);
-        way.miss(Unread::between(both(2000), awake, || None).expect("it slept"));
+        way.miss(BlindTime::between(both(2000), awake, || None).expect("it slept"));
         // Mono had stood at 2,000 when that was said, or ran for the 50 ms in which it woke.
         assert_eq!(way.said(awake), at(1960, 1960));
         assert_eq!(way.said(at(3050, 6050)), at(2960, 2960));
         // What comes after a handshake was not said in a suspend before its end.
-        let mut way = Way::new(both(960));
-        way.miss(Unread::between(both(960), at(970, 3970), || None).expect("it slept"));
+        let mut way = TransitTime::new(both(960));
+        way.miss(BlindTime::between(both(960), at(970, 3970), || None).expect("it slept"));
         way.rise(at(1000, 4000));
         assert_eq!(way.said(at(1050, 4050)), at(1010, 4010));
     }

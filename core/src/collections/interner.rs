@@ -10,7 +10,7 @@
 
 use alloc::vec::Vec;
 
-use crate::numbers::Numbers;
+use crate::collections::hash_index::Numbers;
 use crate::rng::Rng;
 use crate::table::TableKey;
 use crate::time::{Duration, Instant, Now, WallMs};
@@ -99,7 +99,7 @@ impl<K, P: Default> Row<K, P> {
 
 /// Numberings by key, each with a tag and what its owner keeps for it.
 #[derive(Debug)]
-pub(crate) struct Tags<K, P> {
+pub(crate) struct Interner<K, P> {
     /// Of each numbering, its place.
     index: Numbers,
     rows: Vec<Row<K, P>>,
@@ -115,7 +115,7 @@ pub(crate) struct Tags<K, P> {
     before: End,
 }
 
-impl<K: TableKey + Copy, P: Default> Tags<K, P> {
+impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     pub(crate) fn new(capacity: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.clamp(1, 1 << 16);
         Self {
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn a_numbering_goes_when_both_clocks_say_so_and_its_tag_names_no_other() {
-        let mut tags: Tags<u64, ()> = Tags::new(100, &mut Seed::new([1; 32]).fork("tags"));
+        let mut tags: Interner<u64, ()> = Interner::new(100, &mut Seed::new([1; 32]).fork("tags"));
         let now = |mono, wall| Now::new(Instant::from_millis(mono), WallMs::new(wall));
         let first = tags.tag(now(0, 1000), 7, WallMs::new(2000));
         assert!(tags.give_up(first, 5, |_, ()| true));
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn places_in_the_middle_are_used_again_under_another_tag() {
-        let mut tags: Tags<u64, ()> = Tags::new(4, &mut Seed::new([1; 32]).fork("tags"));
+        let mut tags: Interner<u64, ()> = Interner::new(4, &mut Seed::new([1; 32]).fork("tags"));
         let now = Now::new(Instant::ORIGIN, WallMs::new(0));
         let long = WallMs::new(1000);
         let short = WallMs::new(1);
@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn a_place_whose_tags_are_used_up_rests_until_nothing_can_be_remembered_under_them() {
-        let mut tags: Tags<u32, ()> = Tags::new(2, &mut Seed::new([1; 32]).fork("tags"));
+        let mut tags: Interner<u32, ()> = Interner::new(2, &mut Seed::new([1; 32]).fork("tags"));
         let now = |ms| Now::new(Instant::from_millis(ms), WallMs::new(ms));
         let until = WallMs::new(1000);
         let mut seen = alloc::collections::BTreeSet::new();
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn places_that_were_given_back_begin_above_the_tags_they_had_until_those_are_forgotten() {
-        let mut tags: Tags<u32, ()> = Tags::new(1, &mut Seed::new([1; 32]).fork("tags"));
+        let mut tags: Interner<u32, ()> = Interner::new(1, &mut Seed::new([1; 32]).fork("tags"));
         let now = |ms| Now::new(Instant::from_millis(ms), WallMs::new(ms));
         let mut seen = alloc::collections::BTreeSet::new();
         for n in 0..u64::from(RESTING) {

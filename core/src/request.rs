@@ -12,9 +12,9 @@ use core::time::Duration;
 use bytes::Bytes;
 use zeroize::Zeroizing;
 
+use crate::error::Refusal;
 use crate::inbound::lane::Mode;
 use crate::inbound::stream::OnFull;
-use crate::refusal::Refusal;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
 use crate::{GroupId, NodeId, PublisherId, RealmId};
 

@@ -41,18 +41,18 @@ use self::stretch::Stretches;
 use self::timers::Timer;
 use self::topics::Topics;
 use crate::action::{Action, LinkEvent, Ready};
-use crate::arena::{Arena, inner_handle};
 use crate::code::CloseReason;
-use crate::counters::FaultCounts;
+use crate::collections::arena::{Arena, inner_handle};
+use crate::collections::interner::Interner;
 use crate::crypto::Profile;
+use crate::diagnostic::FaultCounts;
+use crate::error::Misuse;
 use crate::inbound::dedup::{self, HeapDedup};
+use crate::link::connection::{Connection, slept};
 use crate::link::{Binding, Link, LinkSettings};
-use crate::publishers::Publishers;
-use crate::refusal::Misuse;
 use crate::rng::{Entropy, Seed};
-use crate::side::{Side, slept};
-use crate::tags::Tags;
 use crate::time::{Duration, Instant, Now};
+use crate::verifier::Verifier;
 use crate::wire::Role;
 use crate::{LinkId, NodeId, RealmId};
 
@@ -65,7 +65,7 @@ inner_handle!(/** A topic with a ring. */ TopicId);
 /// A link as the station sees it.
 #[derive(Debug)]
 struct StationSide {
-    base: Side,
+    base: Connection,
     /// Its subscriptions by the `id` of their `subscribe`.
     readers: BTreeMap<u64, ReaderId>,
     filters: usize,
@@ -119,8 +119,8 @@ pub struct Station {
     reads: Reads,
     dedup: HeapDedup,
     /// What each numbering was admitted under without a hole: what lets memory of single publications go early.
-    runs: Tags<[u8; 16], Run>,
-    publishers: Publishers<()>,
+    runs: Interner<[u8; 16], Run>,
+    publishers: Verifier<()>,
     timers: BTreeSet<(Instant, Timer)>,
     actions: VecDeque<Task>,
     stretches: Stretches,
@@ -159,8 +159,8 @@ impl Station {
             readers: Arena::default(),
             reads: Reads::new(limits.read_bytes),
             dedup: HeapDedup::with_capacity(limits.dedup_entries, dedup::SHARES, &mut rng),
-            runs: Tags::new(1 << 16, &mut rng),
-            publishers: Publishers::new(profile, limits.publishers, &mut rng),
+            runs: Interner::new(1 << 16, &mut rng),
+            publishers: Verifier::new(profile, limits.publishers, &mut rng),
             timers: BTreeSet::new(),
             actions: VecDeque::new(),
             stretches: Stretches::default(),
@@ -252,7 +252,7 @@ impl Station {
         let link = Link::accept(now.mono, settings, binding, nonce)
             .map_err(|_| Misuse::LocalNotAllowed)?;
         let id = self.links.insert(StationSide {
-            base: Side::new(now, link),
+            base: Connection::new(now, link),
             readers: BTreeMap::new(),
             filters: 0,
             last_id: 0,

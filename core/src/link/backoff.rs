@@ -18,13 +18,13 @@ const GROWTH: u64 = 3;
 
 /// The waits of one station: decorrelated jitter, from a generator of its own.
 #[derive(Clone, Debug)]
-pub(super) struct Redial {
+pub(crate) struct Backoff {
     jitter: Rng,
     wait: Duration,
 }
 
-impl Redial {
-    pub(super) const fn new(jitter: Rng) -> Self {
+impl Backoff {
+    pub(crate) const fn new(jitter: Rng) -> Self {
         Self {
             jitter,
             wait: LEAST,
@@ -33,7 +33,7 @@ impl Redial {
 
     /// The wait after a link that lived so long, zero when none came up. One that lived as long as the wait before it is a new beginning. `away`:
     /// the station is full or going away, and another one is connected.
-    pub(super) fn after(&mut self, lived: Duration, away: bool) -> Duration {
+    pub(crate) fn after(&mut self, lived: Duration, away: bool) -> Duration {
         if lived >= self.wait {
             self.wait = LEAST;
         }

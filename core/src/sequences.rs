@@ -24,7 +24,7 @@ struct Numbering {
 
 /// Numbers by realm and topic.
 #[derive(Debug)]
-pub(super) struct Counters {
+pub(crate) struct Sequences {
     numberings: BTreeMap<Key, Numbering>,
     by_use: BTreeMap<u64, Key>,
     uses: u64,
@@ -36,14 +36,14 @@ pub(super) struct Counters {
 
 /// A number looked up and not yet used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Number {
-    pub(super) epoch: u64,
-    pub(super) seq: u64,
+pub(crate) struct Number {
+    pub(crate) epoch: u64,
+    pub(crate) seq: u64,
 }
 
-impl Counters {
+impl Sequences {
     /// With `kept`, only epochs up to that one, until [`Counters::keep`] is told of more.
-    pub(super) fn new(last_epoch: u64, kept: Option<u64>, capacity: usize) -> Self {
+    pub(crate) fn new(last_epoch: u64, kept: Option<u64>, capacity: usize) -> Self {
         Self {
             numberings: BTreeMap::new(),
             by_use: BTreeMap::new(),
@@ -54,22 +54,22 @@ impl Counters {
         }
     }
 
-    pub(super) fn last_epoch(&self) -> u64 {
+    pub(crate) fn last_epoch(&self) -> u64 {
         self.last_epoch
     }
 
     /// No later run will use an epoch up to this one.
-    pub(super) fn keep(&mut self, upto: u64) {
+    pub(crate) fn keep(&mut self, upto: u64) {
         self.kept = self.kept.max(upto);
     }
 
     /// Whether that number may be used.
-    pub(super) fn is_kept(&self, number: Number) -> bool {
+    pub(crate) fn is_kept(&self, number: Number) -> bool {
         number.epoch <= self.kept
     }
 
     /// The number for what cannot wait until an epoch is kept: the clock counts only as far as epochs are.
-    pub(super) fn next_kept(&self, wall: WallMs, realm: RealmId, topic: &str) -> Option<Number> {
+    pub(crate) fn next_kept(&self, wall: WallMs, realm: RealmId, topic: &str) -> Option<Number> {
         let number = self.next(wall, realm, topic, false);
         let epoch = number.epoch.min(self.kept);
         let usable = number.seq > 1 || epoch > self.last_epoch;
@@ -77,7 +77,7 @@ impl Counters {
     }
 
     /// The number the next publication on this topic would get.
-    pub(super) fn next(&self, wall: WallMs, realm: RealmId, topic: &str, one: bool) -> Number {
+    pub(crate) fn next(&self, wall: WallMs, realm: RealmId, topic: &str, one: bool) -> Number {
         match self.numberings.get(&(realm, topic.to_owned(), one)) {
             Some(numbering) => Number {
                 epoch: numbering.epoch,
@@ -94,7 +94,7 @@ impl Counters {
     }
 
     /// That number was used.
-    pub(super) fn commit(&mut self, realm: RealmId, topic: &str, one: bool, number: Number) {
+    pub(crate) fn commit(&mut self, realm: RealmId, topic: &str, one: bool, number: Number) {
         self.last_epoch = self.last_epoch.max(number.epoch);
         self.uses += 1;
         let key = (realm, topic.to_owned(), one);
@@ -113,11 +113,11 @@ impl Counters {
         self.by_use.insert(self.uses, key);
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.numberings.len()
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         let names: usize = self
             .numberings
             .keys()
@@ -134,7 +134,7 @@ mod tests {
 
     const REALM: RealmId = RealmId::new([1; 32]);
 
-    fn publish(counters: &mut Counters, wall: u64, topic: &str) -> Number {
+    fn publish(counters: &mut Sequences, wall: u64, topic: &str) -> Number {
         let number = counters.next(WallMs::new(wall), REALM, topic, false);
         counters.commit(REALM, topic, false, number);
         number
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn seq_counts_from_one_per_topic_and_none_is_burnt() {
-        let mut counters = Counters::new(0, None, 10);
+        let mut counters = Sequences::new(0, None, 10);
         assert_eq!(publish(&mut counters, 5, "a").seq, 1);
         assert_eq!(counters.next(WallMs::new(6), REALM, "a", false).seq, 2);
         assert_eq!(counters.next(WallMs::new(6), REALM, "a", false).seq, 2);
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn publications_for_one_are_numbered_in_a_stream_of_their_own() {
-        let mut counters = Counters::new(0, None, 10);
+        let mut counters = Sequences::new(0, None, 10);
         let all = publish(&mut counters, 5, "a");
         let one = counters.next(WallMs::new(5), REALM, "a", true);
         assert_eq!(one.seq, 1);
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn an_epoch_is_above_every_epoch_before_even_when_the_clock_went_back() {
-        let mut counters = Counters::new(9_000_000, None, 10);
+        let mut counters = Sequences::new(9_000_000, None, 10);
         assert_eq!(publish(&mut counters, 5, "a").epoch, 9_000_001);
         assert_eq!(publish(&mut counters, 5, "b").epoch, 9_000_002);
         assert_eq!(counters.last_epoch(), 9_000_002);
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn no_epoch_is_used_that_is_not_kept_and_one_that_is_goes_on() {
-        let mut counters = Counters::new(0, Some(0), 10);
+        let mut counters = Sequences::new(0, Some(0), 10);
         let first = counters.next(WallMs::new(5), REALM, "a", false);
         assert!(!counters.is_kept(first));
         counters.keep(first.epoch);
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn what_cannot_wait_takes_an_epoch_that_is_kept_or_none() {
-        let mut counters = Counters::new(0, Some(0), 10);
+        let mut counters = Sequences::new(0, Some(0), 10);
         counters.keep(5001);
         publish(&mut counters, 5, "a");
         let number = counters.next_kept(WallMs::new(9), REALM, "b").unwrap();
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_counter_that_had_to_be_forgotten_starts_a_new_epoch() {
-        let mut counters = Counters::new(0, None, 2);
+        let mut counters = Sequences::new(0, None, 2);
         publish(&mut counters, 1, "a");
         publish(&mut counters, 2, "b");
         publish(&mut counters, 3, "a");
