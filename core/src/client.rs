@@ -225,6 +225,14 @@ impl Client {
         self.counters.keep(upto);
     }
 
+    /// Mixes fresh random bytes into the source of nonces.
+    ///
+    /// A cloned or restored machine repeats the nonces of its original until this is called. Call
+    /// it before each sealed publication and each new link, with bytes from the operating system.
+    pub fn top_up_entropy(&mut self, bytes: &[u8]) {
+        self.entropy.top_up(bytes);
+    }
+
     fn profile(&self) -> Profile {
         self.config.signer.0.profile()
     }
