@@ -161,24 +161,22 @@ impl StationAddress {
     /// [`AddressError`] says what is wrong and what to write instead.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let address = || text.to_owned();
-        let (secure, rest) = match text.split_once("://") {
-            Some(("tcp", rest)) => (false, rest),
-            Some(("tls", rest)) => (true, rest),
-            _ => return Err(AddressError::UnknownScheme { address: address() }),
-        };
+        let (secure, rest) = split_scheme(text)?;
+        let secure = secure.unwrap_or_else(|| rest.contains('@'));
         let (pin, host_port) = match rest.rsplit_once('@') {
             None if secure => return Err(AddressError::MissingNodeId { address: address() }),
             None => (None, rest),
-            Some((id, rest)) => match id.parse() {
+            Some((id, rest)) => match id.to_ascii_lowercase().parse() {
                 Ok(id) => (Some(id), rest),
                 Err(_) => return Err(AddressError::BadNodeId { address: address() }),
             },
         };
         let (host, port) = split(text, host_port)?;
-        let (name, sockets) = match number(host) {
-            Some(ip) => (None, vec![SocketAddr::new(ip, port)]),
-            None if secure => (Some((host.to_owned(), port)), Vec::new()),
-            None => (Some((host.to_owned(), port)), look_up(host, port)),
+        let (name, sockets) = match host.parse() {
+            Ok(ip) => (None, vec![SocketAddr::new(ip, port)]),
+            // The system's resolver also reads the zone of an address such as `fe80::1%eth0`.
+            Err(_) if secure => (Some((host.to_owned(), port)), Vec::new()),
+            Err(_) => (Some((host.to_owned(), port)), look_up(host, port)),
         };
         on_this_host(text, &sockets, secure)?;
         Ok(Self {
@@ -248,19 +246,12 @@ impl ListenAddress {
     /// [`AddressError`] says what is wrong and what to write instead.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let address = || text.to_owned();
-        let (secure, host_port) = match text.split_once("://") {
-            Some(("tcp", rest)) => (false, rest),
-            Some(("tls", rest)) => (true, rest),
-            None => (true, text),
-            Some(_) => return Err(AddressError::UnknownScheme { address: address() }),
-        };
+        let (secure, host_port) = split_scheme(text)?;
+        let secure = secure.unwrap_or(true);
         let (host, port) = split(text, host_port)?;
-        let sockets = match number(host) {
-            Some(ip) => vec![SocketAddr::new(ip, port)],
-            None => look_up(host, port),
-        };
+        let sockets = look_up(host, port);
         on_this_host(text, &sockets, secure)?;
-        match sockets.first() {
+        match listen_choice(&sockets) {
             Some(socket) => Ok(Self {
                 socket: *socket,
                 secure,
@@ -270,7 +261,27 @@ impl ListenAddress {
     }
 }
 
-/// Host and port.
+/// Picks the address to listen on. IPv4 loopback is preferred, so that a station on `localhost` is
+/// reachable both by that name and at 127.0.0.1.
+fn listen_choice(sockets: &[SocketAddr]) -> Option<&SocketAddr> {
+    sockets
+        .iter()
+        .min_by_key(|socket| !(socket.is_ipv4() && socket.ip().is_loopback()))
+}
+
+/// Returns whether the scheme is TLS, if there is a scheme, and the rest of the address.
+fn split_scheme(text: &str) -> Result<(Option<bool>, &str), AddressError> {
+    match text.trim().split_once("://") {
+        None => Ok((None, text.trim())),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tcp") => Ok((Some(false), rest)),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tls") => Ok((Some(true), rest)),
+        Some(_) => Err(AddressError::UnknownScheme {
+            address: text.to_owned(),
+        }),
+    }
+}
+
+/// Returns the host, without brackets, and the port.
 fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressError> {
     let address = || text.to_owned();
     let host_port = host_port.strip_suffix('/').unwrap_or(host_port);
@@ -282,6 +293,10 @@ fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressEr
     if port.is_empty() {
         return Err(AddressError::MissingPort { address: address() });
     }
+    let bare = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'));
+    let host = bare.unwrap_or(host);
     if host.is_empty() {
         return Err(AddressError::UnknownHost { address: address() });
     }
@@ -289,14 +304,6 @@ fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressEr
         Ok(port) => Ok((host, port)),
         Err(_) => Err(AddressError::BadPort { address: address() }),
     }
-}
-
-/// A host that is written as a number.
-fn number(host: &str) -> Option<IpAddr> {
-    let bare = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'));
-    bare.unwrap_or(host).parse().ok()
 }
 
 /// What a name means now; nothing where it means nothing.
@@ -351,8 +358,8 @@ mod tests {
     #[test]
     fn each_mistake_has_its_own_answer() {
         assert!(matches!(
-            refused("127.0.0.1:7400"),
-            AddressError::UnknownScheme { .. }
+            refused("192.0.2.1:7400"),
+            AddressError::NotLoopback { .. }
         ));
         assert!(matches!(
             refused("https://127.0.0.1:7400"),
@@ -418,13 +425,13 @@ mod tests {
             address.look_up(move |found| tell.send(found).unwrap());
             told.recv().unwrap()
         };
-        // `.invalid` belongs to nobody (RFC 6761).
+        // A name with an empty label fails without a DNS query.
         let nowhere = Err("unknown_host");
         assert_eq!(
-            look_up(&format!("tls://{id}@nowhere.invalid:7400")),
+            look_up(&format!("tls://{id}@nowhere..invalid:7400")),
             nowhere
         );
-        assert_eq!(look_up("tcp://nowhere.invalid:7400"), nowhere);
+        assert_eq!(look_up("tcp://nowhere..invalid:7400"), nowhere);
         let here = look_up("tcp://localhost:7400").unwrap();
         assert!(
             here.iter().all(|socket| socket.ip().is_loopback()),
@@ -485,12 +492,12 @@ mod tests {
             &format!("tcp://{one}@127.0.0.1:7400")
         ));
         assert!(twice(
-            "tcp://nowhere.invalid:7400",
-            "tcp://nowhere.invalid:7400"
+            "tcp://nowhere..invalid:7400",
+            "tcp://nowhere..invalid:7400"
         ));
         assert!(!twice(
-            "tcp://nowhere.invalid:7400",
-            "tcp://nowhere.invalid:7401"
+            "tcp://nowhere..invalid:7400",
+            "tcp://nowhere..invalid:7401"
         ));
         assert!(!twice("tcp://127.0.0.1:7400", "tcp://127.0.0.1:7401"));
         assert!(!twice("tcp://127.0.0.1:7400", "tcp://127.0.0.2:7400"));
@@ -528,6 +535,47 @@ mod tests {
                 said.contains(text) && said.len() > text.len() + 30,
                 "{said}"
             );
+        }
+    }
+
+    #[test]
+    fn the_scheme_is_optional_and_case_is_ignored() {
+        let (id, hex) = (Some(NodeId::new([0xab; 32])), "AB".repeat(32));
+        for (text, secure, pin) in [
+            ("127.0.0.1:7400".to_owned(), false, None),
+            (" TCP://127.0.0.1:7400\r\n".to_owned(), false, None),
+            (format!("{hex}@127.0.0.1:7400"), true, id),
+            (format!("Tls://{hex}@127.0.0.1:7400"), true, id),
+        ] {
+            let address = StationAddress::parse(&text).unwrap();
+            assert_eq!((address.secure, address.pin), (secure, pin), "{text}");
+            assert_eq!(address.sockets, ["127.0.0.1:7400".parse().unwrap()]);
+        }
+        assert!(!ListenAddress::parse(" TCP://127.0.0.1:0").unwrap().secure);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn an_ipv6_zone_is_an_interface_name_or_number() {
+        let expected: SocketAddr = "[fe80::1%1]:7400".parse().unwrap();
+        for host in ["[fe80::1%lo]:7400", "[fe80::1%1]:7400"] {
+            let text = format!("tls://{}@{host}", NodeId::new([7; 32]));
+            assert_eq!(
+                StationAddress::parse(&text).unwrap().found(),
+                Ok(vec![expected])
+            );
+            assert_eq!(ListenAddress::parse(host).unwrap().socket, expected);
+        }
+    }
+
+    #[test]
+    fn only_loopback_names_prefer_ipv4_for_listening() {
+        for (texts, chosen) in [
+            (["[::1]:1", "127.0.0.1:1"], 1),
+            (["[2001:db8::1]:1", "192.0.2.1:1"], 0),
+        ] {
+            let sockets = texts.map(|text| text.parse().unwrap());
+            assert_eq!(listen_choice(&sockets), Some(&sockets[chosen]));
         }
     }
 }

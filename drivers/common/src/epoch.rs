@@ -9,15 +9,20 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
-use tidings::{Publish, Refusal, Refused};
+use tidings::{Publish, Refusal, Refused, WallMs};
+
+use crate::{StateFile, StateFileError};
 
 /// So much more than needed is written down, in microseconds: new topics of the next ten seconds need no writing of their own.
 const AHEAD: u64 = 10_000_000;
 /// No epoch reaches this.
 const LIMIT: u64 = 1 << 53;
 /// More than any number takes.
-const MAX_BYTES: u64 = 32;
+const MAX_BYTES: u64 = 64;
+/// How long a write waits for other processes that use the file.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why the file of epochs cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +36,10 @@ pub enum EpochFileError {
     Io(io::ErrorKind),
     /// There is none.
     Missing,
+    /// The file cannot be replaced.
+    Replace(StateFileError),
+    /// The file was saved as UTF-16.
+    Utf16,
 }
 
 impl fmt::Display for EpochFileError {
@@ -39,17 +48,29 @@ impl fmt::Display for EpochFileError {
             "restore it, or write 0 into it if the clock was never set back since the key was used";
         match self {
             Self::Corrupt => write!(f, "the epoch file holds no epoch: {next}"),
-            Self::Exists => f.write_str("the epoch file exists: it is never overwritten with less"),
+            Self::Exists => f.write_str("the epoch file exists already and is never reset"),
             Self::Io(kind) => write!(
                 f,
-                "the epoch file cannot be read or written: {kind}; see its owner, its mode and its folder"
+                "the epoch file cannot be read or written: {kind}; check its owner, its mode and its folder"
             ),
             Self::Missing => write!(f, "the epoch file is missing: {next}"),
+            Self::Replace(error) => write!(f, "the epoch file cannot be written: {error}"),
+            Self::Utf16 => f.write_str("the epoch file is encoded as UTF-16: save it as UTF-8"),
         }
     }
 }
 
 impl core::error::Error for EpochFileError {}
+
+impl From<StateFileError> for EpochFileError {
+    fn from(error: StateFileError) -> Self {
+        match error {
+            StateFileError::Io(io::ErrorKind::NotFound) => Self::Missing,
+            StateFileError::Io(kind) => Self::Io(kind),
+            other => Self::Replace(other),
+        }
+    }
+}
 
 /// The file that remembers the epochs of one key. A restart goes on above them though the wall clock was set back.
 #[derive(Debug)]
@@ -113,7 +134,11 @@ impl EpochFile {
         };
         match epochs.map(|epochs| epochs.keep(epoch)) {
             Some(Ok(upto)) => publish(refused.request, Some(upto)),
-            Some(Err(_)) | None => Err(refused),
+            Some(Err(error)) => {
+                tracing::error!(target: "tidings", "publication refused: {error}");
+                Err(refused)
+            }
+            None => Err(refused),
         }
     }
 
@@ -125,50 +150,62 @@ impl EpochFile {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if *kept < epoch {
             // Another process with this key may have written more: the greater one stays.
-            let upto = epoch.saturating_add(AHEAD).min(LIMIT - 1);
-            let upto = upto.max(read(&self.path)?);
-            replace(&self.path, upto).map_err(|error| EpochFileError::Io(error.kind()))?;
-            *kept = upto;
+            let upto = ahead_of(epoch);
+            *kept = self.update(|stored| stored.max(upto))?.max(upto);
         }
         Ok(*kept)
     }
+
+    /// Tests that the file can be replaced, so that a publisher can fail at start.
+    ///
+    /// # Errors
+    /// The errors of [`keep`](Self::keep).
+    pub fn check(&self) -> Result<(), EpochFileError> {
+        self.update(|stored| stored).map(drop)
+    }
+
+    /// Opens the file for a starting node and advances it. Without that, two processes that start
+    /// together would read the same number and publish under the same epoch.
+    pub(crate) fn claim(path: PathBuf, wall: WallMs) -> Result<Self, EpochFileError> {
+        let mut file = Self::open(path)?;
+        let clock = wall.as_millis().saturating_mul(1000);
+        match file.update(|stored| ahead_of(stored.max(clock))) {
+            Ok(stored) => file.kept = Mutex::new(stored),
+            // The node can still subscribe.
+            Err(error) => tracing::warn!(target: "tidings", "{error}"),
+        }
+        Ok(file)
+    }
+
+    /// Reads and replaces the stored epoch under the file's lock. Returns the previous value.
+    fn update(&self, change: impl FnOnce(u64) -> u64) -> Result<u64, EpochFileError> {
+        let file = StateFile::new(&self.path)?;
+        let _lock = file.lock(LOCK_TIMEOUT)?;
+        let stored = read(&self.path)?;
+        file.replace(format!("{}\n", change(stored)).as_bytes())?;
+        Ok(stored)
+    }
+}
+
+fn ahead_of(epoch: u64) -> u64 {
+    epoch.saturating_add(AHEAD).min(LIMIT - 1)
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {
-    let failed = |error: io::Error| match error.kind() {
-        io::ErrorKind::NotFound => EpochFileError::Missing,
-        io::ErrorKind::InvalidData => EpochFileError::Corrupt,
-        kind => EpochFileError::Io(kind),
-    };
-    let mut text = String::new();
-    let file = File::open(path).map_err(failed)?;
-    file.take(MAX_BYTES)
-        .read_to_string(&mut text)
-        .map_err(failed)?;
-    // A cut number is a smaller one, so the end of its line must be there.
-    let number = text.strip_suffix('\n').and_then(|text| text.parse().ok());
-    number
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes))
+        .map_err(|error| StateFileError::Io(error.kind()))?;
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
+        return Err(EpochFileError::Utf16);
+    }
+    // A truncated number would be a smaller one, so the line ending is required.
+    String::from_utf8_lossy(&bytes)
+        .trim_start_matches('\u{feff}')
+        .strip_suffix('\n')
+        .and_then(|line| line.trim().parse().ok())
         .filter(|epoch| *epoch < LIMIT)
         .ok_or(EpochFileError::Corrupt)
-}
-
-/// Whoever dies here leaves the old one or the new one.
-fn replace(path: &Path, epoch: u64) -> io::Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let whole = PathBuf::from(name);
-    let mut file = File::create(&whole)?;
-    file.write_all(format!("{epoch}\n").as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(&whole, path)?;
-    #[cfg(unix)]
-    {
-        let folder = path
-            .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -241,5 +278,46 @@ mod tests {
         std::fs::remove_dir_all(&folder).unwrap();
         assert!(file.keep(5).is_err());
         assert_eq!(file.kept(), 0);
+    }
+
+    #[test]
+    fn files_saved_on_windows_open_or_name_their_encoding() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in ["12\r\n", "\u{feff}12\n", "\u{feff}12 \r\n\r\n"] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(read(file.path()), Ok(12), "{text:?}");
+        }
+        std::fs::write(&file, b"\xff\xfe0\0\n\0").unwrap();
+        assert_eq!(read(file.path()), Err(EpochFileError::Utf16));
+    }
+
+    #[test]
+    fn concurrent_writers_lose_no_update() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key.epoch");
+        EpochFile::create(&path).unwrap();
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    let file = EpochFile::open(path.clone()).unwrap();
+                    file.update(|stored| stored + 1).unwrap();
+                    file.check().unwrap();
+                });
+            }
+        });
+        assert_eq!(read(&path), Ok(8));
+    }
+
+    #[test]
+    fn runs_that_start_together_begin_ten_seconds_apart() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key.epoch");
+        EpochFile::create(&path).unwrap();
+        let start = || {
+            EpochFile::claim(path.clone(), WallMs::new(5_000))
+                .unwrap()
+                .kept()
+        };
+        assert_eq!([start(), start(), start()], [0, 15_000_000, 25_000_000]);
     }
 }

@@ -1,20 +1,29 @@
-//! Seed and entropy from the operating system.
-//!
-//! Decides: nothing. Leaves to others: spreading and drawing (`tidings::Seed`, `tidings::Entropy`).
-//! Believes: no clock. Bounded by: 64 bytes drawn per machine.
+//! Keys, seeds and entropy from the operating system.
 
+use tidings::crypto::SecretKey;
 use tidings::{Entropy, Seed};
+use zeroize::Zeroizing;
 
 use crate::StartError;
 
-/// What one machine needs.
+/// Generates a new key, and with it a new node id.
+///
+/// # Errors
+/// [`StartError::NoRandomness`].
+pub fn generate_key() -> Result<SecretKey, StartError> {
+    Ok(SecretKey::from_seed(*random()?))
+}
+
+/// Draws the seed and the entropy for one client or station.
 ///
 /// # Errors
 /// [`StartError::NoRandomness`].
 pub fn draw() -> Result<(Seed, Entropy), StartError> {
-    let mut seed = [0; 32];
-    let mut entropy = [0; 32];
-    let filled = getrandom::fill(&mut seed).and_then(|()| getrandom::fill(&mut entropy));
-    filled.map_err(|_| StartError::NoRandomness)?;
-    Ok((Seed::new(seed), Entropy::from_os(entropy)))
+    Ok((Seed::new(*random()?), Entropy::from_os(*random()?)))
+}
+
+pub(crate) fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {
+    let mut bytes = Zeroizing::new([0; 32]);
+    getrandom::fill(&mut *bytes).map_err(|_| StartError::NoRandomness)?;
+    Ok(bytes)
 }

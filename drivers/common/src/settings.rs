@@ -6,11 +6,12 @@
 use std::path::PathBuf;
 
 use tidings::crypto::Signer;
+use tidings::diagnostic::Diagnostic;
 use tidings::{Client, ClientConfig, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
 use crate::{
-    AddressError, Answerer, Answers, Clock, DoorLimits, Doors, EpochFile, ListenAddress,
+    AddressError, Answerer, Answers, Clock, DoorLimits, Doors, EpochFile, ListenAddress, Reporter,
     StartError, StationAddress,
 };
 
@@ -23,6 +24,7 @@ pub struct NodeSettings {
     epoch_file: Option<PathBuf>,
     targets: Vec<StationAddress>,
     answers: Answerer,
+    reporter: Reporter,
 }
 
 /// What a driver starts a node with.
@@ -39,6 +41,8 @@ pub struct NodeParts {
     pub tls: Option<Tls>,
     /// Where its epochs are kept.
     pub epochs: Option<EpochFile>,
+    /// Receives its diagnostics.
+    pub reporter: Reporter,
 }
 
 impl NodeSettings {
@@ -51,6 +55,7 @@ impl NodeSettings {
             epoch_file: None,
             targets: Vec::new(),
             answers: Answerer::default(),
+            reporter: Reporter::default(),
         }
     }
 
@@ -90,6 +95,14 @@ impl NodeSettings {
         self
     }
 
+    /// Calls `callback` with each diagnostic, in addition to logging it with `tracing`. The first
+    /// diagnostic of a code arrives at once, and later ones as a count every 10 s. The callback
+    /// runs outside the driver's lock and must not block.
+    pub fn on_report(mut self, callback: impl Fn(Diagnostic) + Send + Sync + 'static) -> Self {
+        self.reporter = Reporter::new(callback);
+        self
+    }
+
     /// Whom a driver asks.
     pub fn answerer(&self) -> Answerer {
         self.answers.clone()
@@ -107,19 +120,21 @@ impl NodeSettings {
         let tls = secure.then(|| Tls::new(&self.key)).transpose()?;
         let local = self.targets.iter().any(|target| !target.secure);
         let mut config = self.config.allow_local(local);
-        let epochs = self.epoch_file.map(EpochFile::open).transpose()?;
+        let clock = Clock::start();
+        let claim = |path| EpochFile::claim(path, clock.now().wall);
+        let epochs = self.epoch_file.map(claim).transpose()?;
         if let Some(epochs) = &epochs {
             config = config.last_epoch(epochs.kept()).keep_epochs(true);
         }
         let config = config.build()?;
         let (seed, entropy) = crate::draw()?;
-        let clock = Clock::start();
         Ok(NodeParts {
             client: Client::new(config, seed, entropy, clock.now()),
             clock,
             targets: self.targets,
             tls,
             epochs,
+            reporter: self.reporter,
         })
     }
 }
@@ -132,6 +147,7 @@ pub struct StationSettings {
     config: StationConfig,
     listen: Option<ListenAddress>,
     doors: DoorLimits,
+    reporter: Reporter,
 }
 
 /// What a driver starts a station with.
@@ -148,6 +164,8 @@ pub struct StationParts {
     pub tls: Option<Tls>,
     /// Who may come in there.
     pub doors: Doors,
+    /// Receives its diagnostics.
+    pub reporter: Reporter,
 }
 
 impl StationSettings {
@@ -159,6 +177,7 @@ impl StationSettings {
             key,
             listen: None,
             doors: DoorLimits::default(),
+            reporter: Reporter::default(),
         }
     }
 
@@ -181,6 +200,14 @@ impl StationSettings {
     /// How many connections it has, of one address and in all. Default: `DoorLimits::default()`.
     pub fn doors(mut self, limits: DoorLimits) -> Self {
         self.doors = limits;
+        self
+    }
+
+    /// Calls `callback` with each diagnostic, in addition to logging it with `tracing`. The first
+    /// diagnostic of a code arrives at once, and later ones as a count every 10 s. The callback
+    /// runs outside the driver's lock and must not block.
+    pub fn on_report(mut self, callback: impl Fn(Diagnostic) + Send + Sync + 'static) -> Self {
+        self.reporter = Reporter::new(callback);
         self
     }
 
@@ -207,6 +234,7 @@ impl StationSettings {
             listen,
             tls,
             doors,
+            reporter: self.reporter,
         })
     }
 }

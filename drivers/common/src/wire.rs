@@ -21,6 +21,8 @@ const LEAST_READ: usize = 4 * 1024;
 const MOST_IGNORED: u32 = 64;
 /// Slices of one write.
 pub(crate) const SLICES: usize = 128;
+/// The first byte of a TLS alert record. A tidings frame always starts with 0.
+const TLS_ALERT: u8 = 21;
 
 thread_local! {
     /// What was read and is still sealed: of one thread, since links that say nothing keep no buffer.
@@ -224,10 +226,15 @@ impl<S: Socket> Wire<S> {
         } else if bytes < self.room / 4 {
             self.room = LEAST_READ.max(self.room / 2);
         }
+        let first_reply = self.guest.is_none() && !std::mem::replace(&mut self.heard, true);
+        let alert = first_reply && matches!(into[before..], [TLS_ALERT] | [TLS_ALERT, 3, ..]);
+        if alert {
+            tracing::warn!(target: "tidings", "{}", TlsFault::TlsRequired);
+        }
         Ok(Came {
             bytes,
-            ended: bytes == 0,
-            fault: None,
+            ended: bytes == 0 || alert,
+            fault: alert.then_some(TlsFault::TlsRequired),
         })
     }
 

@@ -13,8 +13,8 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 use tidings::{Action, Now, StationRef};
 use tidings_common::{
-    Clock, Dial, Did, DoorStatus, Doors, Guest, IoCounters, Run, Seats, StartError, StationAddress,
-    TurnedAway, Wire, dial_failure, patience,
+    Clock, Dial, Did, DoorStatus, Doors, Guest, IoCounters, Reporter, Run, Seats, StartError,
+    StationAddress, TurnedAway, Wire, dial_failure, patience,
 };
 use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
 
@@ -32,6 +32,7 @@ const ACCEPTS: usize = 16;
 #[derive(Debug)]
 pub struct Driven<M> {
     pub(crate) seats: Seats<M, Edged>,
+    pub(crate) reporter: Reporter,
     registry: Registry,
     targets: Vec<StationAddress>,
     tls: Option<Tls>,
@@ -46,6 +47,7 @@ impl<M: Run> Driven<M> {
     pub(crate) fn new(
         machine: M,
         clock: Clock,
+        reporter: Reporter,
         registry: &Registry,
         Token(first): Token,
         targets: Vec<StationAddress>,
@@ -55,6 +57,7 @@ impl<M: Run> Driven<M> {
         Ok(Self {
             seats: Seats::new(machine, clock, first),
             registry: registry.map_err(|error| StartError::Io { kind: error.kind() })?,
+            reporter,
             targets,
             tls,
             listener: None,
@@ -118,7 +121,12 @@ impl<M: Run> Driven<M> {
         while self.left > 0 {
             self.left -= 1;
             match self.step() {
-                Did::Hand(action) => return Some(action),
+                Did::Hand(action) => {
+                    if let Action::Report(diagnostic) = action {
+                        self.reporter.report(diagnostic);
+                    }
+                    return Some(action);
+                }
                 Did::Nothing => break,
                 _ => {}
             }

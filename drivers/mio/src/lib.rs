@@ -32,7 +32,7 @@ pub use node::{Node, Pending, Subscription};
 pub use server::StationServer;
 pub use tidings_common::{
     AddressError, Answers, Crowd, DoorLimits, DoorStatus, EpochFile, EpochFileError, IoCounters,
-    Nobody, NodeSettings, Reply, SharedKeys, SharedKeysFault, StartError, StationSettings, Table,
-    TurnedAway, WaitError,
+    Nobody, NodeSettings, Reply, SharedKeys, SharedKeysFault, StartError, StateFileError,
+    StationSettings, Table, TurnedAway, WaitError, generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

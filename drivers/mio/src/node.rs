@@ -14,6 +14,7 @@ use tidings::{
 use tidings_common::{
     EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, patience,
 };
+use tidings_tls::TlsFaults;
 
 use crate::driven::Driven;
 use crate::thread::{SOCKETS, Shared};
@@ -35,7 +36,7 @@ impl Driven<Client> {
         let parts = settings.build()?;
         let (client, clock) = (parts.client, parts.clock);
         let (targets, tls) = (parts.targets, parts.tls);
-        let driven = Self::new(client, clock, registry, first, targets, tls)?;
+        let driven = Self::new(client, clock, parts.reporter, registry, first, targets, tls)?;
         Ok((driven, parts.epochs))
     }
 }
@@ -92,6 +93,11 @@ impl Node {
     /// What its sockets did so far.
     pub fn io(&self) -> IoCounters {
         self.shared().lock().driven.io()
+    }
+
+    /// Counts the TLS failures of its connections so far, by reason.
+    pub fn tls_faults(&self) -> TlsFaults {
+        self.shared().lock().driven.tls_faults()
     }
 
     /// Calls the client under the node's lock, for what has no method here: publishers, groups, `cancel`, `memory`, `last_epoch`.

@@ -37,7 +37,15 @@ impl Driven<Station> {
         let listener = TcpListener::bind(address).map_err(failed)?;
         let bound = listener.local_addr().map_err(failed)?;
         let (station, clock, tls) = (parts.station, parts.clock, parts.tls);
-        let mut driven = Self::new(station, clock, registry, first, Vec::new(), tls)?;
+        let mut driven = Self::new(
+            station,
+            clock,
+            parts.reporter,
+            registry,
+            first,
+            Vec::new(),
+            tls,
+        )?;
         driven.listen(listener, parts.doors).map_err(failed)?;
         Ok((driven, bound))
     }

@@ -190,6 +190,11 @@ impl<M: Run + Send + 'static> Shared<M> {
                     drop(state);
                     self.ask(ask, question);
                 }
+                Did::Hand(Action::Report(diagnostic)) => {
+                    let reporter = state.driven.reporter.clone();
+                    drop(state);
+                    reporter.report(diagnostic);
+                }
                 Did::Nothing => break,
                 _ => {}
             }

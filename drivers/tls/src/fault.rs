@@ -42,6 +42,8 @@ pub enum TlsFault {
     WrongAlpn,
     /// The station is not the one that was dialled: check the address and the expected id.
     WrongStation,
+    /// A station dialled over plain TCP answered in TLS. Use `tls://NODE_ID@HOST:PORT`.
+    TlsRequired,
 }
 
 impl TlsFault {
@@ -60,6 +62,7 @@ impl TlsFault {
         Self::UnsupportedVersion,
         Self::WrongAlpn,
         Self::WrongStation,
+        Self::TlsRequired,
     ];
 
     /// Its text. Where a [`tidings::LinkError`] says the same of the handshake above, so does this.
@@ -78,6 +81,7 @@ impl TlsFault {
             Self::UnsupportedVersion => "unsupported_version",
             Self::WrongAlpn => "wrong_alpn",
             Self::WrongStation => "wrong_station",
+            Self::TlsRequired => "tls_required",
         }
     }
 
@@ -146,6 +150,7 @@ impl fmt::Display for TlsFault {
             Self::UnsupportedVersion => "the two sides have no version or cipher of tls in common",
             Self::WrongAlpn => "the other side does not speak tidings/1",
             Self::WrongStation => "the station there has another key than the one that was named",
+            Self::TlsRequired => "that station speaks TLS: write tls://NODE_ID@HOST:PORT",
         })
     }
 }

@@ -14,9 +14,10 @@ use std::task::Waker;
 use std::time::Duration;
 
 use tidings::code::CloseReason;
+use tidings::diagnostic::Diagnostic;
 use tidings::pump::Machine;
 use tidings::{Action, Instant, LinkEvent, LinkId, Misuse, Now, Outcome, Ready, StationRef, Turn};
-use tidings_common::{Clock, IoCounters, patience};
+use tidings_common::{Clock, IoCounters, Reporter, patience};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -35,14 +36,18 @@ pub(crate) struct After {
     pub(crate) wakers: Vec<Waker>,
     /// Outcomes to be handed over.
     pub(crate) settled: Vec<(oneshot::Sender<Outcome>, Outcome)>,
+    reports: Vec<Diagnostic>,
 }
 
 impl After {
-    fn run(self) {
+    fn run(self, reporter: &Reporter) {
         self.wakers.into_iter().for_each(Waker::wake);
         for (waiting, outcome) in self.settled {
             // Whoever waited may have gone: the outcome is then nobody's.
             waiting.send(outcome).ok();
+        }
+        for diagnostic in self.reports {
+            reporter.report(diagnostic);
         }
     }
 }
@@ -168,6 +173,7 @@ impl<H: Host> State<H> {
                         entry.wake.notify_one();
                     }
                 }
+                Action::Report(diagnostic) => after.reports.push(diagnostic),
                 other => self.host.act(engine, other, after),
             }
         }
@@ -187,11 +193,18 @@ pub(crate) struct Engine<H> {
     /// Raised once for the listener when it is to stop.
     pub(crate) stop: Notify,
     timer: Notify,
+    reporter: Reporter,
 }
 
 impl<H: Host> Engine<H> {
     /// Starts the timer's task.
-    pub(crate) fn start(host: H, clock: Clock, runtime: Handle, tuning: Tuning) -> Arc<Self> {
+    pub(crate) fn start(
+        host: H,
+        clock: Clock,
+        reporter: Reporter,
+        runtime: Handle,
+        tuning: Tuning,
+    ) -> Arc<Self> {
         let engine = Arc::new(Self {
             state: Mutex::new(State {
                 host,
@@ -209,6 +222,7 @@ impl<H: Host> Engine<H> {
             changed: Notify::new(),
             stop: Notify::new(),
             timer: Notify::new(),
+            reporter,
         });
         engine.runtime.spawn(keep_time(Arc::clone(&engine)));
         engine
@@ -267,7 +281,7 @@ impl<H: Host> Engine<H> {
         if earlier {
             self.timer.notify_one();
         }
-        after.run();
+        after.run(&self.reporter);
         result
     }
 

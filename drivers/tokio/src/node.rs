@@ -14,6 +14,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tidings::crypto::{SecretKey, Signer};
+use tidings::diagnostic::Diagnostic;
 use tidings::{
     Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, LinkState, MemoryReport,
     NodeId, Now, Outcome, Question, Ready, Refused, StationRef, Subscribe, SubscriptionId, Ticket,
@@ -22,7 +23,7 @@ use tidings::{
 use tidings_common::{
     Answerer, Answers, NodeSettings, Run, StationAddress, dial_failure, patience,
 };
-use tidings_tls::{Tls, TlsFault};
+use tidings_tls::{Tls, TlsFault, TlsFaults};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -220,7 +221,12 @@ async fn reach(
     };
     let session = target.session(tls).map_err(TlsFault::text)?;
     let opened = wire::open(stream, session, None, &engine.clock);
-    opened.await.map_err(|(failure, _)| failure)
+    opened.await.map_err(|(failure, fault)| {
+        if let Some(fault) = fault {
+            engine.lock().tls_faults.count(fault);
+        }
+        failure
+    })
 }
 
 async fn connect(target: SocketAddr, tuning: Tuning) -> std::io::Result<TcpStream> {
@@ -337,6 +343,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Calls `callback` with each diagnostic, in addition to logging it with `tracing`. The first
+    /// diagnostic of a code arrives at once, and later ones as a count every 10 s. The callback
+    /// runs outside the driver's lock and must not block.
+    pub fn on_report(mut self, callback: impl Fn(Diagnostic) + Send + Sync + 'static) -> Self {
+        self.settings = self.settings.on_report(callback);
+        self
+    }
+
     /// Bytes of the operating system's socket buffer per direction. Default: its own choice.
     pub fn socket_buffers(mut self, bytes: u32) -> Self {
         self.tuning.socket_buffers = Some(bytes);
@@ -377,7 +391,7 @@ impl NodeBuilder {
             closed: false,
             threads: Vec::new(),
         };
-        let engine = Engine::start(host, parts.clock, runtime, self.tuning);
+        let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
         // The first `Dial`s wait to be handed out.
         engine.with(|_, _| ());
         Ok(Node {
@@ -450,6 +464,11 @@ impl Node {
     /// What its sockets did so far.
     pub fn io(&self) -> IoCounters {
         self.engine().lock().io
+    }
+
+    /// Counts the TLS failures of its connections so far, by reason.
+    pub fn tls_faults(&self) -> TlsFaults {
+        self.engine().lock().tls_faults
     }
 
     /// Subscribes. The stream is there at once; stations carry it as they answer

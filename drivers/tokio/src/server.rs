@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings::crypto::{SecretKey, Signer};
+use tidings::diagnostic::Diagnostic;
 use tidings::{
     Action, MemoryReport, NodeId, Now, Publish, RealmId, Refused, Station, StationConfig,
     StationLimits, StationStatus,
@@ -118,6 +119,14 @@ impl StationServerBuilder {
         self.configure(|config| config.gateway(node))
     }
 
+    /// Calls `callback` with each diagnostic, in addition to logging it with `tracing`. The first
+    /// diagnostic of a code arrives at once, and later ones as a count every 10 s. The callback
+    /// runs outside the driver's lock and must not block.
+    pub fn on_report(mut self, callback: impl Fn(Diagnostic) + Send + Sync + 'static) -> Self {
+        self.settings = self.settings.on_report(callback);
+        self
+    }
+
     /// Bytes of the operating system's socket buffer per direction. Default: its own choice.
     pub fn socket_buffers(mut self, bytes: u32) -> Self {
         self.tuning.socket_buffers = Some(bytes);
@@ -151,7 +160,13 @@ impl StationServerBuilder {
         let address = listener.local_addr().unwrap_or(address);
         let (station, doors) = (parts.station, parts.doors);
         let id = station.id();
-        let engine = Engine::start(StationHost { station }, parts.clock, runtime, self.tuning);
+        let engine = Engine::start(
+            StationHost { station },
+            parts.clock,
+            parts.reporter,
+            runtime,
+            self.tuning,
+        );
         engine.lock().listening = true;
         let seat = Listening {
             engine: Arc::clone(&engine),

@@ -158,7 +158,7 @@ fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
     assert_eq!((again.station, again.next), (first.station, 0));
     assert!(sockets.iter().all(|socket| socket.ip().is_loopback()));
     // Nobody is called so, which is told like any other dial that came to nothing.
-    let nowhere = StationAddress::parse("tcp://nowhere.invalid:7400").unwrap();
+    let nowhere = StationAddress::parse("tcp://nowhere..invalid:7400").unwrap();
     node.look_up(again, &nowhere);
     let told = |node: &Node| node.machine().status().links[0].dial_failure;
     for _ in 0..20_000 {

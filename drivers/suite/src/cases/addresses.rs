@@ -9,7 +9,7 @@ use crate::kit::{Kit, PATIENCE, host, id, key, until};
 /// Each bad address is refused with words, before anything runs.
 pub fn a_bad_address_is_refused<D: Driver>(driver: &D) {
     let bad = [
-        "127.0.0.1:7400",
+        "127.0.0.1",
         "https://127.0.0.1:7400",
         "tcp://127.0.0.1",
         "tcp://127.0.0.1:99999",
@@ -54,7 +54,7 @@ pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
     let scheme = if D::SECURE { "tls" } else { "tcp" };
-    let nowhere = format!("{scheme}://{}@nowhere.invalid:7400", id(9));
+    let nowhere = format!("{scheme}://{}@nowhere..invalid:7400", id(9));
     let node = driver
         .start_node(key(2), &[nowhere])
         .expect("a node starts");

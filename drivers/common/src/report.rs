@@ -1,0 +1,53 @@
+//! Forwards the core's diagnostics to `tracing` and to the application.
+
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use tidings::code::DiagnosticCode;
+use tidings::diagnostic::Diagnostic;
+
+type Callback = dyn Fn(Diagnostic) + Send + Sync;
+
+/// The destination of `Action::Report`. The default only logs, under the target `tidings`.
+#[derive(Clone, Default)]
+pub struct Reporter(Option<Arc<AssertUnwindSafe<Box<Callback>>>>);
+
+impl Reporter {
+    pub(crate) fn new(callback: impl Fn(Diagnostic) + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(AssertUnwindSafe(Box::new(callback)))))
+    }
+
+    /// Logs a diagnostic and calls the application. The driver must not hold its lock, because the
+    /// application may call back into the driver.
+    pub fn report(&self, diagnostic: Diagnostic) {
+        let Diagnostic {
+            code,
+            count,
+            reason,
+            ..
+        } = diagnostic;
+        let station = diagnostic.station.map(|station| station.0);
+        if code == DiagnosticCode::DeliveryResumed {
+            tracing::info!(target: "tidings", count, station, reason, "{}", code.text());
+        } else {
+            tracing::warn!(target: "tidings", count, station, reason, "{}", code.text());
+        }
+        if let Some(callback) = &self.0 {
+            contain_panic("report", || (callback.0)(diagnostic));
+        }
+    }
+}
+
+impl fmt::Debug for Reporter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Reporter")
+    }
+}
+
+/// Runs a callback of the application. A panic is logged and does not stop the driver.
+pub(crate) fn contain_panic(handler: &str, call: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(call)).is_err() {
+        tracing::error!(target: "tidings", "the {handler} handler panicked");
+    }
+}
