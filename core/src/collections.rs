@@ -6,3 +6,11 @@ pub(crate) mod growth;
 pub(crate) mod hash_index;
 #[cfg(feature = "alloc")]
 pub(crate) mod interner;
+pub(crate) mod key;
+mod range_set;
+pub mod ring;
+
+#[cfg(feature = "alloc")]
+pub use hash_index::HashIndex;
+pub use key::TableKey;
+pub use range_set::RangeSet;

@@ -1,16 +1,16 @@
-//! What happens to a publication between the link and the reader.
+//! The state machines that a publication passes between the link and the reader.
 //!
-//! Decides: nothing itself; each machine here is one step of the way and usable alone. Leaves to others: their order (the client).
-//! Believes: what each machine says. Bounded by: the storage each machine owns.
+//! Each machine can be used on its own, with storage that the caller provides. `Client` combines
+//! them.
 
 pub mod continuity;
 pub mod dedup;
-pub mod episode;
-pub mod guess;
-mod held;
+pub mod drop_report;
+pub mod epoch_guess;
 pub mod lane;
-pub mod latest;
 pub mod order;
-pub mod ranges;
-pub mod sources;
-pub mod stream;
+pub mod queue;
+pub mod verdicts;
+
+#[doc(hidden)]
+pub use crate::deprecated::{episode, guess, latest, ranges, sources, stream};

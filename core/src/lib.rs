@@ -167,10 +167,11 @@ mod action;
 #[cfg(feature = "alloc")]
 mod client;
 pub mod code;
-mod collections;
+pub mod collections;
 pub mod crypto;
 #[cfg(feature = "alloc")]
 mod delivery;
+mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
 mod error;
@@ -188,7 +189,6 @@ mod notice;
 pub mod pump;
 #[cfg(feature = "alloc")]
 mod request;
-pub mod ring;
 mod rng;
 #[cfg(feature = "alloc")]
 mod sequences;
@@ -213,6 +213,7 @@ pub use client::{
     Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedInClear,
     SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
 };
+pub use collections::ring;
 #[cfg(feature = "alloc")]
 pub use delivery::Delivery;
 #[cfg(feature = "alloc")]
@@ -225,7 +226,7 @@ pub use id::{
     SubscriptionId, Ticket,
 };
 pub use inbound::lane::Mode;
-pub use inbound::stream::OnFull;
+pub use inbound::queue::OnFull;
 #[cfg(feature = "alloc")]
 pub use limits::{ClientLimits, MemoryLine, MemoryReport, StationLimits};
 pub use link::Binding;

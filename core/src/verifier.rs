@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 
 use crate::NodeId;
 use crate::code::ObjectFault;
-use crate::collections::hash_index::{MOST, Numbers};
+use crate::collections::hash_index::{HashIndex, MOST};
+use crate::collections::key::TableKey;
 use crate::crypto::{Profile, PublicKey};
 use crate::rng::Rng;
-use crate::table::TableKey;
 use crate::wire::{Object, Publication};
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Use {
 #[derive(Debug)]
 pub(crate) struct Verifier<P> {
     profile: Profile,
-    index: Numbers,
+    index: HashIndex,
     /// Without a gap: the last one takes the place of one that goes.
     known: Vec<Box<Known<P>>>,
     /// Of each of them.
@@ -70,7 +70,7 @@ impl<P: Default> Verifier<P> {
         let capacity = capacity.min(MOST);
         Self {
             profile,
-            index: Numbers::new(capacity, rng),
+            index: HashIndex::new(capacity, rng),
             known: Vec::new(),
             uses: Vec::new(),
             capacity,

@@ -8,9 +8,9 @@
 //! needs neither tombstones nor shifting. Several indexes, or ways, of the same numbers share one storage, group by group.
 
 #[cfg(feature = "alloc")]
-use crate::rng::Rng;
+use crate::collections::key::fold;
 #[cfg(feature = "alloc")]
-use crate::table::fold;
+use crate::rng::Rng;
 
 /// Cells of a group.
 const CELLS: usize = 15;
@@ -24,7 +24,7 @@ pub(crate) const MOST: usize = 1 << 24;
 /// One line of an index, empty by default. A dedup has two for each twelve slots.
 #[derive(Clone, Debug, Default)]
 #[repr(align(64))]
-pub struct Group {
+pub struct Bucket {
     /// Of each cell, 0 while it is free and never 1, so that no free one is taken for one that is not. The last is no cell's and stays 0.
     tags: [u8; CELLS + 1],
     numbers: [[u8; 3]; CELLS],
@@ -36,7 +36,7 @@ pub struct Group {
 const ONES: u64 = u64::from_ne_bytes([1; 8]);
 const HIGHEST: u64 = ONES << 7;
 
-impl Group {
+impl Bucket {
     /// A group that holds nothing.
     pub const EMPTY: Self = Self {
         tags: [0; CELLS + 1],
@@ -129,18 +129,18 @@ fn equal(tags: &[u8; CELLS + 1], tag: u8) -> u128 {
 }
 
 /// Groups for as many slots of a dedup, both its indexes together.
-pub const fn groups_for(slots: usize) -> usize {
+pub const fn buckets_for(slots: usize) -> usize {
     slots.div_ceil(LOAD) * 2
 }
 
 /// What a lookup goes by: which of the indexes, and a hash uniform in all bits.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct HashKey {
     pub(crate) which: usize,
     pub(crate) hash: u64,
 }
 
-impl Place {
+impl HashKey {
     /// What a cell keeps of its hash; [`home`] goes by the other end.
     #[inline]
     fn tag(self) -> u8 {
@@ -149,7 +149,7 @@ impl Place {
 }
 
 #[derive(Debug)]
-pub(crate) struct Index<I, const WAYS: usize> {
+pub(crate) struct RawIndex<I, const WAYS: usize> {
     groups: I,
     /// What was the index before, and how many of its groups have moved.
     old: Option<I>,
@@ -162,17 +162,17 @@ pub(crate) struct Index<I, const WAYS: usize> {
 }
 
 #[cfg(feature = "alloc")]
-impl<const WAYS: usize> Index<alloc::vec::Vec<Group>, WAYS> {
+impl<const WAYS: usize> RawIndex<alloc::vec::Vec<Bucket>, WAYS> {
     /// For at most `max` slots, growing.
     pub(crate) fn heap(max: usize) -> Self {
         let mut index = Self::new(alloc::vec::Vec::new(), max);
         index.replace =
-            Some(|groups, len| core::mem::replace(groups, alloc::vec![Group::EMPTY; len]));
+            Some(|groups, len| core::mem::replace(groups, alloc::vec![Bucket::EMPTY; len]));
         index
     }
 }
 
-impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
+impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> {
     /// For at most `max` slots, [`MOST`] at most.
     pub(crate) fn new(groups: I, max: usize) -> Self {
         Self {
@@ -187,20 +187,24 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
 
     /// What `known` makes of the first number under a hash that it knows.
     #[inline(always)]
-    pub(crate) fn find<T>(&self, place: Place, known: impl Fn(u32) -> Option<T>) -> Option<T> {
+    pub(crate) fn find<T>(&self, place: HashKey, known: impl Fn(u32) -> Option<T>) -> Option<T> {
         self.search::<false, T>(place, known)
     }
 
     /// The same, of what mostly is not there.
     #[inline(always)]
-    pub(crate) fn find_rare<T>(&self, place: Place, known: impl Fn(u32) -> Option<T>) -> Option<T> {
+    pub(crate) fn find_rare<T>(
+        &self,
+        place: HashKey,
+        known: impl Fn(u32) -> Option<T>,
+    ) -> Option<T> {
         self.search::<true, T>(place, known)
     }
 
     #[inline(always)]
     fn search<const RARE: bool, T>(
         &self,
-        place: Place,
+        place: HashKey,
         known: impl Fn(u32) -> Option<T>,
     ) -> Option<T> {
         let groups = self.side(place);
@@ -219,7 +223,7 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
     /// Among those that found the group at `at` full.
     #[inline(never)]
     fn search_behind<T>(
-        groups: &[Group],
+        groups: &[Bucket],
         mut at: usize,
         tag: u8,
         known: impl Fn(u32) -> Option<T>,
@@ -237,19 +241,19 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
 
     /// Something of the line where what has this hash is, or would be.
     #[inline]
-    pub(crate) fn peek(&self, place: Place) -> u8 {
+    pub(crate) fn peek(&self, place: HashKey) -> u8 {
         let groups = self.side(place);
         let group = groups.get(home::<WAYS>(groups, place));
         group.map_or(0, |group| group.passed[0])
     }
 
     /// Adds a number. The owner never adds more than the index was made for.
-    pub(crate) fn insert(&mut self, place: Place, number: u32) {
+    pub(crate) fn insert(&mut self, place: HashKey, number: u32) {
         put::<WAYS>(self.side_mut(place), place, number);
     }
 
     /// Takes a number out that is there.
-    pub(crate) fn remove(&mut self, place: Place, number: u32) {
+    pub(crate) fn remove(&mut self, place: HashKey, number: u32) {
         let groups = self.side_mut(place);
         let mut at = home::<WAYS>(groups, place);
         for _ in 0..groups.len() / WAYS {
@@ -324,14 +328,14 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
 
     /// The storage in which what has this hash is, or would be.
     #[inline]
-    fn side(&self, place: Place) -> &[Group] {
+    fn side(&self, place: HashKey) -> &[Bucket] {
         match &self.old {
             Some(old) if home::<WAYS>(old.as_ref(), place) / WAYS >= self.moved => old.as_ref(),
             _ => self.groups.as_ref(),
         }
     }
 
-    fn side_mut(&mut self, place: Place) -> &mut [Group] {
+    fn side_mut(&mut self, place: HashKey) -> &mut [Bucket] {
         match &mut self.old {
             Some(old) if home::<WAYS>(old.as_ref(), place) / WAYS >= self.moved => old.as_mut(),
             _ => self.groups.as_mut(),
@@ -354,7 +358,7 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
                         continue;
                     }
                     let number = old[at].number(cell);
-                    let place = Place {
+                    let place = HashKey {
                         which,
                         hash: hash(which, number),
                     };
@@ -382,15 +386,15 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
     }
 }
 
-/// The numbers of places on the heap, found by 16 bytes of what lies there ([`TableKey::prefix`](crate::table::TableKey::prefix)): six bytes for each,
+/// The numbers of places on the heap, found by 16 bytes of what lies there ([`TableKey::prefix`](crate::collections::TableKey::prefix)): six bytes for each,
 /// so that an index of a hundred thousand lies in a processor's cache. What has a place of its own anyway is looked up with one miss of memory.
 ///
 /// ```
-/// use tidings::table::{Numbers, TableKey};
+/// use tidings::collections::{HashIndex, TableKey};
 /// use tidings::{NodeId, Seed};
 ///
 /// let nodes = [NodeId::new([1; 32]), NodeId::new([2; 32])];
-/// let mut index = Numbers::new(100, &mut Seed::new([7; 32]).fork("nodes"));
+/// let mut index = HashIndex::new(100, &mut Seed::new([7; 32]).fork("nodes"));
 /// for (number, node) in (0..).zip(&nodes) {
 ///     index.insert(node.prefix(), number, |number| nodes[number as usize].prefix());
 /// }
@@ -399,20 +403,20 @@ impl<I: AsRef<[Group]> + AsMut<[Group]>, const WAYS: usize> Index<I, WAYS> {
 /// ```
 #[cfg(feature = "alloc")]
 #[derive(Debug)]
-pub struct Numbers {
-    index: Index<alloc::vec::Vec<Group>, 1>,
+pub struct HashIndex {
+    index: RawIndex<alloc::vec::Vec<Bucket>, 1>,
     /// Secret, so that no stranger chooses what collides.
     secret: [u64; 2],
     len: usize,
 }
 
 #[cfg(feature = "alloc")]
-impl Numbers {
+impl HashIndex {
     /// For at most `max` numbers, 2^24 at most, each below `max`: a greater one, or one inserted twice or removed without being there, is a defect of the
     /// caller and breaks what this answers. Nothing is allocated until the first.
     pub fn new(max: usize, rng: &mut Rng) -> Self {
         Self {
-            index: Index::heap(max),
+            index: RawIndex::heap(max),
             secret: [rng.next_u64(), rng.next_u64()],
             len: 0,
         }
@@ -462,9 +466,9 @@ impl Numbers {
         });
     }
 
-    fn place(&self, [a, b]: [u64; 2]) -> Place {
+    fn place(&self, [a, b]: [u64; 2]) -> HashKey {
         let hash = fold(a ^ self.secret[0], b ^ self.secret[1]);
-        Place { which: 0, hash }
+        HashKey { which: 0, hash }
     }
 }
 
@@ -476,13 +480,13 @@ const SMALLEST: usize = 48;
 
 /// Where a hash's first group lies; groups of the two indexes alternate.
 #[inline]
-fn home<const WAYS: usize>(groups: &[Group], place: Place) -> usize {
+fn home<const WAYS: usize>(groups: &[Bucket], place: HashKey) -> usize {
     let group = (u128::from(place.hash) * groups.len() as u128) >> 64;
     group as usize / WAYS * WAYS + place.which
 }
 
 #[inline]
-fn next<const WAYS: usize>(groups: &[Group], at: usize) -> usize {
+fn next<const WAYS: usize>(groups: &[Bucket], at: usize) -> usize {
     if at + WAYS < groups.len() {
         at + WAYS
     } else {
@@ -491,7 +495,7 @@ fn next<const WAYS: usize>(groups: &[Group], at: usize) -> usize {
 }
 
 #[inline]
-fn put<const WAYS: usize>(groups: &mut [Group], place: Place, number: u32) {
+fn put<const WAYS: usize>(groups: &mut [Bucket], place: HashKey, number: u32) {
     let mut at = home::<WAYS>(groups, place);
     for _ in 0..groups.len() / WAYS {
         let group = &mut groups[at];
@@ -505,7 +509,7 @@ fn put<const WAYS: usize>(groups: &mut [Group], place: Place, number: u32) {
 }
 
 #[cfg(test)]
-impl<I: AsRef<[Group]>, const WAYS: usize> Index<I, WAYS> {
+impl<I: AsRef<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> {
     /// Whether no cell is taken and nobody was sent on.
     pub(crate) fn is_blank(&self) -> bool {
         let old = self.old.iter().flat_map(|old| old.as_ref());
@@ -524,9 +528,9 @@ mod tests {
     #[test]
     fn numbers_are_found_by_what_lies_at_their_places_through_growth_moves_and_shrinking() {
         let mut rng = Seed::new([3; 32]).fork("numbers");
-        let mut numbers = Numbers::new(5000, &mut rng);
+        let mut numbers = HashIndex::new(5000, &mut rng);
         let mut keys: Vec<[u64; 2]> = Vec::new();
-        let check = |numbers: &Numbers, keys: &[[u64; 2]]| {
+        let check = |numbers: &HashIndex, keys: &[[u64; 2]]| {
             for (place, key) in keys.iter().enumerate() {
                 let found = numbers.find(*key, |number| keys[number as usize] == *key);
                 assert_eq!(found, Some(place as u32));
@@ -567,3 +571,7 @@ mod tests {
         }
     }
 }
+
+#[cfg(feature = "alloc")]
+#[allow(unused_imports, reason = "temporary alias")]
+pub(crate) use HashIndex as Numbers;

@@ -10,9 +10,9 @@
 
 use alloc::vec::Vec;
 
-use crate::collections::hash_index::Numbers;
+use crate::collections::hash_index::HashIndex;
+use crate::collections::key::TableKey;
 use crate::rng::Rng;
-use crate::table::TableKey;
 use crate::time::{Duration, Instant, Now, WallMs};
 
 /// Rows that may be kept without being used.
@@ -101,7 +101,7 @@ impl<K, P: Default> Row<K, P> {
 #[derive(Debug)]
 pub(crate) struct Interner<K, P> {
     /// Of each numbering, its place.
-    index: Numbers,
+    index: HashIndex,
     rows: Vec<Row<K, P>>,
     /// Places of rows that are neither live nor resting.
     free: Vec<u16>,
@@ -119,7 +119,7 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     pub(crate) fn new(capacity: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.clamp(1, 1 << 16);
         Self {
-            index: Numbers::new(capacity, rng),
+            index: HashIndex::new(capacity, rng),
             rows: Vec::new(),
             free: Vec::new(),
             len: 0,

@@ -15,8 +15,8 @@ use zeroize::Zeroize;
 
 use super::seal::{PeriodKey, Subkey};
 use crate::NodeId;
+use crate::collections::key::{TableKey, fold};
 use crate::rng::Rng;
-use crate::table::{TableKey, fold};
 
 /// No slot.
 const NONE: u16 = u16::MAX;

@@ -23,6 +23,7 @@ mod carrier;
 
 use crate::NodeId;
 use crate::code::{CloseReason, GapReason};
+pub use crate::deprecated::continuity::*;
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::Position;
 pub use carrier::{Accepted, Carrier, Resume};
@@ -33,13 +34,13 @@ const LINGER: Duration = Duration::from_secs(2 * 60);
 const GRACE: Duration = Duration::from_secs(30);
 
 /// One place of the storage of a [`Continuity`].
-pub type Slot<L> = Option<Carrier<L>>;
+pub type CarrierSlot<L> = Option<Carrier<L>>;
 
 /// What the readers are told. It precedes every fact that is handed in later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "readers are told nothing else of it"]
 #[non_exhaustive]
-pub enum Told {
+pub enum ContinuityEvent {
     /// What was admitted between `from` and `to` may be missing.
     Gap {
         /// Its beginning.
@@ -103,7 +104,7 @@ pub struct Continuity<L, S> {
     link: core::marker::PhantomData<fn() -> L>,
 }
 
-impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
+impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
     /// Nobody has carried it yet. With fewer slots than links and stations the position read longest ago is forgotten first.
     pub fn new(slots: S) -> Self {
         Self {
@@ -116,7 +117,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
     }
 
     /// A station accepted it on a link.
-    pub fn handle_accepted(&mut self, now: Now, accepted: Accepted<L>) -> Option<Told> {
+    pub fn handle_accepted(&mut self, now: Now, accepted: Accepted<L>) -> Option<ContinuityEvent> {
         if self.carrier(accepted.link).is_some() {
             return None;
         }
@@ -152,7 +153,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
         if open.is_some() {
             self.close();
         }
-        Some(Told::Gap {
+        Some(ContinuityEvent::Gap {
             from: self.shown(since, now),
             to: now.wall,
             reason,
@@ -161,7 +162,12 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
     }
 
     /// A link, or the subscription on it, has ended. One that did not carry is no news.
-    pub fn handle_ended(&mut self, now: Now, link: L, reason: CloseReason) -> Option<Told> {
+    pub fn handle_ended(
+        &mut self,
+        now: Now,
+        link: L,
+        reason: CloseReason,
+    ) -> Option<ContinuityEvent> {
         let index = self.index_of(link)?;
         let mut ended = self.slots.as_ref()[index]?;
         let relied = ended.end(now);
@@ -199,24 +205,24 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
             deadline: carried.then(|| now.mono.saturating_add(LINGER)),
         });
         let from = self.shown(since, now);
-        Some(Told::Interrupted { from, reason })
+        Some(ContinuityEvent::Interrupted { from, reason })
     }
 
     /// An event came under its subscription, whatever became of it. `None`: the link does not carry.
-    pub fn handle_event(&mut self, link: L, offset: u64) -> Option<Moved> {
+    pub fn handle_event(&mut self, link: L, offset: u64) -> Option<Advance> {
         let carrier = self.carrier_mut(link)?;
         carrier.position.offset = carrier.position.offset.max(offset);
         let replay = carrier.replay.as_mut();
         // An anycast has no offset and is no part of a replay.
         let Some(replay) = replay.filter(|_| offset > 0) else {
-            return Some(Moved::Live);
+            return Some(Advance::Live);
         };
         let of_it = offset <= replay.until;
         replay.left = replay.left.saturating_sub(u64::from(of_it));
         match carrier.end_replay(offset) {
-            true if of_it => Some(Moved::ReplayEnds),
-            true => Some(Moved::LiveAfterReplay),
-            false => Some(Moved::Replayed),
+            true if of_it => Some(Advance::ReplayEnds),
+            true => Some(Advance::LiveAfterReplay),
+            false => Some(Advance::Replayed),
         }
     }
 
@@ -229,25 +235,25 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
         offset: u64,
         behind_ms: u64,
         said: Option<Now>,
-    ) -> Option<Moved> {
+    ) -> Option<Advance> {
         let carrier = self.carrier_mut(link)?;
         carrier.position.offset = carrier.position.offset.max(offset);
         let ended = carrier.end_replay(offset);
         if carrier.replay.is_some() {
-            return Some(Moved::Replayed);
+            return Some(Advance::Replayed);
         }
         let said = said.map_or(now, |said| sooner(said, now));
         carrier.level = later(carrier.floor, before(said, behind_ms));
         carrier.lagging = behind_ms > 0;
         Some(match ended {
-            true => Moved::LiveAfterReplay,
-            false => Moved::Live,
+            true => Advance::LiveAfterReplay,
+            false => Advance::Live,
         })
     }
 
     /// A live station gave publications up. Told unless somebody else carried throughout the window: a mate, or for what a peer was cut off from
     /// that very peer.
-    pub fn handle_skipped(&mut self, now: Now, link: L, skip: &Skip) -> Option<Told> {
+    pub fn handle_skipped(&mut self, now: Now, link: L, skip: &Skip) -> Option<ContinuityEvent> {
         let (from, to) = (before(now, skip.from), before(now, skip.to));
         let skipping = self.carrier_mut(link)?;
         // It does not vouch for that window when another skips the same.
@@ -268,7 +274,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
             Some(_) => GapReason::PeerInterrupted,
             None => GapReason::StationSkipped,
         };
-        (!covered).then_some(Told::Gap {
+        (!covered).then_some(ContinuityEvent::Gap {
             from: from.wall,
             to: to.wall.max(from.wall),
             reason,
@@ -277,7 +283,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
     }
 
     /// A mesh that was waited for has not come back.
-    pub fn handle_timeout(&mut self, now: Now) -> Option<Told> {
+    pub fn handle_timeout(&mut self, now: Now) -> Option<ContinuityEvent> {
         self.poll_timeout().filter(|due| *due <= now.mono)?;
         let due = self.overdue();
         let mesh = due.map(|(_, mesh)| mesh);
@@ -313,7 +319,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
         let to = now
             .wall
             .saturating_sub(u64::try_from(ago).unwrap_or(u64::MAX));
-        Some(Told::Gap {
+        Some(ContinuityEvent::Gap {
             from,
             to: to.max(from),
             reason: GapReason::Lost,
@@ -439,7 +445,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
     }
 
     fn index_of(&self, link: L) -> Option<usize> {
-        let of = |slot: &Slot<L>| slot.is_some_and(|of| of.link == Some(link));
+        let of = |slot: &CarrierSlot<L>| slot.is_some_and(|of| of.link == Some(link));
         self.slots.as_ref().iter().position(of)
     }
 
@@ -480,7 +486,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
     }
 
     /// A mesh replays. The interruption is over when no other one is waited for.
-    fn resume(&mut self, now: Now) -> Option<Told> {
+    fn resume(&mut self, now: Now) -> Option<ContinuityEvent> {
         let open = self.open?;
         let waited = self.carriers().filter(|of| of.is_waited_for());
         let last = waited.map(|of| of.ended).max();
@@ -491,7 +497,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
                     replay.relied = true;
                 }
             }
-            return Some(Told::Resumed {
+            return Some(ContinuityEvent::Resumed {
                 recovered: open.recovered,
             });
         };
@@ -516,7 +522,7 @@ impl<L: Copy + Eq, S: AsRef<[Slot<L>]> + AsMut<[Slot<L>]>> Continuity<L, S> {
 /// What an input moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Moved {
+pub enum Advance {
     /// Nothing of a replay.
     Live,
     /// A live event, by which the replay is known to have ended before.

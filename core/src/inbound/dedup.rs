@@ -11,22 +11,23 @@
 //! judged when a list is due, and an entry for which it has not waits in a later one.
 
 mod entry;
-mod hashes;
-mod lists;
+mod expiry;
+mod hash;
 #[cfg(feature = "alloc")]
 mod looks;
-mod shares;
+mod quota;
 
 use core::hint::black_box;
 
-pub use self::entry::{EntryRef, Full, NewEntry, SignatureKey};
-use self::hashes::{Hashes, prefix};
-use self::lists::{FREE_BACK, FREE_FRONT, Lists, WAITING, grains};
-pub use self::shares::SHARES;
-use self::shares::Shares;
+pub use self::entry::{DedupFull, EntryRef, NewEntry, SignatureKey};
+use self::expiry::{ExpiryLists, FREE_BACK, FREE_FRONT, WAITING, grains};
+use self::hash::{Hashes, prefix};
+use self::quota::PublisherQuota;
+pub use self::quota::SHARES;
 use crate::collections::growth::Growth;
-pub use crate::collections::hash_index::{Group, groups_for};
-use crate::collections::hash_index::{Index, LOAD, MOST, Place};
+pub use crate::collections::hash_index::{Bucket, buckets_for};
+use crate::collections::hash_index::{HashKey, LOAD, MOST, RawIndex};
+pub use crate::deprecated::dedup::*;
 use crate::id::PublicationHash;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
@@ -62,7 +63,7 @@ const BY_SIGNATURE: usize = 1;
 /// One place of a dedup's storage, 64 bytes. With its part of the index, an entry takes 75. (Not aligned to cache lines: allocators extend
 /// such vectors by copying.)
 #[derive(Clone, Debug)]
-pub struct Slot {
+pub struct DedupSlot {
     /// What the entry is found by, in each index.
     keys: [[u64; 2]; 2],
     until: WallMs,
@@ -74,7 +75,7 @@ pub struct Slot {
     mark: u32,
 }
 
-impl Slot {
+impl DedupSlot {
     /// A slot that was never used.
     pub const EMPTY: Self = Self {
         keys: [[0; 2]; 2],
@@ -91,7 +92,7 @@ impl Slot {
     }
 }
 
-impl Default for Slot {
+impl Default for DedupSlot {
     fn default() -> Self {
         Self::EMPTY
     }
@@ -99,18 +100,19 @@ impl Default for Slot {
 
 /// A dedup on the heap.
 #[cfg(feature = "alloc")]
-pub type HeapDedup = Dedup<alloc::vec::Vec<Slot>, alloc::vec::Vec<Group>, alloc::vec::Vec<u32>>;
+pub type HeapDedup =
+    Dedup<alloc::vec::Vec<DedupSlot>, alloc::vec::Vec<Bucket>, alloc::vec::Vec<u32>>;
 
 /// The memory of one client or station. See the module's text.
 ///
 /// `S` are the entries, `I` the index, `C` counters for the publishers' shares. Getters and looking up take no time; commands take both clocks.
 ///
 /// ```
-/// use tidings::inbound::dedup::{Dedup, Group, NewEntry, Slot, groups_for};
+/// use tidings::inbound::dedup::{Dedup, Bucket, NewEntry, DedupSlot, buckets_for};
 /// use tidings::{Instant, Now, PublicationHash, Seed, WallMs};
 ///
-/// let slots: [Slot; 8] = [const { Slot::EMPTY }; 8];
-/// let groups: [Group; groups_for(8)] = [const { Group::EMPTY }; groups_for(8)];
+/// let slots: [DedupSlot; 8] = [const { DedupSlot::EMPTY }; 8];
+/// let groups: [Bucket; buckets_for(8)] = [const { Bucket::EMPTY }; buckets_for(8)];
 /// let mut dedup = Dedup::new(slots, groups, [0u32; 2], &mut Seed::new([7; 32]).fork("dedup"));
 /// let now = Now::new(Instant::ORIGIN, WallMs::new(1_000));
 /// let id = PublicationHash::new([9; 48]);
@@ -126,13 +128,13 @@ pub type HeapDedup = Dedup<alloc::vec::Vec<Slot>, alloc::vec::Vec<Group>, alloc:
 pub struct Dedup<S, I, C> {
     slots: S,
     room: Growth<S>,
-    index: Index<I, 2>,
-    shares: Shares<C>,
+    index: RawIndex<I, 2>,
+    shares: PublisherQuota<C>,
     hashes: Hashes,
     /// Slots in use, from the first on.
     used: usize,
     len: usize,
-    lists: Lists,
+    lists: ExpiryLists,
     /// The grain whose list is due or next.
     grain: u64,
     /// The latest time seen.
@@ -155,8 +157,8 @@ impl HeapDedup {
         Self::build(
             alloc::vec::Vec::new(),
             Growth::heap(capacity),
-            Index::heap(capacity),
-            Shares::heap(shares),
+            RawIndex::heap(capacity),
+            PublisherQuota::heap(shares),
             rng,
         )
     }
@@ -164,25 +166,25 @@ impl HeapDedup {
 
 impl<S, I, C> Dedup<S, I, C>
 where
-    S: AsRef<[Slot]> + AsMut<[Slot]>,
-    I: AsRef<[Group]> + AsMut<[Group]>,
+    S: AsRef<[DedupSlot]> + AsMut<[DedupSlot]>,
+    I: AsRef<[Bucket]> + AsMut<[Bucket]>,
     C: AsRef<[u32]> + AsMut<[u32]>,
 {
-    /// As many entries as there are slots, 2^24 at most, if there are [`groups_for`] as many groups, else as many as the groups suit. `counts` are zeros, of
+    /// As many entries as there are slots, 2^24 at most, if there are [`buckets_for`] as many groups, else as many as the groups suit. `counts` are zeros, of
     /// which a power of two is used, 65,536 at most: the more, the fewer publishers share one. With no counter at all no publisher is held to
     /// its quarter.
     pub fn new(slots: S, groups: I, counts: C, rng: &mut Rng) -> Self {
         let suited = groups.as_ref().len() / 2 * LOAD;
         let room = Growth::fixed(slots.as_ref().len().min(suited).min(MOST));
-        let index = Index::new(groups, room.max);
-        Self::build(slots, room, index, Shares::new(counts), rng)
+        let index = RawIndex::new(groups, room.max);
+        Self::build(slots, room, index, PublisherQuota::new(counts), rng)
     }
 
     fn build(
         slots: S,
         room: Growth<S>,
-        index: Index<I, 2>,
-        shares: Shares<C>,
+        index: RawIndex<I, 2>,
+        shares: PublisherQuota<C>,
         rng: &mut Rng,
     ) -> Self {
         Self {
@@ -193,7 +195,7 @@ where
             hashes: Hashes::new(rng),
             used: 0,
             len: 0,
-            lists: Lists::EMPTY,
+            lists: ExpiryLists::EMPTY,
             grain: 0,
             mono: Instant::ORIGIN,
             room_hand: 0,
@@ -229,8 +231,8 @@ where
     /// its entry as it is: a repeat is no new sighting.
     ///
     /// # Errors
-    /// [`Full`]; nothing changed but that ended entries may have gone.
-    pub fn commit(&mut self, now: Now, new: NewEntry<'_>) -> Result<EntryRef, Full> {
+    /// [`DedupFull`]; nothing changed but that ended entries may have gone.
+    pub fn commit(&mut self, now: Now, new: NewEntry<'_>) -> Result<EntryRef, DedupFull> {
         let keys = [prefix(new.id), new.signature.0];
         let hashes = self.reach(keys);
         match self.lookup_rare(BY_ID, hashes[BY_ID], keys[BY_ID]) {
@@ -244,12 +246,21 @@ where
 
     /// [`commit`](Self::commit) of a publication that was looked up since anything was remembered, and is not known.
     #[cfg(feature = "alloc")]
-    pub(crate) fn commit_new(&mut self, now: Now, new: NewEntry<'_>) -> Result<EntryRef, Full> {
+    pub(crate) fn commit_new(
+        &mut self,
+        now: Now,
+        new: NewEntry<'_>,
+    ) -> Result<EntryRef, DedupFull> {
         let hashes = self.reach([prefix(new.id), new.signature.0]);
         self.add(now, new, hashes)
     }
 
-    fn add(&mut self, now: Now, new: NewEntry<'_>, hashes: [u64; 2]) -> Result<EntryRef, Full> {
+    fn add(
+        &mut self,
+        now: Now,
+        new: NewEntry<'_>,
+        hashes: [u64; 2],
+    ) -> Result<EntryRef, DedupFull> {
         let id = prefix(new.id);
         debug_assert!(self.find(BY_ID, id).is_none(), "it was looked up");
         self.mono = self.mono.max(now.mono);
@@ -265,13 +276,13 @@ where
             self.end_due(now, SWEPT_WHEN_FULL);
         }
         if self.len == self.room.max {
-            return Err(Full::Table);
+            return Err(DedupFull::Table);
         }
         if self.len > self.room.max / 2 && self.holds_its_share(new.signature) {
-            return Err(Full::Share);
+            return Err(DedupFull::Share);
         }
         let Some(index) = self.take_slot() else {
-            return Err(Full::Table);
+            return Err(DedupFull::Table);
         };
         self.adapt_index();
         let slot = &mut self.slots.as_mut()[index as usize];
@@ -363,18 +374,18 @@ where
 
     /// Looks at `budget` slots, from where it stopped last, and forgets the entries that are `covered(tag, seq)` by something else the caller
     /// remembers, such as a lane's edge, besides those whose life is over. Answers how many went. For when [`commit`](Self::commit) said `full` to
-    /// a publication with this signature: after [`Full::Share`] none goes but those of its publisher and of whoever shares its counter.
+    /// a publication with this signature: after [`DedupFull::Share`] none goes but those of its publisher and of whoever shares its counter.
     pub fn make_room(
         &mut self,
         now: Now,
-        full: Full,
+        full: DedupFull,
         signature: SignatureKey,
         budget: usize,
         mut covered: impl FnMut(u32, u64) -> bool,
     ) -> usize {
         let before = self.len;
         self.end_due(now, budget);
-        let own = (full == Full::Share).then(|| self.shares.of(signature.0));
+        let own = (full == DedupFull::Share).then(|| self.shares.of(signature.0));
         for _ in 0..budget.min(self.used) {
             if self.room_hand >= self.used {
                 self.room_hand = 0;
@@ -432,7 +443,7 @@ where
         held.is_some_and(|held| held as usize >= self.room.max.div_ceil(4))
     }
 
-    fn slot(&self, entry: EntryRef) -> Option<&Slot> {
+    fn slot(&self, entry: EntryRef) -> Option<&DedupSlot> {
         let slots = &self.slots.as_ref()[..self.used];
         let slot = slots.get(entry.index as usize)?;
         (slot.mark == entry.mark && slot.holds_entry()).then_some(slot)
@@ -452,18 +463,18 @@ where
     }
 
     #[inline(always)]
-    fn lookup(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &Slot)> {
+    fn lookup(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &DedupSlot)> {
         let slots = self.slots.as_ref();
         let is_it = move |index| is_it(slots, which, key, index);
-        self.index.find(Place { which, hash }, is_it)
+        self.index.find(HashKey { which, hash }, is_it)
     }
 
     /// The same, of what mostly is new.
     #[inline(always)]
-    fn lookup_rare(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &Slot)> {
+    fn lookup_rare(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &DedupSlot)> {
         let slots = self.slots.as_ref();
         let is_it = move |index| is_it(slots, which, key, index);
-        self.index.find_rare(Place { which, hash }, is_it)
+        self.index.find_rare(HashKey { which, hash }, is_it)
     }
 
     /// Reads where these keys are, or will be, in the indexes, and answers their hashes. Nothing waits for what is read, so that a line is on its way from memory while the
@@ -541,9 +552,9 @@ where
         }
         let index = self.used;
         let marks = self.marks_used;
-        *self.slots.as_mut().get_mut(index)? = Slot {
+        *self.slots.as_mut().get_mut(index)? = DedupSlot {
             mark: marks,
-            ..Slot::EMPTY
+            ..DedupSlot::EMPTY
         };
         self.used += 1;
         Some(index as u32)
@@ -583,15 +594,20 @@ where
 
 /// The slot of that number, if it has this key.
 #[inline]
-fn is_it(slots: &[Slot], which: usize, key: [u64; 2], index: u32) -> Option<(u32, &Slot)> {
+fn is_it(
+    slots: &[DedupSlot],
+    which: usize,
+    key: [u64; 2],
+    index: u32,
+) -> Option<(u32, &DedupSlot)> {
     let slot = slots.get(index as usize)?;
     (slot.keys[which] == key).then_some((index, slot))
 }
 
 /// The places of both hashes of one entry.
 #[inline]
-fn both([id, signature]: [u64; 2]) -> [Place; 2] {
-    [(BY_ID, id), (BY_SIGNATURE, signature)].map(|(which, hash)| Place { which, hash })
+fn both([id, signature]: [u64; 2]) -> [HashKey; 2] {
+    [(BY_ID, id), (BY_SIGNATURE, signature)].map(|(which, hash)| HashKey { which, hash })
 }
 
 #[cfg(test)]

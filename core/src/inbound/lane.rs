@@ -6,42 +6,44 @@
 
 mod clash;
 #[cfg(feature = "alloc")]
-mod fold;
-mod follow;
-mod item;
+mod compact;
+mod epochs;
+mod gap_clock;
+mod idle;
+mod latest;
 mod newest;
-mod notes;
+mod notices;
 mod pair;
-mod rest;
-mod still;
+mod types;
 
-use super::guess::Guess;
-use super::latest::Latest;
-pub use super::order::{Admit, Front, Slot};
-use super::order::{Left, MISSING, Order, Untold};
-use super::ranges::Ranges;
+use super::epoch_guess::EpochGuess;
+use super::order::{EpochSummary, MISSING, Order, Unreported};
+pub use super::order::{Front, OfferResult, OrderSlot};
+use crate::collections::RangeSet;
+pub use crate::deprecated::lane::*;
 use crate::time::{Instant, Now, WallMs, soonest};
-use clash::{Clash, Clashes};
+use clash::{Conflict, Conflicts};
 #[cfg(feature = "alloc")]
-pub(crate) use fold::Folded;
-pub use item::{LaneConfig, LaneItem, LaneStats, Mode, Offer};
-use notes::{Note, Notes};
-use pair::Pair;
+pub(crate) use compact::CompactLane;
+use gap_clock::GapClock;
 #[cfg(feature = "alloc")]
-pub(crate) use rest::Reach;
-pub use rest::{REST_AFTER, Resting};
-use still::Still;
+pub(crate) use idle::Coverage;
+pub use idle::{IdleLane, REST_AFTER};
+pub use latest::{LatestDecision, LatestFilter};
+use notices::{LaneNotice, NoticeQueue};
+use pair::DuplicatePublisher;
+pub use types::{LaneConfig, LaneItem, LaneStats, Mode, Offer};
 
 /// An epoch that began this much after the subscription was first accepted is followed from its number 1.
 const JOIN_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 /// Notices that the first fact of an epoch may cause: `Restarted`, or `Resynced`, and `TwoCounters`; and an episode that opens or ends.
 const NOTES_PER_CALL: usize = 3;
 
-type Missing = Ranges<MISSING>;
+type Missing = RangeSet<MISSING>;
 
 /// An epoch that is followed; its order has the same index.
 #[derive(Clone, Copy, Debug)]
-struct Followed {
+struct TrackedEpoch {
     epoch: u64,
     heard: Instant,
 }
@@ -49,7 +51,7 @@ struct Followed {
 /// Where the next item is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    Note,
+    LaneNotice,
     Order(usize),
 }
 
@@ -68,17 +70,17 @@ enum Source {
 pub struct Lane<T, S> {
     config: LaneConfig,
     orders: [Order<T, S>; 2],
-    followed: [Option<Followed>; 2],
+    followed: [Option<TrackedEpoch>; 2],
     /// The epoch that was replaced last.
-    replaced: Option<(u64, Left)>,
+    replaced: Option<(u64, EpochSummary)>,
     /// The greatest epoch that was replaced and forgotten; 0 where there was none.
     lost: u64,
-    latest: Latest,
-    guess: Guess,
-    pair: Pair,
-    clashes: Clashes,
-    notes: Notes,
-    still: Still,
+    latest: LatestFilter,
+    guess: EpochGuess,
+    pair: DuplicatePublisher,
+    clashes: Conflicts,
+    notes: NoticeQueue,
+    still: GapClock,
     place: u64,
     clock: Instant,
     heard: Instant,
@@ -91,7 +93,7 @@ pub struct Lane<T, S> {
     front: Option<Source>,
 }
 
-impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
+impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
     /// A lane over slots for its two epochs: for the facts of each, at least one, and as many for what is given up before them.
     pub fn new(slots: [[S; 2]; 2], config: LaneConfig) -> Self {
         let order = config.order();
@@ -105,12 +107,12 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
             followed: [None; 2],
             replaced: None,
             lost: 0,
-            latest: Latest::default(),
-            guess: Guess::new(config.sparse),
-            pair: Pair::default(),
-            clashes: Clashes::default(),
-            notes: Notes::default(),
-            still: Still::default(),
+            latest: LatestFilter::default(),
+            guess: EpochGuess::new(config.sparse),
+            pair: DuplicatePublisher::default(),
+            clashes: Conflicts::default(),
+            notes: NoticeQueue::default(),
+            still: GapClock::default(),
             place: 0,
             clock: Instant::ORIGIN,
             heard: Instant::ORIGIN,
@@ -126,20 +128,20 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
     /// Offers a verified fact that dedup has not seen.
     ///
     /// `Busy` means that something must be handed out first; the fact has then changed nothing.
-    pub fn offer(&mut self, now: Now, offer: Offer, item: T) -> Admit<T> {
+    pub fn offer(&mut self, now: Now, offer: Offer, item: T) -> OfferResult<T> {
         self.advance(now.mono);
         let straight = self.straight(&offer);
         let admit = match straight {
             Some(index) => self.put(index, offer.epoch, &offer, item),
             None => self.judge(&offer, item),
         };
-        if !matches!(admit, Admit::Busy(_)) {
+        if !matches!(admit, OfferResult::Busy(_)) {
             self.heard = self.clock;
             self.until = self.until.max(offer.until);
         }
         match admit {
-            Admit::Conflict(_) => self.stats.conflicts += 1,
-            Admit::Duplicate(_) => self.stats.duplicates += 1,
+            OfferResult::Conflict(_) => self.stats.conflicts += 1,
+            OfferResult::Duplicate(_) => self.stats.duplicates += 1,
             _ => (),
         }
         match straight {
@@ -215,7 +217,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
     #[inline]
     pub fn poll(&mut self) -> Option<LaneItem<T>> {
         let item = match self.front? {
-            Source::Note => self.notes.pop().map(LaneItem::from),
+            Source::LaneNotice => self.notes.pop().map(LaneItem::from),
             Source::Order(index) => self.orders[index].poll().map(LaneItem::from),
         };
         // What is handed out was decided: no deadline hangs on it.
@@ -226,7 +228,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
     /// The fact that `poll` would hand out; `None` when there is nothing or a notice comes first.
     pub fn front(&mut self) -> Option<Front<'_, T>> {
         match self.front? {
-            Source::Note => None,
+            Source::LaneNotice => None,
             Source::Order(index) => self.orders[index].front(),
         }
     }
@@ -246,17 +248,17 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
 
     /// The edges, with what below them was neither delivered nor told of.
     #[cfg(feature = "alloc")]
-    pub(crate) fn reaches(&self) -> [Option<Reach>; 2] {
+    pub(crate) fn reaches(&self) -> [Option<Coverage>; 2] {
         let mut index = 0;
         self.edges().map(|edge| {
             let order = &self.orders[index];
             index += 1;
             let (epoch, edge) = edge?;
             let untold = match self.config.mode {
-                Mode::LatestOnly => Untold::new(0),
+                Mode::LatestOnly => Unreported::new(0),
                 _ => order.untold(),
             };
-            Some(Reach {
+            Some(Coverage {
                 epoch,
                 edge,
                 untold,
@@ -340,11 +342,11 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
         self.orders[index].is_next(offer.seq).then_some(index)
     }
 
-    fn judge(&mut self, offer: &Offer, item: T) -> Admit<T> {
+    fn judge(&mut self, offer: &Offer, item: T) -> OfferResult<T> {
         if offer.anycast {
             return self
                 .pass(offer.epoch, offer.seq, item)
-                .map_or_else(Admit::Busy, |()| Admit::Taken);
+                .map_or_else(OfferResult::Busy, |()| OfferResult::Taken);
         }
         let epoch = self.epoch_of(offer.epoch, offer.seq);
         if self.config.mode == Mode::LatestOnly {
@@ -352,26 +354,28 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
         }
         match self.follow(epoch) {
             Some(index) => self.put(index, epoch, offer, item),
-            None => Admit::Busy(item),
+            None => OfferResult::Busy(item),
         }
     }
 
     /// Offers a fact to the order of its epoch.
     #[inline]
-    fn put(&mut self, index: usize, epoch: u64, offer: &Offer, item: T) -> Admit<T> {
+    fn put(&mut self, index: usize, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
         let at = self.still.at(self.clock);
         let (seq, copy_possible) = (offer.seq, offer.copy_possible);
         if self.orders[index].costs_untold(seq) {
             if !self.orders[index].has_room() || !self.has_notes(1) {
-                return Admit::Busy(item);
+                return OfferResult::Busy(item);
             }
-            self.note(Note::Resynced { epoch });
+            self.note(LaneNotice::Resynced { epoch });
         }
         let admit = self.with_order(index, |order| order.offer(at, seq, copy_possible, item));
         match admit {
-            Admit::Busy(item) => return Admit::Busy(item),
-            Admit::Conflict(item) if !self.can_clash(epoch) => return Admit::Busy(item),
-            Admit::Conflict(_) => self.note_clash(epoch, seq),
+            OfferResult::Busy(item) => return OfferResult::Busy(item),
+            OfferResult::Conflict(item) if !self.can_clash(epoch) => {
+                return OfferResult::Busy(item);
+            }
+            OfferResult::Conflict(_) => self.note_clash(epoch, seq),
             _ => (),
         }
         self.heard_from(index, seq, offer.replayed);
@@ -409,7 +413,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
             && self.has_notes(1)
         {
             self.pair.set_told();
-            self.note(Note::TwoCounters { epoch });
+            self.note(LaneNotice::TwoCounters { epoch });
         }
     }
 
@@ -432,11 +436,11 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
         Some(clash.told().into())
     }
 
-    fn end_clash(&mut self, clash: Clash) {
+    fn end_clash(&mut self, clash: Conflict) {
         self.note(clash.told());
     }
 
-    fn note(&mut self, note: Note) {
+    fn note(&mut self, note: LaneNotice) {
         let place = self.next_place();
         self.notes.push(place, note);
     }
@@ -493,7 +497,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
     #[inline]
     fn aim(&mut self) {
         let places = [
-            (self.notes.front_place(), Source::Note),
+            (self.notes.front_place(), Source::LaneNotice),
             (self.orders[0].front_place(), Source::Order(0)),
             (self.orders[1].front_place(), Source::Order(1)),
         ];
@@ -507,13 +511,17 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
 }
 
 #[cfg(feature = "alloc")]
-impl<T> Lane<T, alloc::vec::Vec<Option<Slot<T>>>> {
+impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     /// A lane whose slots are allocated when a second fact waits.
     pub fn growing(config: LaneConfig) -> Self {
         let order = config.order();
         Self::over([Order::growing(order), Order::growing(order)], config)
     }
 }
+
+#[cfg(feature = "alloc")]
+#[allow(unused_imports, reason = "temporary alias")]
+pub(crate) use {CompactLane as Folded, Coverage as Reach};
 
 #[cfg(test)]
 mod tests;

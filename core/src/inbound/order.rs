@@ -4,23 +4,25 @@
 //! fact is a copy (dedup), which epoch it belongs to (`lane`), when a given-out fact is opened. Believes: mono. Bounded by: its slots,
 //! `max_held` facts behind a gap, 16 ranges of missing numbers, 8 epochs that wait; no number a publisher chooses becomes a loop or a list.
 
-mod aside;
+mod buffer;
 mod epochs;
-mod item;
-mod steps;
+mod out_of_order;
+mod release;
+mod types;
 
-use super::held::Held;
-use super::ranges::Ranges;
+use crate::collections::RangeSet;
+pub use crate::deprecated::order::*;
 use crate::time::Instant;
-#[cfg(feature = "alloc")]
-pub(crate) use aside::UNTOLD;
-use aside::{Aside, Rare};
-pub(crate) use aside::{MISSING, Untold};
+use buffer::ReorderBuffer;
 #[cfg(test)]
 pub(crate) use epochs::EPOCHS;
-pub(crate) use item::Left;
-pub use item::{Admit, Front, OrderConfig, Release, Slot};
-use item::{Body, Gap, Tail};
+#[cfg(feature = "alloc")]
+pub(crate) use out_of_order::MAX_UNREPORTED;
+use out_of_order::{Lazy, OutOfOrder};
+pub(crate) use out_of_order::{MISSING, Unreported};
+pub(crate) use types::EpochSummary;
+use types::{Body, Gap, Tail};
+pub use types::{Front, OfferResult, OrderConfig, OrderSlot, Release};
 
 /// One epoch of one publisher on one topic.
 ///
@@ -66,19 +68,19 @@ pub struct Order<T, S> {
     timeout: u64,
     /// Where what is known of missing numbers begins, until something is aside.
     floor: u64,
-    aside: Aside<T, S>,
+    aside: Lazy<T, S>,
 }
 
-impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
+impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<T, S> {
     /// An order over slots for facts, of which there must be at least one, and as many for what is given up before them. It begins in epoch 0 and
     /// may be joined in the middle.
     pub fn new(slots: [S; 2], config: OrderConfig) -> Self {
-        let queues = slots.map(Held::new);
-        let [facts, gaps] = queues.each_ref().map(Held::capacity);
-        Self::over(Aside::new(queues), facts.min(gaps), config)
+        let queues = slots.map(ReorderBuffer::new);
+        let [facts, gaps] = queues.each_ref().map(ReorderBuffer::capacity);
+        Self::over(Lazy::new(queues), facts.min(gaps), config)
     }
 
-    fn over(aside: Aside<T, S>, capacity: usize, config: OrderConfig) -> Self {
+    fn over(aside: Lazy<T, S>, capacity: usize, config: OrderConfig) -> Self {
         let mut order = Self {
             edge: 0,
             next: None,
@@ -134,7 +136,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
         self.epoch = epoch;
         (self.has_vouched, self.has_begun, self.edge) = (false, at_one, 0);
         self.anew = false;
-        self.know(Ranges::new(u64::from(at_one)), Ranges::new(0));
+        self.know(RangeSet::new(u64::from(at_one)), RangeSet::new(0));
         true
     }
 
@@ -153,8 +155,8 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
     pub(crate) fn begin_after(
         &mut self,
         epoch: u64,
-        left: &Left,
-        missing: Ranges<MISSING>,
+        left: &EpochSummary,
+        missing: RangeSet<MISSING>,
     ) -> bool {
         let begun = self.begin(epoch, false);
         if begun {
@@ -167,12 +169,12 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
     }
 
     /// Lets go of all that is held, its holes as `Skipped`, and says what is known then; nothing where no fact came.
-    pub(crate) fn leave(&mut self) -> Option<Left> {
+    pub(crate) fn leave(&mut self) -> Option<EpochSummary> {
         self.queue_next();
         while self.held > 0 {
             self.pass_head_gap();
         }
-        Some(Left {
+        Some(EpochSummary {
             edge: self.edge()?,
             untold: self.untold(),
             vouched: self.has_vouched.then_some(self.vouched),
@@ -183,24 +185,30 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
     /// Offers a fact. `copy_possible` says that dedup may have forgotten a delivered fact at or below the edge before its time; what
     /// is offered there is then a duplicate unless its number is known to be missing.
     #[inline]
-    pub fn offer(&mut self, now: Instant, seq: u64, copy_possible: bool, item: T) -> Admit<T> {
+    pub fn offer(
+        &mut self,
+        now: Instant,
+        seq: u64,
+        copy_possible: bool,
+        item: T,
+    ) -> OfferResult<T> {
         if self.is_next(seq) && self.is_idle() && !self.outdated && !(copy_possible && self.anew) {
             self.clock = self.clock.max(now);
             self.advance_to(seq);
             self.next_place();
             self.next = Some(item);
-            return Admit::Taken;
+            return OfferResult::Taken;
         }
         self.judge(now, seq, copy_possible, item)
     }
 
     #[inline(never)]
-    fn judge(&mut self, now: Instant, seq: u64, copy_possible: bool, item: T) -> Admit<T> {
+    fn judge(&mut self, now: Instant, seq: u64, copy_possible: bool, item: T) -> OfferResult<T> {
         self.handle_timeout(now);
         if copy_possible && self.anew {
             return match self.close(now, seq) {
-                true => Admit::Duplicate(item),
-                false => Admit::Busy(item),
+                true => OfferResult::Duplicate(item),
+                false => OfferResult::Busy(item),
             };
         }
         if self.is_covered(seq) {
@@ -208,30 +216,30 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
         }
         match self.slot_of(seq).map(|slot| &slot.body) {
             Some(Body::Closed(_)) => return self.fill(seq, item),
-            Some(_) => return Admit::Conflict(item),
+            Some(_) => return OfferResult::Conflict(item),
             None => (),
         }
         if !self.as_arrives {
             if self.free() == 0 {
-                return Admit::Busy(item);
+                return OfferResult::Busy(item);
             }
             self.hold(seq, Body::fact(item));
         } else if self.is_next(seq) {
             if let Err(item) = self.push_ready(self.epoch, seq, self.outdated, item) {
-                return Admit::Busy(item);
+                return OfferResult::Busy(item);
             }
             self.step_to(seq);
         } else {
             if self.free() < 2 {
-                return Admit::Busy(item);
+                return OfferResult::Busy(item);
             }
             if let Err(item) = self.push_ready(self.epoch, seq, self.outdated, item) {
-                return Admit::Busy(item);
+                return OfferResult::Busy(item);
             }
             self.hold(seq, Body::GONE);
         }
         self.settle();
-        Admit::Taken
+        OfferResult::Taken
     }
 
     /// A verified fact with this number was refused or dropped, which its own counter or notice accounts for: the order passes over
@@ -408,20 +416,20 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
     /// What became of the number was told: it was delivered, skipped or closed. What is missing below where the order was joined was not.
     #[cfg(feature = "alloc")]
     pub(crate) fn is_told(&self, seq: u64) -> bool {
-        let untold = |rare: &Rare<T, S>| rare.untold.contains(seq);
+        let untold = |rare: &OutOfOrder<T, S>| rare.untold.contains(seq);
         self.is_covered(seq) && !self.aside.get().is_some_and(untold)
     }
 
     /// What of the numbers up to the edge was neither delivered nor told of.
-    pub(crate) fn untold(&self) -> Untold {
-        let none = Ranges::new(0);
+    pub(crate) fn untold(&self) -> Unreported {
+        let none = RangeSet::new(0);
         self.aside.get().map_or(none, |rare| rare.untold)
     }
 
     /// A fact with this number would be late, and cost what is known of the numbers nobody was told of.
     #[inline]
     pub(crate) fn costs_untold(&self, seq: u64) -> bool {
-        let costs = |rare: &Rare<T, S>| rare.untold.costs_one(seq);
+        let costs = |rare: &OutOfOrder<T, S>| rare.untold.costs_one(seq);
         self.is_covered(seq) && self.aside.get().is_some_and(costs)
     }
 
@@ -491,7 +499,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
         self.anew = false;
         match joined {
             true => self.join_at(begins),
-            false => self.know(Ranges::new(begins), Ranges::new(0)),
+            false => self.know(RangeSet::new(begins), RangeSet::new(0)),
         }
     }
 
@@ -515,7 +523,7 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
 
     /// The lowest number of which it is known whether it is missing.
     pub(crate) fn floor(&self) -> u64 {
-        self.aside.get().map_or(self.floor, Rare::floor)
+        self.aside.get().map_or(self.floor, OutOfOrder::floor)
     }
 
     /// What leaves from now on is late, or not.
@@ -569,14 +577,18 @@ impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Order<T, S> {
 }
 
 #[cfg(feature = "alloc")]
-impl<T> Order<T, alloc::vec::Vec<Option<Slot<T>>>> {
+impl<T> Order<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     /// An order that allocates when something is missing or a second fact waits, so that one in order whose owner drains allocates
     /// nothing. At most `max_held` slots, and one more.
     pub fn growing(config: OrderConfig) -> Self {
         let capacity = config.max_held.max(1).saturating_add(1);
-        Self::over(Aside::later(Held::growing), capacity, config)
+        Self::over(Lazy::later(ReorderBuffer::growing), capacity, config)
     }
 }
+
+#[cfg(feature = "alloc")]
+#[allow(unused_imports, reason = "temporary alias")]
+pub(crate) use {MAX_UNREPORTED as UNTOLD, Unreported as Untold};
 
 #[cfg(test)]
 pub(super) mod tests;

@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::rng::{Rng, Seed};
+use crate::{LinkId, NodeId, RealmId, RunId};
 
 fn rng() -> Rng {
     Seed::new([3; 32]).fork("table")

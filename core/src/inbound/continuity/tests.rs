@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::RunId;
 
-type Machine = Continuity<u16, Vec<Slot<u16>>>;
+type Machine = Continuity<u16, Vec<CarrierSlot<u16>>>;
 
 fn at(millis: u64) -> Now {
     Now::new(
@@ -57,13 +57,13 @@ fn no_slot_carries_nothing_and_panics_nowhere() {
 
 #[test]
 fn it_lives_in_an_array() {
-    let mut one: Continuity<u16, [Slot<u16>; 1]> = Continuity::new([None]);
+    let mut one: Continuity<u16, [CarrierSlot<u16>; 1]> = Continuity::new([None]);
     let plain = accepted(5, 1, 1, Resume::None, position(1, 3));
     assert_eq!(one.handle_accepted(at(6), plain), None);
     let told = one.handle_ended(at(9), 1, CloseReason::Io);
     assert_eq!(
         told,
-        Some(Told::Interrupted {
+        Some(ContinuityEvent::Interrupted {
             from: at(5).wall,
             reason: CloseReason::Io
         })
@@ -94,7 +94,7 @@ fn a_window_that_began_in_an_earlier_run_is_told_by_the_wall_of_now() {
         let (.., from) = taken.pop().expect("the one taken over");
         assert_eq!(from.since(at(0).wall), begins, "kept on");
         let expired = accepted(6000, 1, 1, Resume::Expired, position(2, 1));
-        let Some(Told::Gap { from, to, .. }) = one.handle_accepted(now, expired) else {
+        let Some(ContinuityEvent::Gap { from, to, .. }) = one.handle_accepted(now, expired) else {
             panic!("it cannot go on");
         };
         assert_eq!((from.since(at(0).wall), to), (begins, now.wall));
@@ -180,16 +180,16 @@ proptest! {
             prop_assert!(told.len() <= 1 || waited);
             for told in told {
                 match told {
-                    Told::Interrupted { from, .. } => {
+                    ContinuityEvent::Interrupted { from, .. } => {
                         prop_assert!(!interrupted, "one interruption at a time");
                         prop_assert!(from <= at(now).wall);
                         interrupted = true;
                     }
-                    Told::Resumed { .. } => {
+                    ContinuityEvent::Resumed { .. } => {
                         prop_assert!(interrupted, "what goes on was interrupted");
                         interrupted = false;
                     }
-                    Told::Gap { from, to, .. } => {
+                    ContinuityEvent::Gap { from, to, .. } => {
                         prop_assert!(from <= to && to <= at(now).wall);
                         let Step::Accept { station, .. } = step else {
                             // A deadline ends an interruption, or tells of a mesh that is lost while another carries.

@@ -36,7 +36,7 @@ pub struct NewEntry<'a> {
 /// Why a publication could not be remembered. Nothing changed; [`Dedup::make_room`](super::Dedup::make_room) may help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Full {
+pub enum DedupFull {
     /// More than half of the table is full and this publisher, with those that share its counter, holds a quarter of it: only their own
     /// entries make room for it.
     Share,
@@ -44,7 +44,7 @@ pub enum Full {
     Table,
 }
 
-impl fmt::Display for Full {
+impl fmt::Display for DedupFull {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Share => "the publisher holds its quarter of the dedup table",
@@ -53,4 +53,4 @@ impl fmt::Display for Full {
     }
 }
 
-impl core::error::Error for Full {}
+impl core::error::Error for DedupFull {}

@@ -3,7 +3,7 @@
 //! Decides: nothing; as `check` and `check_signature`, and how long the entry lives at once. Leaves to others: all of it (the dedup). Believes:
 //! no clock. Bounded by: one lookup.
 
-use super::hashes::prefix;
+use super::hash::prefix;
 use super::{BY_ID, BY_SIGNATURE, HeapDedup, SignatureKey};
 use crate::id::PublicationHash;
 use crate::time::WallMs;

@@ -3,7 +3,7 @@ use std::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::shares::share_of;
+use super::quota::share_of;
 use super::*;
 use crate::rng::{Rng, Seed};
 
@@ -47,8 +47,8 @@ fn of(publisher: u64, id: &PublicationHash, n: u64, tag: u32) -> NewEntry<'_> {
 
 fn fixed(slots: usize, shares: usize) -> HeapDedup {
     Dedup::new(
-        (0..slots).map(|_| Slot::EMPTY).collect(),
-        (0..groups_for(slots)).map(|_| Group::EMPTY).collect(),
+        (0..slots).map(|_| DedupSlot::EMPTY).collect(),
+        (0..buckets_for(slots)).map(|_| Bucket::EMPTY).collect(),
         (0..shares).map(|_| 0).collect(),
         &mut rng(),
     )
@@ -56,7 +56,7 @@ fn fixed(slots: usize, shares: usize) -> HeapDedup {
 
 #[test]
 fn an_entry_takes_75_bytes_all_in() {
-    assert_eq!((size_of::<Slot>(), size_of::<Group>()), (64, 64));
+    assert_eq!((size_of::<DedupSlot>(), size_of::<Bucket>()), (64, 64));
     let entries = 120_000;
     let mut dedup = HeapDedup::with_capacity(entries, 1000, &mut rng());
     for n in 0..entries as u64 {
@@ -85,7 +85,7 @@ fn the_capacity_is_exact() {
             assert_eq!((dedup.len(), dedup.fill()), (capacity, 100));
             let more = id(99);
             let refused = dedup.commit(now(0, 100), entry(&more, 99, 200, 0));
-            assert_eq!(refused, Err(Full::Table));
+            assert_eq!(refused, Err(DedupFull::Table));
             assert!(dedup.check(&more).is_none() && dedup.check_signature(signature(99)).is_none());
             assert!((0..capacity as u64).all(|n| dedup.check(&id(n)).is_some()));
             // Their time is over: one more finds room without being asked twice.
@@ -170,14 +170,14 @@ fn over_half_full_nobody_holds_more_than_a_quarter() {
         assert_eq!(commit(0, n, n as u32), None, "{n}");
     }
     for tag in 9..20 {
-        assert_eq!(commit(0, 50, tag), Some(Full::Share));
+        assert_eq!(commit(0, 50, tag), Some(DedupFull::Share));
     }
     for n in 20..24 {
         assert_eq!(commit(1, n, n as u32 % 2), None);
     }
-    assert_eq!(commit(1, 50, 99), Some(Full::Share));
+    assert_eq!(commit(1, 50, 99), Some(DedupFull::Share));
     // This one has the counter of the second one.
-    assert_eq!(commit(5, 50, 99), Some(Full::Share));
+    assert_eq!(commit(5, 50, 99), Some(DedupFull::Share));
     assert_eq!(commit(2, 24, 0), None);
     let held = [0, 1, 2, 3, 5].map(|publisher| dedup.held_by(signed_by(publisher, 7)));
     assert_eq!(held, [9, 4, 1, 0, 4]);
@@ -193,11 +193,11 @@ fn only_its_own_entries_make_room_for_a_publisher_that_holds_its_quarter() {
     }
     let next = id(50);
     let new = of(1, &next, 50, 1);
-    assert_eq!(dedup.commit(now(0, 0), new), Err(Full::Share));
+    assert_eq!(dedup.commit(now(0, 0), new), Err(DedupFull::Share));
     let key = new.signature;
     // All are covered but two of its own.
     let mut asked = Vec::new();
-    let gone = dedup.make_room(now(0, 0), Full::Share, key, 16, |tag, seq| {
+    let gone = dedup.make_room(now(0, 0), DedupFull::Share, key, 16, |tag, seq| {
         asked.push((tag, seq));
         seq < 6
     });
@@ -206,7 +206,7 @@ fn only_its_own_entries_make_room_for_a_publisher_that_holds_its_quarter() {
     assert!(dedup.commit(now(0, 0), new).is_ok());
     assert_eq!(dedup.held_by(key), 3);
     // When there is no slot left, anybody's make room.
-    let gone = dedup.make_room(now(0, 0), Full::Table, key, 16, |_, seq| seq < 8);
+    let gone = dedup.make_room(now(0, 0), DedupFull::Table, key, 16, |_, seq| seq < 8);
     assert_eq!(gone, 6);
 }
 
@@ -244,7 +244,7 @@ fn a_full_table_reuses_what_is_covered_and_nothing_else() {
         assert!(dedup.commit(now(0, 0), entry(&id(n), n, 100, 0)).is_ok());
     }
     let mut make_room = |at, budget, covered: fn(u64) -> bool| {
-        dedup.make_room(at, Full::Table, signature(99), budget, |_, seq| {
+        dedup.make_room(at, DedupFull::Table, signature(99), budget, |_, seq| {
             covered(seq)
         })
     };
@@ -256,7 +256,7 @@ fn a_full_table_reuses_what_is_covered_and_nothing_else() {
     assert_eq!(left.len(), 4);
     assert!(!left.contains(&7));
     let key = signature(99);
-    let gone = dedup.make_room(now(101_000, 101), Full::Table, key, 8, |_, _| false);
+    let gone = dedup.make_room(now(101_000, 101), DedupFull::Table, key, 8, |_, _| false);
     assert_eq!(gone, 4, "and what is over");
 }
 
@@ -429,7 +429,7 @@ enum Step {
         budget: usize,
         below: u64,
         publisher: u64,
-        full: Full,
+        full: DedupFull,
     },
     Sweep(usize),
     Turn {
@@ -443,7 +443,7 @@ fn script() -> impl Strategy<Value = Vec<Step>> {
         6 => (0..40u64, 0..300_000u64, 0..5u32).prop_map(|(n, life, tag)| Step::Commit { n, life, tag }),
         1 => (0..40u64).prop_map(Step::Forget),
         1 => (0..30usize, 0..40u64, 0..8u64, any::<bool>()).prop_map(|(budget, below, publisher, share)| {
-            let full = if share { Full::Share } else { Full::Table };
+            let full = if share { DedupFull::Share } else { DedupFull::Table };
             Step::MakeRoom { budget, below, publisher, full }
         }),
         1 => (0..30usize).prop_map(Step::Sweep),
@@ -499,8 +499,8 @@ fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
                             lapsed: false,
                         });
                     }
-                    Err(Full::Share) => assert!(over_share && others.len() < capacity),
-                    Err(Full::Table) => {
+                    Err(DedupFull::Share) => assert!(over_share && others.len() < capacity),
+                    Err(DedupFull::Table) => {
                         assert_eq!(others.len(), capacity);
                         let over =
                             |known: &&&Known| wall > known.until && mono >= known.at_least + 16_000;
@@ -530,7 +530,7 @@ fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
                 let mut taken = Vec::new();
                 let key = signed_by(publisher, 99);
                 let freed = dedup.make_room(at, full, key, budget, |tag, seq| {
-                    if let (Full::Share, Some(others)) = (full, seq.checked_rem(shares)) {
+                    if let (DedupFull::Share, Some(others)) = (full, seq.checked_rem(shares)) {
                         assert_eq!(others, publisher % shares);
                     }
                     let covered = seq < below;

@@ -2,13 +2,13 @@
 //!
 //! Decides: when an episode ends. Leaves to others: what is a conflict. Believes: mono. Bounded by: two episodes.
 
-use super::notes::Note;
-use crate::inbound::episode::{LONGEST, QUIET};
+use super::notices::LaneNotice;
+use crate::inbound::drop_report::{LONGEST, QUIET};
 use crate::time::Instant;
 
 /// One episode of conflicts in one epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Clash {
+pub(super) struct Conflict {
     pub(super) epoch: u64,
     pub(super) first: u64,
     pub(super) last: u64,
@@ -17,9 +17,9 @@ pub(super) struct Clash {
     latest: Instant,
 }
 
-impl Clash {
+impl Conflict {
     /// What is said of it.
-    pub(super) fn told(self) -> Note {
+    pub(super) fn told(self) -> LaneNotice {
         let Self {
             epoch,
             first,
@@ -27,7 +27,7 @@ impl Clash {
             count,
             ..
         } = self;
-        Note::Conflict {
+        LaneNotice::Conflict {
             epoch,
             first,
             last,
@@ -44,12 +44,12 @@ impl Clash {
 
 /// The open episodes, at most one for each epoch a lane follows.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Clashes([Option<Clash>; 2]);
+pub(super) struct Conflicts([Option<Conflict>; 2]);
 
-impl Clashes {
+impl Conflicts {
     /// One more conflict. Returns the episode that had to end for it: there were two of other epochs.
-    pub(super) fn note(&mut self, now: Instant, epoch: u64, seq: u64) -> Option<Clash> {
-        let fresh = Clash {
+    pub(super) fn note(&mut self, now: Instant, epoch: u64, seq: u64) -> Option<Conflict> {
+        let fresh = Conflict {
             epoch,
             first: seq,
             last: seq,
@@ -88,7 +88,7 @@ impl Clashes {
     }
 
     /// Ends the episode of that epoch.
-    pub(super) fn end(&mut self, epoch: u64) -> Option<Clash> {
+    pub(super) fn end(&mut self, epoch: u64) -> Option<Conflict> {
         self.0
             .iter_mut()
             .find_map(|clash| clash.take_if(|clash| clash.epoch == epoch))

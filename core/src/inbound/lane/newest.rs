@@ -3,37 +3,37 @@
 //! Decides: what `latest` found becomes which item or answer. Leaves to others: the rule itself. Believes: mono. Bounded by: the slots of
 //! the lane's first order, which keeps what waits for `poll`.
 
-use super::notes::Note;
-use super::{Admit, Lane, NOTES_PER_CALL, Offer, Slot};
-use crate::inbound::latest::Judged;
+use super::latest::LatestDecision;
+use super::notices::LaneNotice;
+use super::{Lane, NOTES_PER_CALL, Offer, OfferResult, OrderSlot};
 
-impl<T, S: AsRef<[Option<Slot<T>>]> + AsMut<[Option<Slot<T>>]>> Lane<T, S> {
-    pub(super) fn judge_latest(&mut self, epoch: u64, offer: &Offer, item: T) -> Admit<T> {
+impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
+    pub(super) fn judge_latest(&mut self, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
         if !self.latest_has_room(epoch) {
-            return Admit::Busy(item);
+            return OfferResult::Busy(item);
         }
         self.guess.commit(epoch);
         if core::mem::take(&mut self.resync) {
-            self.note(Note::Resynced { epoch });
+            self.note(LaneNotice::Resynced { epoch });
         }
         let judged = self
             .latest
             .judge(self.clock, epoch, offer.seq, offer.replayed);
         let admit = match judged {
-            Judged::Newer { restarted } => {
+            LatestDecision::Newer { restarted } => {
                 if let Some(greater) = restarted {
                     self.stats.restarts += 1;
-                    self.note(Note::Restarted { epoch, greater });
+                    self.note(LaneNotice::Restarted { epoch, greater });
                 }
                 self.pass(epoch, offer.seq, item)
-                    .map_or_else(Admit::Busy, |()| Admit::Taken)
+                    .map_or_else(OfferResult::Busy, |()| OfferResult::Taken)
             }
-            Judged::Same if offer.copy_possible => Admit::Duplicate(item),
-            Judged::Same => {
+            LatestDecision::Same if offer.copy_possible => OfferResult::Duplicate(item),
+            LatestDecision::Same => {
                 self.note_clash(epoch, offer.seq);
-                Admit::Conflict(item)
+                OfferResult::Conflict(item)
             }
-            Judged::Superseded => Admit::Superseded(item),
+            LatestDecision::Superseded => OfferResult::Superseded(item),
         };
         if !offer.replayed {
             self.note_pair(epoch, offer.seq);

@@ -19,14 +19,14 @@ struct Counter {
 
 /// The two epochs heard last.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Pair {
+pub(super) struct DuplicatePublisher {
     counters: [Option<Counter>; 2],
     /// When the second of them was first heard.
     since: Instant,
     told: bool,
 }
 
-impl Pair {
+impl DuplicatePublisher {
     /// A fact came that was not replayed.
     pub(super) fn note(&mut self, now: Instant, epoch: u64, seq: u64) {
         let long = now >= self.since.saturating_add(BOTH_FOR);

@@ -8,7 +8,7 @@ mod model;
 mod property;
 mod untold;
 
-type Growing = Lane<u32, Vec<Option<Slot<u32>>>>;
+type Growing = Lane<u32, Vec<Option<OrderSlot<u32>>>>;
 
 const E1: u64 = 1_700_000_000_000_000;
 const E2: u64 = E1 + 1_000_000;
@@ -84,7 +84,7 @@ fn drain(lane: &mut Growing) -> String {
 fn taken(lane: &mut Growing, ms: u64, epoch: u64, seq: u64) -> String {
     assert_eq!(
         lane.offer(at(ms), fact(epoch, seq), 0),
-        Admit::Taken,
+        OfferResult::Taken,
         "{epoch}:{seq} at {ms}"
     );
     drain(lane)
@@ -109,7 +109,10 @@ fn br_25_order_does_not_follow_the_faster_link() {
     let mut latest = lane(Mode::LatestOnly);
     assert_eq!(taken(&mut latest, 0, E1, 1), "D(e1:1)");
     assert_eq!(taken(&mut latest, 1, E1, 3), "D(e1:3)");
-    assert_eq!(latest.offer(at(3), fact(E1, 2), 0), Admit::Superseded(0));
+    assert_eq!(
+        latest.offer(at(3), fact(E1, 2), 0),
+        OfferResult::Superseded(0)
+    );
     assert_eq!((drain(&mut latest).as_str(), latest.superseded()), ("", 1));
 
     let mut arrives = lane(Mode::AsArrives);
@@ -132,7 +135,7 @@ fn br_26_a_skipped_fact_that_comes_is_late_once() {
         copy_possible: true,
         ..fact(E1, 2)
     };
-    assert_eq!(lane.offer(at(301), copy, 0), Admit::Duplicate(0));
+    assert_eq!(lane.offer(at(301), copy, 0), OfferResult::Duplicate(0));
     assert_eq!(drain(&mut lane), "");
     let stats = lane.stats();
     assert_eq!((stats.late, stats.skips, stats.duplicates), (1, 1, 1));
@@ -157,7 +160,7 @@ fn joined_at(wall_ms: u64) -> Growing {
     })
 }
 
-fn offered(lane: &mut Growing, ms: u64, offer: Offer) -> (Admit<u32>, String) {
+fn offered(lane: &mut Growing, ms: u64, offer: Offer) -> (OfferResult<u32>, String) {
     let admit = lane.offer(at(ms), offer, 0);
     (admit, drain(lane))
 }
@@ -281,7 +284,7 @@ fn conflicts_are_one_notice_per_episode_that_a_second_of_quiet_ends() {
     for (ms, seq) in [(100, 4), (900, 2), (1800, 4)] {
         assert_eq!(
             offered(&mut lane, ms, fact(E1, seq)),
-            (Admit::Conflict(0), String::new())
+            (OfferResult::Conflict(0), String::new())
         );
     }
     assert_eq!(due(&lane), Some(2800));
@@ -301,15 +304,21 @@ fn conflicts_are_one_notice_per_episode_that_a_second_of_quiet_ends() {
 fn a_held_seq_conflicts_and_so_does_the_newest_of_latest_only() {
     let mut ordered = lane(Mode::Ordered);
     taken(&mut ordered, 0, E1, 7);
-    assert_eq!(ordered.offer(at(1), fact(E1, 7), 4), Admit::Conflict(4));
+    assert_eq!(
+        ordered.offer(at(1), fact(E1, 7), 4),
+        OfferResult::Conflict(4)
+    );
     let mut latest = lane(Mode::LatestOnly);
     taken(&mut latest, 0, E1, 7);
-    assert_eq!(latest.offer(at(1), fact(E1, 7), 4), Admit::Conflict(4));
+    assert_eq!(
+        latest.offer(at(1), fact(E1, 7), 4),
+        OfferResult::Conflict(4)
+    );
     let copy = Offer {
         copy_possible: true,
         ..fact(E1, 7)
     };
-    assert_eq!(latest.offer(at(1), copy, 4), Admit::Duplicate(4));
+    assert_eq!(latest.offer(at(1), copy, 4), OfferResult::Duplicate(4));
     assert_eq!(tick(&mut latest, 1001), "CONF(e1:7..7 x1)");
 }
 
@@ -439,7 +448,7 @@ fn an_idle_lane_shrinks_to_64_bytes_and_wakes_as_it_was() {
     woken.wake(at(700_000), resting);
     assert_eq!(
         offered(&mut woken, 700_001, fact(E2, 4)).0,
-        Admit::Conflict(0)
+        OfferResult::Conflict(0)
     );
     assert_eq!(taken(&mut woken, 700_001, E2, 5), "D(e2:5)");
     assert_eq!(taken(&mut woken, 700_002, E2, 3), "D*(e2:3)");
@@ -448,7 +457,10 @@ fn an_idle_lane_shrinks_to_64_bytes_and_wakes_as_it_was() {
         copy_possible: true,
         ..fact(E1, 7)
     };
-    assert_eq!(offered(&mut woken, 700_004, copy).0, Admit::Duplicate(0));
+    assert_eq!(
+        offered(&mut woken, 700_004, copy).0,
+        OfferResult::Duplicate(0)
+    );
 }
 
 #[test]
@@ -486,8 +498,8 @@ fn a_record_lives_as_long_as_the_longest_life_it_saw() {
         until: WallMs::new(1_700_000_000_002),
         ..fact(E1, 8)
     };
-    assert_eq!(offered(&mut first, 0, long).0, Admit::Taken);
-    assert_eq!(offered(&mut first, 1, short).0, Admit::Taken);
+    assert_eq!(offered(&mut first, 0, long).0, OfferResult::Taken);
+    assert_eq!(offered(&mut first, 1, short).0, OfferResult::Taken);
     let resting = first.rest(at(600_001)).unwrap();
     assert!(!resting.is_expired(at(900_000)), "a copy of 7 is accepted");
     assert!(resting.is_expired(at(900_001)));
@@ -503,7 +515,7 @@ fn latest_only_rests_and_wakes_with_both_epochs() {
     woken.wake(at(600_002), resting);
     assert_eq!(
         offered(&mut woken, 600_003, fact(E2, 1)).0,
-        Admit::Superseded(0)
+        OfferResult::Superseded(0)
     );
     assert_eq!(taken(&mut woken, 600_004, E2, 3), "D(e2:3)");
 }
@@ -514,7 +526,7 @@ fn what_an_earlier_run_delivered_is_a_duplicate_and_the_stream_goes_on_there() {
     assert!(lane.resume(E1, 5, &[]) && lane.resume(E2, 2, &[]) && !lane.resume(E3, 1, &[]));
     assert_eq!(
         offered(&mut lane, 0, fact(E1, 5)),
-        (Admit::Duplicate(0), String::new())
+        (OfferResult::Duplicate(0), String::new())
     );
     assert_eq!(taken(&mut lane, 1, E2, 3), "D(e2:3)");
     assert_eq!(taken(&mut lane, 2, E2, 5), "");
@@ -530,12 +542,12 @@ fn a_full_lane_is_busy_and_what_is_given_up_is_skipped_at_its_place() {
         ..LaneConfig::default()
     };
     let mut lane = Lane::new([const { [const { [const { None }; 1] }; 2] }; 2], config);
-    assert_eq!(lane.offer(at(0), fact(E1, 1), 1), Admit::Taken);
-    assert_eq!(lane.offer(at(0), fact(E1, 2), 2), Admit::Taken);
-    assert_eq!(lane.offer(at(0), fact(E1, 3), 3), Admit::Busy(3));
+    assert_eq!(lane.offer(at(0), fact(E1, 1), 1), OfferResult::Taken);
+    assert_eq!(lane.offer(at(0), fact(E1, 2), 2), OfferResult::Taken);
+    assert_eq!(lane.offer(at(0), fact(E1, 3), 3), OfferResult::Busy(3));
     assert!(!lane.has_room(E1, 3) && lane.has_room(E2, 1));
     assert!(lane.give_up(at(0), E1, 3));
-    assert_eq!(lane.offer(at(0), fact(E2, 1), 4), Admit::Taken);
+    assert_eq!(lane.offer(at(0), fact(E2, 1), 4), OfferResult::Taken);
     let items: Vec<String> = core::iter::from_fn(|| lane.poll()).map(show).collect();
     assert_eq!(
         items.join(" "),
@@ -551,7 +563,7 @@ fn a_place_that_cannot_be_closed_is_told_once_by_giving_it_up() {
     };
     let mut lane = Lane::new([const { [const { [const { None }; 1] }; 2] }; 2], config);
     for seq in 1..=2 {
-        assert_eq!(lane.offer(at(0), fact(E1, seq), 0), Admit::Taken);
+        assert_eq!(lane.offer(at(0), fact(E1, seq), 0), OfferResult::Taken);
     }
     let before = format!("{lane:?}");
     assert!(!lane.close(at(0), E1, 4));
@@ -567,7 +579,7 @@ fn a_lane_joined_in_the_middle_folds_and_knows_what_it_has_not_delivered() {
     let mut joined = lane(Mode::Ordered);
     taken(&mut joined, 0, E1, 7);
     assert_eq!(tick(&mut joined, 250), "D(e1:7)");
-    let mut folded = joined.fold().expect("all is handed out");
+    let mut folded = joined.compact().expect("all is handed out");
     let replayed = Offer {
         replayed: true,
         ..fact(E1, 8)
@@ -579,34 +591,37 @@ fn a_lane_joined_in_the_middle_folds_and_knows_what_it_has_not_delivered() {
     assert!(folded.follow(at(251).mono, &fact(E1, 8)));
     assert!(!folded.follow(at(251).mono, &fact(E1, 10)));
     joined.renew(joined.config);
-    joined.unfold(&folded);
+    joined.expand(&folded);
     let copy = |seq| Offer {
         copy_possible: true,
         ..fact(E1, seq)
     };
     for seq in [7, 8] {
-        assert_eq!(joined.offer(at(252), copy(seq), 0), Admit::Duplicate(0));
+        assert_eq!(
+            joined.offer(at(252), copy(seq), 0),
+            OfferResult::Duplicate(0)
+        );
     }
     // The last before it leaves it one range as before, one further down does not.
     for (seq, folds) in [(6, true), (4, false), (5, true)] {
-        assert_eq!(joined.offer(at(252), copy(seq), 0), Admit::Taken);
+        assert_eq!(joined.offer(at(252), copy(seq), 0), OfferResult::Taken);
         assert_eq!(drain(&mut joined), format!("D*(e1:{seq})"));
-        assert_eq!(joined.fold().is_some(), folds, "{seq}");
+        assert_eq!(joined.compact().is_some(), folds, "{seq}");
     }
 }
 
 #[test]
 fn where_there_is_room_not_even_a_conflict_is_busy() {
     let mut lane = lane(Mode::Ordered);
-    assert_eq!(lane.offer(at(0), fact(E1, 1), 0), Admit::Taken);
+    assert_eq!(lane.offer(at(0), fact(E1, 1), 0), OfferResult::Taken);
     let mut ms = 1;
     // Each episode leaves one notice that waits.
     while lane.has_room(E1, 1) {
-        assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), Admit::Conflict(0));
+        assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), OfferResult::Conflict(0));
         ms += 1000;
         lane.handle_timeout(at(ms));
     }
-    assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), Admit::Busy(0));
+    assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), OfferResult::Busy(0));
     assert_eq!(drain(&mut lane).matches("CONF").count(), 6);
     assert!(lane.has_room(E1, 1));
 }

@@ -6,7 +6,7 @@ use crate::time::Duration;
 pub(in crate::inbound) mod model;
 mod property;
 
-type Growing = Order<u32, Vec<Option<Slot<u32>>>>;
+type Growing = Order<u32, Vec<Option<OrderSlot<u32>>>>;
 
 fn order() -> Growing {
     Order::growing(OrderConfig::default())
@@ -36,7 +36,7 @@ fn ms(ms: u64) -> Instant {
 
 fn drain<S>(order: &mut Order<u32, S>) -> Vec<(u64, u64, &'static str)>
 where
-    S: AsRef<[Option<Slot<u32>>]> + AsMut<[Option<Slot<u32>>]>,
+    S: AsRef<[Option<OrderSlot<u32>>]> + AsMut<[Option<OrderSlot<u32>>]>,
 {
     let next = || order.poll();
     core::iter::from_fn(next)
@@ -53,7 +53,7 @@ where
 }
 
 fn offer(order: &mut Growing, now: u64, seq: u64) -> Vec<(u64, u64, &'static str)> {
-    assert_eq!(order.offer(ms(now), seq, false, 0), Admit::Taken);
+    assert_eq!(order.offer(ms(now), seq, false, 0), OfferResult::Taken);
     drain(order)
 }
 
@@ -148,7 +148,7 @@ fn a_skipped_seq_that_arrives_later_is_late() {
     assert_eq!(drain(&mut order), [(1, 3, "skipped"), (4, 4, "fact")]);
     assert_eq!(offer(&mut order, 300, 2), [(2, 2, "late")]);
     assert_eq!(order.late(), 1);
-    assert_eq!(order.offer(ms(301), 2, false, 0), Admit::Conflict(0));
+    assert_eq!(order.offer(ms(301), 2, false, 0), OfferResult::Conflict(0));
     assert_eq!(offer(&mut order, 302, 3), [(3, 3, "late")]);
 }
 
@@ -194,9 +194,9 @@ fn a_seq_known_to_be_delivered_conflicts_and_so_does_a_held_one() {
     let mut order = at_one();
     offer(&mut order, 0, 1);
     offer(&mut order, 0, 3);
-    assert_eq!(order.offer(ms(1), 1, false, 8), Admit::Conflict(8));
-    assert_eq!(order.offer(ms(1), 3, false, 8), Admit::Conflict(8));
-    assert_eq!(order.offer(ms(1), 3, true, 8), Admit::Conflict(8));
+    assert_eq!(order.offer(ms(1), 1, false, 8), OfferResult::Conflict(8));
+    assert_eq!(order.offer(ms(1), 3, false, 8), OfferResult::Conflict(8));
+    assert_eq!(order.offer(ms(1), 3, true, 8), OfferResult::Conflict(8));
     assert_eq!(drain(&mut order), []);
     assert_eq!(
         order.poll_timeout(),
@@ -211,49 +211,56 @@ fn where_the_entry_was_reused_early_a_copy_is_a_duplicate() {
     offer(&mut order, 0, 2);
     order.handle_timeout(ms(250));
     drain(&mut order);
-    assert_eq!(order.offer(ms(251), 2, true, 8), Admit::Duplicate(8));
+    assert_eq!(order.offer(ms(251), 2, true, 8), OfferResult::Duplicate(8));
     // A skipped one was never delivered, so it is no copy.
-    assert_eq!(order.offer(ms(251), 1, true, 8), Admit::Taken);
+    assert_eq!(order.offer(ms(251), 1, true, 8), OfferResult::Taken);
 }
 
 #[test]
 fn what_comes_from_before_the_start_is_no_copy_of_something_forgotten() {
     let mut order = order();
-    assert_eq!(order.offer(ms(0), 5, false, 0), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
     assert_eq!(drain(&mut order), [(5, 5, "fact")]);
     // Number 5 was forgotten early, so a copy is possible up to there; numbers below were never here.
-    assert_eq!(order.offer(ms(300), 3, true, 0), Admit::Taken);
+    assert_eq!(order.offer(ms(300), 3, true, 0), OfferResult::Taken);
     assert_eq!(drain(&mut order), [(3, 3, "late")]);
     assert!(matches!(
         order.offer(ms(301), 3, true, 0),
-        Admit::Duplicate(_)
+        OfferResult::Duplicate(_)
     ));
     assert!(matches!(
         order.offer(ms(302), 5, true, 0),
-        Admit::Duplicate(_)
+        OfferResult::Duplicate(_)
     ));
 }
 
 #[test]
 fn what_comes_from_before_the_start_is_taken_however_many_holes_came_after_it() {
     let mut order = order();
-    assert_eq!(order.offer(ms(0), 5, false, 0), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
     for hole in 1..=20 {
         let at = 300 * hole;
-        assert_eq!(order.offer(ms(at), 5 + 2 * hole, false, 0), Admit::Taken);
+        assert_eq!(
+            order.offer(ms(at), 5 + 2 * hole, false, 0),
+            OfferResult::Taken
+        );
         order.handle_timeout(ms(at + 250));
         drain(&mut order);
     }
     assert!(order.floor() > 5, "the ranges reach no further");
     for seq in [2, 1, 4] {
-        assert_eq!(order.offer(ms(9_000), seq, true, 0), Admit::Taken, "{seq}");
+        assert_eq!(
+            order.offer(ms(9_000), seq, true, 0),
+            OfferResult::Taken,
+            "{seq}"
+        );
         assert_eq!(drain(&mut order), [(seq, seq, "late")]);
     }
     for seq in [1, 2, 4, 5] {
         let again = order.offer(ms(9_001), seq, true, 0);
-        assert!(matches!(again, Admit::Duplicate(_)), "{seq}");
+        assert!(matches!(again, OfferResult::Duplicate(_)), "{seq}");
     }
 }
 
@@ -286,7 +293,7 @@ fn a_closed_place_splits_a_gap_and_counts_as_a_fact_behind_one() {
 fn a_copy_of_a_closed_place_gets_another_chance() {
     let mut order = at_one();
     assert!(order.close(ms(0), 2));
-    assert_eq!(order.offer(ms(1), 2, false, 0), Admit::Taken);
+    assert_eq!(order.offer(ms(1), 2, false, 0), OfferResult::Taken);
     assert_eq!(offer(&mut order, 2, 1), [(1, 1, "fact"), (2, 2, "fact")]);
     assert!(order.close(ms(3), 3));
     assert_eq!(offer(&mut order, 4, 3), [(3, 3, "late")]);
@@ -302,7 +309,7 @@ fn as_arrives_leaves_at_once_and_reports_the_same_gaps() {
         (order.edge(), order.poll_timeout()),
         (Some(0), Some(ms(250)))
     );
-    assert_eq!(order.offer(ms(2), 3, true, 8), Admit::Conflict(8));
+    assert_eq!(order.offer(ms(2), 3, true, 8), OfferResult::Conflict(8));
     order.handle_timeout(ms(250));
     assert_eq!(drain(&mut order), [(1, 1, "skipped")]);
     assert_eq!((order.edge(), order.poll_timeout()), (Some(3), None));
@@ -334,7 +341,7 @@ fn br_34_hostile_numbers_cost_nothing() {
     assert_eq!(offer(&mut order, 1, u64::MAX), []);
     assert_eq!(offer(&mut order, 2, u64::MAX - 1), []);
     assert_eq!(offer(&mut order, 3, 1), [(1, 1, "fact")]);
-    assert_eq!(order.offer(ms(4), 0, false, 0), Admit::Conflict(0));
+    assert_eq!(order.offer(ms(4), 0, false, 0), OfferResult::Conflict(0));
     order.handle_timeout(ms(251));
     let (top, next) = (u64::MAX, u64::MAX - 1);
     assert_eq!(
@@ -345,7 +352,10 @@ fn br_34_hostile_numbers_cost_nothing() {
             (top, top, "fact")
         ]
     );
-    assert_eq!(order.offer(ms(300), top, false, 0), Admit::Conflict(0));
+    assert_eq!(
+        order.offer(ms(300), top, false, 0),
+        OfferResult::Conflict(0)
+    );
     assert_eq!(
         offer(&mut order, 301, 1 << 60),
         [(1 << 60, 1 << 60, "late")]
@@ -370,7 +380,7 @@ fn br_55_early_is_a_no_op_a_step_back_is_clamped_and_the_end_of_time_saturates()
     let end = Instant::from_micros(u64::MAX);
     order.handle_timeout(end);
     drain(&mut order);
-    assert_eq!(order.offer(end, 9, false, 0), Admit::Taken);
+    assert_eq!(order.offer(end, 9, false, 0), OfferResult::Taken);
     assert_eq!(order.poll_timeout(), Some(end));
     order.handle_timeout(end);
     assert_eq!(drain(&mut order), [(5, 8, "skipped"), (9, 9, "fact")]);
@@ -380,16 +390,16 @@ fn br_55_early_is_a_no_op_a_step_back_is_clamped_and_the_end_of_time_saturates()
 #[test]
 fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
     let mut order = Order::new([const { [const { None }; 1] }; 2], OrderConfig::default());
-    assert_eq!(order.offer(ms(0), 1, false, 1), Admit::Taken);
-    assert_eq!(order.offer(ms(0), 2, false, 2), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 2, false, 2), OfferResult::Taken);
     assert!(!order.has_room());
-    assert_eq!(order.offer(ms(0), 3, false, 3), Admit::Busy(3));
+    assert_eq!(order.offer(ms(0), 3, false, 3), OfferResult::Busy(3));
     assert_eq!(order.edge(), Some(2));
     assert!(order.give_up(ms(0), 3));
     assert!(order.give_up(ms(0), 4));
     assert!(order.poll().is_some() && order.poll().is_some());
     // Its place is behind what was decided and before what comes next.
-    assert_eq!(order.offer(ms(0), 5, false, 5), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 5, false, 5), OfferResult::Taken);
     assert_eq!(
         order.poll(),
         Some(Release::Skipped {
@@ -407,7 +417,7 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
             item: 5
         })
     );
-    assert_eq!(order.offer(ms(0), 3, false, 3), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 3, false, 3), OfferResult::Taken);
     assert_eq!(
         order.poll(),
         Some(Release::Fact {
@@ -420,7 +430,7 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
 }
 
 /// Facts that leave on arrival, over three slots and the one beside them.
-fn arriving_with_room_for_4() -> Order<u32, [Option<Slot<u32>>; 3]> {
+fn arriving_with_room_for_4() -> Order<u32, [Option<OrderSlot<u32>>; 3]> {
     let as_arrives = true;
     let config = OrderConfig {
         as_arrives,
@@ -429,9 +439,12 @@ fn arriving_with_room_for_4() -> Order<u32, [Option<Slot<u32>>; 3]> {
     let mut order = Order::new([const { [const { None }; 3] }; 2], config);
     assert!(order.begin(9, true));
     for seq in [5, 3] {
-        assert_eq!(order.offer(ms(0), seq, false, seq as u32), Admit::Taken);
+        assert_eq!(
+            order.offer(ms(0), seq, false, seq as u32),
+            OfferResult::Taken
+        );
     }
-    assert_eq!(order.offer(ms(0), 2, false, 2), Admit::Busy(2));
+    assert_eq!(order.offer(ms(0), 2, false, 2), OfferResult::Busy(2));
     order
 }
 
@@ -470,7 +483,7 @@ fn no_skipped_covers_what_was_delivered_between_two_that_were_given_up() {
 fn a_closed_place_is_in_no_skipped_and_without_room_it_is_refused() {
     let mut order = Order::new([const { [const { None }; 2] }; 2], OrderConfig::default());
     for seq in 1..=3 {
-        assert_eq!(order.offer(ms(0), seq, false, 0), Admit::Taken);
+        assert_eq!(order.offer(ms(0), seq, false, 0), OfferResult::Taken);
     }
     assert!(!order.close(ms(0), 5), "no room to remember it");
     assert_eq!((order.edge(), order.held(), order.skips()), (Some(3), 0, 0));
@@ -504,7 +517,7 @@ fn what_waits_keeps_its_epoch_and_where_too_many_wait_none_begins_and_none_is_pa
     };
     for epoch in 1..=8 {
         assert!(order.begin(epoch, true));
-        assert_eq!(order.offer(ms(0), 1, false, 1), Admit::Taken);
+        assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
         // Of one that waits already as many as may come.
         assert_eq!(order.pass(1, 7, 7), Ok(()));
     }
@@ -519,7 +532,7 @@ fn what_waits_keeps_its_epoch_and_where_too_many_wait_none_begins_and_none_is_pa
         assert_eq!(order.has_epochs(), epoch > 1);
     }
     assert!(order.begin(9, true));
-    assert_eq!(order.offer(ms(0), 1, false, 1), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
     assert_eq!(order.pass(8, 5, 5), Ok(()));
     assert!(order.begin(8, true));
     let rest: Vec<_> = core::iter::from_fn(|| order.poll()).collect();
@@ -536,8 +549,8 @@ fn every_range_is_told_before_its_fact_however_many_wait() {
     let mut growing = at_one();
     assert!(fixed.begin(9, true));
     for seq in [2, 4, 6, 8] {
-        assert_eq!(fixed.offer(ms(0), seq, false, 0), Admit::Taken);
-        assert_eq!(growing.offer(ms(0), seq, false, 0), Admit::Taken);
+        assert_eq!(fixed.offer(ms(0), seq, false, 0), OfferResult::Taken);
+        assert_eq!(growing.offer(ms(0), seq, false, 0), OfferResult::Taken);
     }
     fixed.handle_timeout(ms(250));
     growing.handle_timeout(ms(250));
@@ -555,7 +568,7 @@ fn busy_is_cured_by_handing_out_whatever_is_held() {
         let mut order = Order::new([const { [const { None }; 3] }; 2], config);
         for seq in (2..40).step_by(2) {
             let admit = order.offer(ms(0), seq, false, 0);
-            assert_eq!(admit, Admit::Taken, "{seq} {as_arrives}");
+            assert_eq!(admit, OfferResult::Taken, "{seq} {as_arrives}");
             drain(&mut order);
             assert!(order.has_room());
         }
@@ -565,7 +578,7 @@ fn busy_is_cured_by_handing_out_whatever_is_held() {
 #[test]
 fn the_front_can_be_opened_in_place_and_comes_after_its_skip() {
     let mut order = at_one();
-    assert_eq!(order.offer(ms(0), 2, false, 5), Admit::Taken);
+    assert_eq!(order.offer(ms(0), 2, false, 5), OfferResult::Taken);
     assert!(order.front().is_none());
     order.handle_timeout(ms(250));
     assert!(order.front().is_none(), "the skip comes first");

@@ -4,8 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::show;
-use crate::inbound::lane::{Admit, LaneConfig, LaneItem, Mode, Offer};
-use crate::inbound::order::tests::model::{Left, Model as Order};
+use crate::inbound::lane::{LaneConfig, LaneItem, Mode, Offer, OfferResult};
+use crate::inbound::order::tests::model::{EpochSummary, Model as Order};
 use crate::inbound::order::{OrderConfig, Release};
 use crate::time::Instant;
 
@@ -15,7 +15,7 @@ struct Epoch {
     order: Order,
 }
 
-struct Clash {
+struct Conflict {
     epoch: u64,
     seqs: Vec<u64>,
     began: u64,
@@ -26,11 +26,11 @@ struct Clash {
 pub(super) struct Model {
     config: LaneConfig,
     epochs: Vec<Epoch>,
-    replaced: Option<(u64, Left)>,
+    replaced: Option<(u64, EpochSummary)>,
     /// Epochs that were replaced and forgotten.
     lost: Vec<u64>,
     made_up: u64,
-    clashes: Vec<Clash>,
+    clashes: Vec<Conflict>,
     /// Everything that was heard and not replayed since the two counters are what they are: (when, epoch, seq).
     history: Vec<(u64, u64, u64)>,
     told: bool,
@@ -61,7 +61,7 @@ impl Model {
         }
     }
 
-    pub(super) fn offer(&mut self, now: u64, offer: Offer) -> Admit<u32> {
+    pub(super) fn offer(&mut self, now: u64, offer: Offer) -> OfferResult<u32> {
         self.tick(now);
         if offer.anycast {
             let Offer { epoch, seq, .. } = offer;
@@ -71,7 +71,7 @@ impl Model {
                 late: false,
                 item: 0,
             }));
-            return Admit::Taken;
+            return OfferResult::Taken;
         }
         let at = self.follow(offer.epoch, offer.seq);
         let now = ms(self.gap_clock(self.clock));
@@ -84,7 +84,7 @@ impl Model {
             .offer(now, offer.seq, offer.copy_possible, 0);
         self.collect(at);
         let epoch = self.epochs[at].epoch;
-        if matches!(admit, Admit::Conflict(_)) {
+        if matches!(admit, OfferResult::Conflict(_)) {
             self.clash(epoch, offer.seq);
         }
         if !offer.replayed {
@@ -301,7 +301,7 @@ impl Model {
             }
             None => {
                 let (began, latest) = (self.clock, self.clock);
-                self.clashes.push(Clash {
+                self.clashes.push(Conflict {
                     epoch,
                     seqs: [seq].to_vec(),
                     began,
@@ -312,7 +312,7 @@ impl Model {
     }
 
     fn end(&mut self, at: usize) {
-        let Clash { epoch, seqs, .. } = self.clashes.remove(at);
+        let Conflict { epoch, seqs, .. } = self.clashes.remove(at);
         let (first, last) = (*seqs.iter().min().unwrap(), *seqs.iter().max().unwrap());
         let count = seqs.len() as u64;
         self.out.push(show(LaneItem::Conflict {
@@ -394,6 +394,6 @@ impl Model {
     }
 }
 
-fn end(clash: &Clash) -> u64 {
+fn end(clash: &Conflict) -> u64 {
     (clash.latest + 1000).min(clash.began + 10_000)
 }

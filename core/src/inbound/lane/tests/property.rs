@@ -107,7 +107,7 @@ fn check(
     );
 }
 
-fn step(lane: &mut Growing, now: &mut u64, op: &Op) -> Option<Admit<u32>> {
+fn step(lane: &mut Growing, now: &mut u64, op: &Op) -> Option<OfferResult<u32>> {
     match *op {
         Op::Offer { wait, offer } => {
             *now += wait;
@@ -205,7 +205,7 @@ fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
                 }
                 _ => {
                     let mut lazy_admit = step(&mut lazy, &mut lazy_now, op);
-                    if matches!(lazy_admit, Some(Admit::Busy(_))) {
+                    if matches!(lazy_admit, Some(OfferResult::Busy(_))) {
                         lazy_trace.extend(core::iter::from_fn(|| lazy.poll()).map(show));
                         let Op::Offer { offer, .. } = op else {
                             unreachable!("only offers are busy")
@@ -230,9 +230,9 @@ fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
 
 /// Two of three facts offered to a lane that can be folded are made the next of its epoch.
 fn often_next(lane: &Growing, op: &Op) -> Op {
-    match (op, lane.fold()) {
+    match (op, lane.compact()) {
         (Op::Offer { wait, offer }, Some(folded)) if offer.seq % 3 != 0 => {
-            let Reach { epoch, edge, .. } = folded.reach();
+            let Coverage { epoch, edge, .. } = folded.reach();
             let offer = Offer {
                 epoch,
                 seq: edge.saturating_add(1),
@@ -246,7 +246,7 @@ fn often_next(lane: &Growing, op: &Op) -> Op {
 
 /// Offers a fact to a lane that is folded, where the fold can follow it.
 fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Option<String> {
-    let mut folded = lane.fold()?;
+    let mut folded = lane.compact()?;
     let Op::Offer { wait, offer } = op else {
         return None;
     };
@@ -257,7 +257,7 @@ fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Op
     }
     *now += wait;
     lane.renew(*config);
-    lane.unfold(&folded);
+    lane.expand(&folded);
     Some(show(LaneItem::Fact {
         epoch: offer.epoch,
         seq: offer.seq,
@@ -268,7 +268,7 @@ fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Op
 
 /// Folds what can be folded and goes on in the same storage. Answers whether it did.
 fn refold(lane: &mut Growing, config: &LaneConfig) -> bool {
-    let folded = lane.fold();
+    let folded = lane.compact();
     if let Some(folded) = folded {
         let covered = |epoch, seq| {
             lane.covers(epoch, seq) == folded.covers(epoch, seq)
@@ -281,7 +281,7 @@ fn refold(lane: &mut Growing, config: &LaneConfig) -> bool {
         );
         assert_eq!(lane.rest_at(), Some(folded.rest_at()));
         lane.renew(*config);
-        lane.unfold(&folded);
+        lane.expand(&folded);
     }
     folded.is_some()
 }
@@ -306,7 +306,7 @@ fn a_lane_that_is_folded_whenever_it_can_be_does_what_one_does_that_never_is() {
             let (same_admit, same) = match follow(&mut folding, &mut same_now, config, op) {
                 Some(item) => {
                     followed.set(followed.get() + 1);
-                    (Some(Admit::Taken), Vec::from([item]))
+                    (Some(OfferResult::Taken), Vec::from([item]))
                 }
                 None => (
                     step(&mut folding, &mut same_now, op),

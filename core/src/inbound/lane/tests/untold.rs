@@ -33,12 +33,12 @@ fn an_epoch_that_was_replaced_knows_what_nobody_was_told_of_when_it_comes_back()
     // Dedup gave 7 up early, so that all below may be copies as well, if that is all that is known.
     assert_eq!(
         offered(&mut lane, 4000, copy(E1, 3)),
-        (Admit::Taken, String::from("RST(e1 lower) D*(e1:3)"))
+        (OfferResult::Taken, String::from("RST(e1 lower) D*(e1:3)"))
     );
     for seq in [3, 7] {
         assert_eq!(
             offered(&mut lane, 4001, copy(E1, seq)).0,
-            Admit::Duplicate(0)
+            OfferResult::Duplicate(0)
         );
     }
     assert!(lane.is_told(E1, 3) && !lane.is_told(E1, 4));
@@ -53,7 +53,7 @@ fn an_epoch_that_was_replaced_knows_what_an_earlier_run_delivered_when_it_comes_
     }
     assert_eq!(taken(&mut lane, 4000, E1, 2), "RST(e1 lower) D*(e1:2)");
     let known = offered(&mut lane, 4001, fact(E1, 3)).0;
-    assert_eq!(known, Admit::Duplicate(0));
+    assert_eq!(known, OfferResult::Duplicate(0));
 }
 
 #[test]
@@ -61,12 +61,15 @@ fn an_epoch_that_was_forgotten_begins_anew_behind_a_resynced_and_what_may_be_a_c
     let mut lane = after(4);
     assert_eq!(
         offered(&mut lane, 5000, copy(E1, 5)),
-        (Admit::Duplicate(0), String::from("RESYNC(e1)"))
+        (OfferResult::Duplicate(0), String::from("RESYNC(e1)"))
     );
     assert_eq!(taken(&mut lane, 5001, E1, 8), "");
     // It is joined where the copy is, whose place is closed; what is between did not come.
     assert_eq!(tick(&mut lane, 5251), "SKIP(e1:6..7) D*(e1:8)");
-    assert_eq!(offered(&mut lane, 5252, copy(E1, 7)).0, Admit::Duplicate(0));
+    assert_eq!(
+        offered(&mut lane, 5252, copy(E1, 7)).0,
+        OfferResult::Duplicate(0)
+    );
     assert_eq!(taken(&mut lane, 5253, E1, 4), "D*(e1:4)", "it was unseen");
     assert!(lane.is_told(E1, 1), "by the notice");
     // One above all that were forgotten is as new as any.
@@ -83,7 +86,7 @@ fn an_epoch_that_begins_anew_remains_so_while_others_take_its_place() {
     }
     assert_eq!(
         offered(&mut lane, 7000, copy(E1, 9)),
-        (Admit::Duplicate(0), String::from("RST(e1 lower)"))
+        (OfferResult::Duplicate(0), String::from("RST(e1 lower)"))
     );
 }
 
@@ -102,7 +105,7 @@ fn what_finds_no_room_among_the_untold_costs_what_is_known_of_them_and_is_told_o
     assert_eq!(told, [32]);
     for seq in [4, 31, 60, 99] {
         let known = offered(&mut lane, 301, copy(E1, seq)).0;
-        assert_eq!(known, Admit::Duplicate(0), "{seq}");
+        assert_eq!(known, OfferResult::Duplicate(0), "{seq}");
     }
     assert_eq!(taken(&mut lane, 302, E1, 99), "D*(e1:99)", "it was unseen");
 }
@@ -117,7 +120,10 @@ fn where_no_notice_fits_the_last_of_the_untold_wait() {
     }
     let mut ms = 301;
     loop {
-        assert_eq!(lane.offer(at(ms), fact(E1, 101), 0), Admit::Conflict(0));
+        assert_eq!(
+            lane.offer(at(ms), fact(E1, 101), 0),
+            OfferResult::Conflict(0)
+        );
         if !lane.has_notes(1) {
             break;
         }
@@ -125,7 +131,7 @@ fn where_no_notice_fits_the_last_of_the_untold_wait() {
         lane.handle_timeout(at(ms));
     }
     assert!(lane.has_room(E1, 102) && !lane.has_room(E1, 50));
-    assert_eq!(lane.offer(at(ms), fact(E1, 50), 0), Admit::Busy(0));
+    assert_eq!(lane.offer(at(ms), fact(E1, 50), 0), OfferResult::Busy(0));
     assert_eq!(drain(&mut lane).matches("CONF").count(), 5);
     assert_eq!(taken(&mut lane, ms, E1, 50), "RESYNC(e1) D*(e1:50)");
 }
@@ -138,7 +144,7 @@ fn a_record_keeps_what_nobody_was_told_of() {
     let resting = first.rest(at(601_000)).unwrap();
     assert!(resting.is_told(E1, 7) && !resting.is_told(E1, 6));
     assert!(resting.is_told(E2, 4) && !resting.is_told(E2, 3));
-    let untold = |reach: &Option<Reach>| reach.map(|reach| reach.untold.as_slice().to_vec());
+    let untold = |reach: &Option<Coverage>| reach.map(|reach| reach.untold.as_slice().to_vec());
     let reaches = resting.reaches();
     assert_eq!(
         reaches.iter().map(untold).collect::<Vec<_>>(),
@@ -150,11 +156,11 @@ fn a_record_keeps_what_nobody_was_told_of() {
     for (epoch, seq) in [(E1, 6), (E2, 1)] {
         assert_eq!(
             offered(&mut woken, 601_002, copy(epoch, seq)).0,
-            Admit::Taken
+            OfferResult::Taken
         );
         assert_eq!(
             offered(&mut woken, 601_003, copy(epoch, seq)).0,
-            Admit::Duplicate(0)
+            OfferResult::Duplicate(0)
         );
     }
 }
@@ -168,9 +174,9 @@ fn a_record_keeps_which_epoch_an_earlier_run_delivered() {
     let mut woken = lane(Mode::Ordered);
     woken.wake(at(601_001), resting);
     let known = offered(&mut woken, 601_002, fact(E1, 6)).0;
-    assert_eq!(known, Admit::Duplicate(0), "the earlier run's");
+    assert_eq!(known, OfferResult::Duplicate(0), "the earlier run's");
     let two = offered(&mut woken, 601_002, fact(E2, 1)).0;
-    assert_eq!(two, Admit::Conflict(0), "this run's");
+    assert_eq!(two, OfferResult::Conflict(0), "this run's");
 }
 
 #[test]
@@ -214,19 +220,19 @@ fn what_a_run_heard_only_from_its_middle_is_late_in_the_next_one_too() {
     }
     for seq in [4, 7] {
         let known = offered(&mut next, 0, fact(E1, seq)).0;
-        assert_eq!(known, Admit::Duplicate(0), "{seq}");
+        assert_eq!(known, OfferResult::Duplicate(0), "{seq}");
     }
     assert_eq!(taken(&mut next, 1, E1, 8), "D(e1:8)");
     assert_eq!(taken(&mut next, 2, E1, 5), "D*(e1:5)");
     // What is one range from 1 folds, and knows as much.
-    assert!(next.fold().is_none());
+    assert!(next.compact().is_none());
     assert_eq!(taken(&mut next, 3, E1, 6), "D*(e1:6)");
-    let folded = next.fold().expect("one range");
+    let folded = next.compact().expect("one range");
     assert!(!folded.is_told(E1, 3) && folded.is_told(E1, 4));
     assert_eq!(folded.reach().untold.as_slice(), [(1, 3)]);
     next.renew(next.config);
-    next.unfold(&folded);
+    next.expand(&folded);
     let known = offered(&mut next, 4, fact(E1, 4)).0;
-    assert_eq!(known, Admit::Duplicate(0));
+    assert_eq!(known, OfferResult::Duplicate(0));
     assert_eq!(taken(&mut next, 5, E1, 3), "D*(e1:3)");
 }

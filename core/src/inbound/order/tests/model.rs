@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::super::{Admit, EPOCHS, MISSING, OrderConfig, Release, UNTOLD};
+use super::super::{EPOCHS, MAX_UNREPORTED, MISSING, OfferResult, OrderConfig, Release};
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -30,7 +30,7 @@ enum Out {
 }
 
 /// An edge, what below it nobody was told of and from where on that is known, and whether more had been known.
-pub(in crate::inbound) type Left = (u64, (Vec<(u64, u64)>, u64), bool);
+pub(in crate::inbound) type EpochSummary = (u64, (Vec<(u64, u64)>, u64), bool);
 
 pub(in crate::inbound) struct Model {
     config: OrderConfig,
@@ -114,7 +114,7 @@ impl Model {
     }
 
     /// Lets go of all that is held. What is known then is taken up by an order that begins after it.
-    pub(in crate::inbound) fn leave(&mut self) -> Option<Left> {
+    pub(in crate::inbound) fn leave(&mut self) -> Option<EpochSummary> {
         while !self.held.is_empty() {
             self.pass_gap();
             self.settle();
@@ -124,7 +124,7 @@ impl Model {
     }
 
     /// Goes on after an edge, below which nothing is known but what nobody was told of.
-    pub(in crate::inbound) fn begin_after(&mut self, epoch: u64, left: Left) {
+    pub(in crate::inbound) fn begin_after(&mut self, epoch: u64, left: EpochSummary) {
         assert!(self.begin(epoch, false));
         let (edge, untold, anew) = left;
         self.edge = Some(edge);
@@ -137,7 +137,7 @@ impl Model {
     pub(in crate::inbound) fn costs_untold(&self, seq: u64) -> bool {
         let mut without = self.untold.clone();
         take_out(&mut without, seq);
-        self.edge.is_some_and(|edge| seq <= edge) && without.len() > UNTOLD
+        self.edge.is_some_and(|edge| seq <= edge) && without.len() > MAX_UNREPORTED
     }
 
     pub(in crate::inbound) fn offer(
@@ -146,44 +146,44 @@ impl Model {
         seq: u64,
         copy: bool,
         item: u32,
-    ) -> Admit<u32> {
+    ) -> OfferResult<u32> {
         self.tick(now);
         if copy && self.anew {
             return match self.close(now, seq) {
-                true => Admit::Duplicate(item),
-                false => Admit::Busy(item),
+                true => OfferResult::Duplicate(item),
+                false => OfferResult::Busy(item),
             };
         }
         if self.edge.is_some_and(|edge| seq <= edge) {
             let missing = is_in(&self.missing, seq) || is_in(&self.untold, seq);
             return match (missing, copy, seq >= self.floor.max(self.untold_floor)) {
-                (false, true, _) => Admit::Duplicate(item),
-                (false, false, true) => Admit::Conflict(item),
-                _ if self.free() == 0 => Admit::Busy(item),
+                (false, true, _) => OfferResult::Duplicate(item),
+                (false, false, true) => OfferResult::Conflict(item),
+                _ if self.free() == 0 => OfferResult::Busy(item),
                 _ => {
                     self.out(seq, true, item);
                     self.deliver_missing(seq);
-                    Admit::Taken
+                    OfferResult::Taken
                 }
             };
         }
         let arrives = self.config.as_arrives;
         match self.held.iter().position(|held| held.0 == seq) {
-            Some(at) if self.held[at].2 != Body::Closed => Admit::Conflict(item),
+            Some(at) if self.held[at].2 != Body::Closed => OfferResult::Conflict(item),
             Some(at) if !arrives => {
                 self.held[at].2 = Body::Fact(item);
-                Admit::Taken
+                OfferResult::Taken
             }
-            Some(_) if self.free() == 0 => Admit::Busy(item),
+            Some(_) if self.free() == 0 => OfferResult::Busy(item),
             Some(at) => {
                 self.held[at].2 = Body::Gone;
                 self.out(seq, self.outdated, item);
-                Admit::Taken
+                OfferResult::Taken
             }
             None => {
                 let needed = if arrives && !self.next(seq) { 2 } else { 1 };
                 if self.free() < needed {
-                    return Admit::Busy(item);
+                    return OfferResult::Busy(item);
                 }
                 if arrives {
                     self.out(seq, self.outdated, item);
@@ -192,7 +192,7 @@ impl Model {
                     self.held.push((seq, self.clock, Body::Fact(item)));
                 }
                 self.settle();
-                Admit::Taken
+                OfferResult::Taken
             }
         }
     }

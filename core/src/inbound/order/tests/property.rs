@@ -62,7 +62,7 @@ impl Told {
 /// Runs a script on the machine and on the model, compares everything that can be seen, and counts what occurred.
 fn compare<S>(mut order: Order<u32, S>, config: OrderConfig, room: usize, script: &[Op]) -> [u64; 6]
 where
-    S: AsRef<[Option<Slot<u32>>]> + AsMut<[Option<Slot<u32>>]>,
+    S: AsRef<[Option<OrderSlot<u32>>]> + AsMut<[Option<OrderSlot<u32>>]>,
 {
     let mut model = Model::new(config, room);
     let mut now = 1000;
@@ -79,9 +79,9 @@ where
                     model.offer(ms(now), seq, copy, item),
                     "{step} {op:?}"
                 );
-                seen[0] += u64::from(matches!(admit, Admit::Conflict(_)));
-                seen[1] += u64::from(matches!(admit, Admit::Busy(_)));
-                seen[2] += u64::from(matches!(admit, Admit::Duplicate(_)));
+                seen[0] += u64::from(matches!(admit, OfferResult::Conflict(_)));
+                seen[1] += u64::from(matches!(admit, OfferResult::Busy(_)));
+                seen[2] += u64::from(matches!(admit, OfferResult::Duplicate(_)));
             }
             Op::Close { wait, seq } => {
                 now += wait;
