@@ -1,14 +1,21 @@
-//! Whole systems, drawn from seeds, broken on purpose, and held to the ledger.
+//! Runs the simulator on a range of seeds. A failing seed is shrunk and printed with its trace.
 //!
 //! ```text
 //! cargo run --release --features sim --example sim -- --seed 7 --trace     one seed, as a table
-//! cargo run --release --features sim --example sim -- --count 2000         a band, over all cores
+//! cargo run --release --features sim --example sim -- --count 2000         a range, on all cores
 //! ```
 //!
-//! `--seeds A..B` runs that band, `--count N` the first N, `--step N` of a band every so manyth alone, those of one kind. `--seed N` runs one,
-//! `--trace` shows it. A seed that fails is printed with the rules it broke and shrunk to the fewest acts with which it still fails. `--check-habits` runs each seed a second time, read lazily and in small
-//! pieces, and a third time as it was, and wants the same streams; `--real-keys` runs it with Ed25519 as well and wants the same trace.
-//! `--lazily` shows the trace as it is read so. `--json` prints one object per line. `--threads N`, `--no-shrink`, `--allow-absent` (a kind of fault or notice may be missing).
+//! | Option | Effect |
+//! |---|---|
+//! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
+//! | `--step N` | Run every Nth seed of the range. |
+//! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
+//! | `--check-habits` | Require the same trace from a repeat and from small, delayed reads. |
+//! | `--real-keys` | Require the same trace with Ed25519. |
+//! | `--json` | Print one JSON object per line. |
+//! | `--threads N` | Use N threads. |
+//! | `--no-shrink` | Do not shrink failing seeds. |
+//! | `--allow-absent` | Pass even if some kind of fault or notice never occurred. |
 
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -18,7 +25,7 @@ use std::time::{Duration, Instant};
 use tidings::sim::{Broken, Habit, Options, Outcomes, Tally, drawn, run, shrink};
 
 #[derive(Clone, Debug)]
-struct Wanted {
+struct Args {
     seeds: std::ops::Range<u64>,
     step: u64,
     single: bool,
@@ -32,9 +39,9 @@ struct Wanted {
     threads: usize,
 }
 
-fn parse() -> Result<Wanted, String> {
+fn parse() -> Result<Args, String> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut wanted = Wanted {
+    let mut args = Args {
         seeds: 0..2000,
         step: 1,
         single: false,
@@ -49,7 +56,7 @@ fn parse() -> Result<Wanted, String> {
     };
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} wants a value"));
+        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         let number = |text: &str| {
             text.parse::<u64>()
                 .map_err(|_| format!("not a number: {text}"))
@@ -57,58 +64,58 @@ fn parse() -> Result<Wanted, String> {
         match word.as_str() {
             "--seed" => {
                 let seed = number(&value()?)?;
-                wanted.seeds = seed..seed + 1;
-                wanted.single = true;
-                wanted.allow_absent = true;
+                args.seeds = seed..seed + 1;
+                args.single = true;
+                args.allow_absent = true;
             }
             "--seeds" => {
                 let text = value()?;
-                let (from, to) = text.split_once("..").ok_or("--seeds wants A..B")?;
-                wanted.seeds = number(from)?..number(to)?;
+                let (from, to) = text.split_once("..").ok_or("--seeds needs A..B")?;
+                args.seeds = number(from)?..number(to)?;
             }
-            "--step" => wanted.step = number(&value()?)?.max(1),
-            "--count" => wanted.seeds = 0..number(&value()?)?,
-            "--threads" => wanted.threads = number(&value()?)?.max(1) as usize,
-            "--trace" => wanted.trace = true,
-            "--json" => wanted.json = true,
-            "--check-habits" => wanted.habits = true,
-            "--lazily" => wanted.lazily = true,
-            "--real-keys" => wanted.real_keys = true,
-            "--no-shrink" => wanted.shrink = false,
-            "--allow-absent" => wanted.allow_absent = true,
-            other => return Err(format!("unknown: {other}")),
+            "--step" => args.step = number(&value()?)?.max(1),
+            "--count" => args.seeds = 0..number(&value()?)?,
+            "--threads" => args.threads = number(&value()?)?.max(1) as usize,
+            "--trace" => args.trace = true,
+            "--json" => args.json = true,
+            "--check-habits" => args.habits = true,
+            "--lazily" => args.lazily = true,
+            "--real-keys" => args.real_keys = true,
+            "--no-shrink" => args.shrink = false,
+            "--allow-absent" => args.allow_absent = true,
+            other => return Err(format!("unknown option: {other}")),
         }
     }
-    Ok(wanted)
+    Ok(args)
 }
 
 fn main() -> ExitCode {
-    let wanted = match parse() {
-        Ok(wanted) => wanted,
+    let args = match parse() {
+        Ok(args) => args,
         Err(error) => {
             eprintln!("sim: {error}");
             return ExitCode::from(2);
         }
     };
     let began = Instant::now();
-    let (tally, failed) = if wanted.single {
-        one(&wanted)
+    let (tally, failed) = if args.single {
+        one(&args)
     } else {
-        band(&wanted, began)
+        band(&args, began)
     };
-    let absent = if wanted.allow_absent {
+    let absent = if args.allow_absent {
         Vec::new()
     } else {
         tally.absent()
     };
-    summary(&wanted, &tally, failed, began.elapsed());
+    summary(&args, &tally, failed, began.elapsed());
     for (set, name) in &absent {
         println!("never occurred: {set} {name}");
     }
     ExitCode::from(u8::from(failed > 0 || !absent.is_empty()))
 }
 
-/// Another way to drain the same machines.
+/// Returns a habit of small, delayed reads.
 fn lazily(seed: u64) -> Habit {
     Habit::Small {
         cut: 7 + seed as usize % 300,
@@ -116,11 +123,11 @@ fn lazily(seed: u64) -> Habit {
     }
 }
 
-/// Runs a seed as asked, and holds the further runs against the first.
-fn judge(seed: u64, wanted: &Wanted) -> Outcomes {
+/// Runs a seed, and compares the requested variants with the first run.
+fn check_seed(seed: u64, args: &Args) -> Outcomes {
     let options = Options::default();
     let mut outcome = run(seed, &options);
-    if wanted.habits {
+    if args.habits {
         let mut other = options.clone();
         other.habit = lazily(seed);
         let again = run(seed, &options);
@@ -128,43 +135,43 @@ fn judge(seed: u64, wanted: &Wanted) -> Outcomes {
         if again.trace != outcome.trace {
             outcome
                 .broken
-                .push(Broken::new("same seed", "a second run has another trace"));
+                .push(Broken::new("same seed", "the trace differs on a repeat"));
         }
         if lazily.trace != outcome.trace {
             outcome
                 .broken
-                .push(Broken::new("habits", "read lazily it has another trace"));
+                .push(Broken::new("habits", "the trace differs with lazy reads"));
         }
     }
-    if wanted.real_keys {
+    if args.real_keys {
         let mut other = options;
         other.real_keys = true;
         if run(seed, &other).trace != outcome.trace {
             outcome
                 .broken
-                .push(Broken::new("profiles", "with Ed25519 it has another trace"));
+                .push(Broken::new("profiles", "the trace differs with Ed25519"));
         }
     }
     outcome
 }
 
-fn one(wanted: &Wanted) -> (Tally, u64) {
-    let seed = wanted.seeds.start;
-    if !wanted.json {
+fn one(args: &Args) -> (Tally, u64) {
+    let seed = args.seeds.start;
+    if !args.json {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
-    let outcome = judge(seed, wanted);
-    if wanted.trace {
+    let outcome = check_seed(seed, args);
+    if args.trace {
         let mut options = Options::default();
         options.trace = true;
-        if wanted.lazily {
+        if args.lazily {
             options.habit = lazily(seed);
         }
         show(&run(seed, &options));
     }
     let failed = u64::from(!outcome.broken.is_empty());
     if failed > 0 {
-        tell(&outcome, wanted);
+        print_failure(&outcome, args);
     }
     (outcome.tally, failed)
 }
@@ -175,31 +182,31 @@ fn show(outcome: &Outcomes) {
     }
 }
 
-fn band(wanted: &Wanted, began: Instant) -> (Tally, u64) {
-    let next = AtomicU64::new(wanted.seeds.start);
+fn band(args: &Args, began: Instant) -> (Tally, u64) {
+    let next = AtomicU64::new(args.seeds.start);
     let failed = AtomicU64::new(0);
     let all = Mutex::new(Tally::default());
-    let step = wanted.step;
-    let total = (wanted.seeds.end - wanted.seeds.start) / step;
+    let step = args.step;
+    let total = (args.seeds.end - args.seeds.start) / step;
     std::thread::scope(|scope| {
-        for _ in 0..wanted.threads {
+        for _ in 0..args.threads {
             scope.spawn(|| {
                 let mut mine = Tally::default();
                 loop {
                     let seed = next.fetch_add(step, Ordering::Relaxed);
-                    if seed >= wanted.seeds.end {
+                    if seed >= args.seeds.end {
                         break;
                     }
-                    let outcome = judge(seed, wanted);
+                    let outcome = check_seed(seed, args);
                     mine.add(&outcome.tally);
                     if !outcome.broken.is_empty() {
                         let before = failed.fetch_add(1, Ordering::Relaxed);
-                        if before < 10 || wanted.json {
+                        if before < 10 || args.json {
                             let _one_at_a_time = all.lock();
-                            tell(&outcome, wanted);
+                            print_failure(&outcome, args);
                         }
                     }
-                    let done = (seed - wanted.seeds.start) / step + 1;
+                    let done = (seed - args.seeds.start) / step + 1;
                     if total >= 10_000 && done.is_multiple_of(total / 100) {
                         let failed = failed.load(Ordering::Relaxed);
                         eprintln!(
@@ -220,10 +227,10 @@ fn band(wanted: &Wanted, began: Instant) -> (Tally, u64) {
     (tally, failed.into_inner())
 }
 
-/// A seed that failed: what it broke, and the shortest way to it.
-fn tell(outcome: &Outcomes, wanted: &Wanted) {
+/// Prints the violations of a failing seed, and its shrunk trace.
+fn print_failure(outcome: &Outcomes, args: &Args) {
     let seed = outcome.seed;
-    if wanted.json {
+    if args.json {
         for broken in &outcome.broken {
             println!(
                 "{{\"seed\":{seed},\"rule\":{:?},\"how\":{:?}}}",
@@ -236,7 +243,7 @@ fn tell(outcome: &Outcomes, wanted: &Wanted) {
     for broken in &outcome.broken {
         println!("  {}: {}", broken.rule, broken.how);
     }
-    if !wanted.shrink {
+    if !args.shrink {
         return;
     }
     if let Some(short) = shrink(seed, &Options::default(), 400) {
@@ -252,9 +259,9 @@ fn tell(outcome: &Outcomes, wanted: &Wanted) {
     }
 }
 
-fn summary(wanted: &Wanted, tally: &Tally, failed: u64, took: Duration) {
+fn summary(args: &Args, tally: &Tally, failed: u64, took: Duration) {
     let seconds = took.as_secs_f64();
-    if wanted.json {
+    if args.json {
         println!(
             "{{\"seeds\":{},\"failed\":{failed},\"seconds\":{seconds:.3},\"published\":{},\"owed\":{},\"delivered\":{}}}",
             tally.runs, tally.published, tally.owed, tally.delivered

@@ -1,39 +1,41 @@
-//! The simulation (feature `sim`): its own keys, a network on a clock moved by hand, and whole systems drawn from a seed.
+//! Deterministic simulation and test peers (feature `sim`).
 //!
-//! Decides: a fake profile whose signatures are cheap, so that a simulated day is spent in the machines and not in curve arithmetic.
-//! Leaves to others: real keys. Believes: no clock. Bounded by: fixed sizes.
+//! - [`Net`] connects clients and stations in one thread, on a clock that the test advances.
+//! - [`ScriptedStation`] refuses, withholds, delays and restarts on command. It runs in a `Net` or
+//!   under your own driver.
+//! - [`run`] generates hosts, limits, subscriptions, publications and faults from a seed. It then
+//!   checks every stream against a record of the frames on the wire. The result depends only on the
+//!   seed and the [`Options`].
+//! - [`shrink()`] removes acts (planned operations and faults) from a failing run.
 //!
-//! A machine built with [`FAKE_PROFILE`] accepts no other profile, and no machine built with another accepts this one.
-//!
-//! [`Net`] joins machines for a test that knows what it wants. [`run`] draws hosts, ways, subscriptions, publications and faults from a
-//! seed, lets them happen, lets everything come to rest, and then holds what every stream said against what really happened, counted from the
-//! payloads outside the machines. A run depends on its seed and [`Options`] alone; [`shrink()`] finds the fewest acts with which it still fails.
+//! [`FAKE_PROFILE`] replaces signatures with a cheap hash. Machines that use it reject every other
+//! profile, and all other machines reject it.
 
 mod acts;
-mod afar;
-mod cable;
 mod check;
 mod clock;
-mod draw;
+mod clock_skew;
+mod connection;
+mod extra_faults;
+mod frame_log;
+mod generate;
+mod group_keys;
 mod hash;
-mod hold;
-mod keep;
+mod held_subscription;
 mod keys;
-mod listen;
 mod lookups;
-mod more;
 mod net;
+mod observe;
+mod oracle;
+mod persisted;
 mod plan;
-mod populate;
 mod report;
+mod run;
 mod sabotage;
-mod said;
-mod secrets;
 mod shrink;
-mod tap;
+mod spawn;
+mod timing_bounds;
 mod trace;
-mod truth;
-mod world;
 
 use alloc::vec::Vec;
 
@@ -46,40 +48,40 @@ pub use self::sabotage::Sabotage;
 pub use self::shrink::{Shrunk, shrink};
 use crate::crypto::{Profile, SignError, Signer};
 
-/// How a run is driven and looked at.
+/// Settings of one simulated run.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// Keep the lines of the trace.
+    /// Whether to record the trace as text, in [`Outcomes::lines`].
     pub trace: bool,
-    /// A bug to be planted.
+    /// A bug to inject, for testing the checkers.
     pub sabotage: Option<Sabotage>,
-    /// How machines are drained.
+    /// How the simulated driver reads sockets and streams.
     pub habit: Habit,
-    /// Ed25519 in place of the fake profile.
+    /// Whether to sign with Ed25519 instead of the fake profile.
     pub real_keys: bool,
-    /// Acts that are left out, by their place; sorted.
+    /// Indices of the acts to omit, in ascending order.
     pub without: Vec<usize>,
 }
 
 impl Options {
-    fn masks(&self, act: usize) -> bool {
+    fn omits(&self, act: usize) -> bool {
         self.without.binary_search(&act).is_ok()
     }
 }
 
-/// When streams are read, and in which pieces bytes are.
+/// How the simulated driver reads sockets and streams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Habit {
-    /// As soon as there is something.
+    /// Read everything as soon as it is ready.
     #[default]
     Prompt,
-    /// Bytes in pieces of at most `cut`, streams at every so manyth moment whether or not they said they have something.
+    /// Read sockets in small pieces. Poll streams periodically, ready or not.
     Small {
         /// Bytes per read.
         cut: usize,
-        /// Moments between two looks at the streams.
+        /// Simulation steps between two polls of the streams.
         every: u32,
     },
 }
@@ -87,49 +89,61 @@ pub enum Habit {
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
     let plan = plan::Plan::draw(seed);
-    let mut world = world::World::new(plan, options.clone());
-    let acts = world.plan.acts.len();
-    world.run();
-    let broken = world.judge();
+    let mut run = run::Run::new(plan, options.clone());
+    let acts = run.plan.acts.len();
+    run.run();
+    let broken = run.check_all();
     Outcomes {
         seed,
-        trace: world.whole_hash(),
-        streams: world.stream_hashes(),
-        tally: world.tally,
+        trace: run.whole_hash(),
+        streams: run.stream_hashes(),
+        tally: run.tally,
         broken,
-        lines: world.trace.lines,
+        lines: run.trace.lines,
         acts,
     }
 }
 
-/// What was drawn from a seed, in one number: whether it still stands for the run it stood for.
+/// A fingerprint of the scenario that `seed` generates.
+///
+/// A regression test stores it to detect that its seed now generates a different scenario.
 pub fn drawn(seed: u64) -> u64 {
     let mut hash = hash::Hash::default();
     let plan = plan::Plan::draw(seed);
-    let more = more::More::draw(&plan);
-    hash.bytes(alloc::format!("{plan:?}").as_bytes());
-    if more.is_any() {
-        hash.bytes(alloc::format!("{more:?}").as_bytes());
+    let extra = extra_faults::ExtraFaults::draw(&plan);
+    hash.bytes(stable_text(&plan).as_bytes());
+    if extra.is_any() {
+        hash.bytes(stable_text(&extra).as_bytes());
     }
-    let secrets = secrets::Secrets::draw(&plan);
-    if secrets.on {
-        hash.bytes(alloc::format!("{secrets:?}").as_bytes());
+    let group_keys = group_keys::GroupKeys::draw(&plan);
+    if group_keys.on {
+        hash.bytes(stable_text(&group_keys).as_bytes());
     }
     let lookups = lookups::Lookups::draw(&plan);
     if lookups.on {
-        hash.bytes(alloc::format!("{lookups:?}").as_bytes());
+        hash.bytes(stable_text(&lookups).as_bytes());
     }
-    let afar = afar::Afar::draw(&plan, secrets.on, lookups.on, &more.commits);
-    if afar.is_any() {
-        hash.bytes(alloc::format!("{afar:?}").as_bytes());
+    let skew = clock_skew::ClockSkew::draw(&plan, group_keys.on, lookups.on, &extra.commits);
+    if skew.is_any() {
+        hash.bytes(stable_text(&skew).as_bytes());
     }
     hash.value() as u64
 }
 
-/// A keyed hash in place of signatures. Anyone can forge it: for simulations alone.
+/// Formats part of a scenario for [`drawn`]. Users store fingerprints, so types have fixed labels.
+fn stable_text(part: &dyn core::fmt::Debug) -> alloc::string::String {
+    alloc::format!("{part:?}")
+        .replace("ClockSkew", "Afar")
+        .replace("ExtraFaults", "More")
+        .replace("GroupKeys", "Secrets")
+        .replace("LinkPlan", "WayPlan")
+        .replace("SubscriptionPlan", "Wanted")
+}
+
+/// A profile that signs with a keyed hash. Anyone can forge it, so use it only in simulations.
 pub const FAKE_PROFILE: Profile = Profile::FAKE;
 
-/// A signer of the fake profile; equal seeds make equal keys.
+/// Returns a signer for [`FAKE_PROFILE`]. Equal seeds give equal keys.
 pub fn fake_signer(seed: u64) -> impl Signer + Clone + core::fmt::Debug + 'static {
     let key = Sha256::new()
         .chain_update(b"tidings fake key")

@@ -1,9 +1,9 @@
-//! The simulator is held to its own rules: each checker sees the bug that was planted for it, a run depends on its seed alone, and a band of
-//! seeds holds.
+//! Tests of the simulator. Each checker detects an injected bug, runs are deterministic, and a
+//! range of seeds passes.
 
 use tidings::sim::{Habit, Options, Outcomes, Sabotage, run, shrink};
 
-/// Seeds within which a planted bug has to be seen.
+/// An injected bug must be detected within this many seeds.
 const SEEDS: u64 = 200;
 
 fn with(sabotage: Sabotage) -> Options {
@@ -12,7 +12,7 @@ fn with(sabotage: Sabotage) -> Options {
     options
 }
 
-/// The first seed at which one of these rules is found broken.
+/// Returns the first seed that breaks one of `rules`.
 fn caught(sabotage: Sabotage, rules: &[&str]) -> u64 {
     let options = with(sabotage);
     let breaks = |outcome: &Outcomes| {
@@ -26,113 +26,113 @@ fn caught(sabotage: Sabotage, rules: &[&str]) -> u64 {
 }
 
 #[test]
-fn a_fact_that_is_dropped_is_missed_by_the_ledger() {
+fn detects_a_lost_fact() {
     caught(Sabotage::DropFact, &["ledger"]);
 }
 
 #[test]
-fn a_fact_that_is_delivered_twice_is_seen() {
+fn detects_a_duplicate_delivery() {
     caught(Sabotage::DeliverTwice, &["once"]);
 }
 
 #[test]
-fn two_facts_that_changed_places_are_seen() {
+fn detects_swapped_facts() {
     caught(Sabotage::SwapTwo, &["order"]);
 }
 
 #[test]
-fn a_notice_that_is_kept_back_leaves_a_hole_in_the_ledger() {
+fn detects_a_missing_notice() {
     caught(Sabotage::SwallowNotice, &["ledger"]);
     caught(Sabotage::SwallowNotice, &["windows"]);
 }
 
 #[test]
-fn a_notice_without_a_cause_is_seen() {
+fn detects_a_notice_without_a_cause() {
     caught(Sabotage::InventNotice, &["cause"]);
 }
 
 #[test]
-fn a_sealed_fact_that_is_told_twice_or_not_at_all_is_seen() {
+fn detects_a_repeated_or_missing_unopened_notice() {
     caught(Sabotage::UnopenedTwice, &["unopened"]);
     caught(Sabotage::SwallowUnopened, &["ledger"]);
 }
 
 #[test]
-fn what_is_opened_past_its_bound_is_seen() {
+fn detects_use_of_an_expired_key() {
     caught(Sabotage::OpenLate, &["sealed"]);
 }
 
 #[test]
-fn a_publisher_that_is_delivered_past_the_verdict_on_it_is_seen() {
+fn detects_delivery_from_a_revoked_publisher() {
     caught(Sabotage::AdmitRevoked, &["verdict"]);
 }
 
 #[test]
-fn a_window_that_begins_late_leaves_a_loss_outside() {
+fn detects_a_window_that_starts_late() {
     caught(Sabotage::NarrowWindow, &["ledger"]);
     caught(Sabotage::NarrowWindow, &["windows"]);
 }
 
 #[test]
-fn a_window_wider_than_its_outage_is_seen() {
+fn detects_a_window_that_starts_early() {
     caught(Sabotage::WidenWindow, &["windows"]);
 }
 
 #[test]
-fn a_ticket_that_settles_twice_or_never_is_seen() {
+fn detects_a_ticket_that_settles_twice_or_never() {
     caught(Sabotage::SettleTwice, &["tickets"]);
     caught(Sabotage::SettleNever, &["tickets"]);
 }
 
 #[test]
-fn what_is_kept_of_what_is_over_is_seen() {
+fn detects_a_leak() {
     caught(Sabotage::Leak, &["memory"]);
 }
 
 #[test]
-fn a_deadline_that_stands_still_is_seen() {
+fn detects_a_stuck_deadline() {
     caught(Sabotage::StandingDeadline, &["deadlines"]);
 }
 
 #[test]
-fn deadlines_that_come_without_need_are_seen() {
+fn detects_needless_wakeups() {
     caught(Sabotage::BusyDeadlines, &["deadlines"]);
 }
 
 #[test]
-fn an_event_that_its_station_loses_is_seen() {
+fn detects_an_event_lost_by_a_station() {
     caught(Sabotage::DropEvent, &["station"]);
 }
 
 #[test]
-fn a_commit_that_is_not_the_last_gives_again_what_was_committed() {
+fn detects_a_stale_commit() {
     caught(Sabotage::StaleCommit, &["commits"]);
 }
 
 #[test]
-fn a_commit_of_more_than_was_read_is_missed_by_the_ledger() {
+fn detects_a_commit_of_unread_facts() {
     caught(Sabotage::EagerCommit, &["ledger"]);
 }
 
 #[test]
-fn a_commit_past_a_drop_that_nobody_was_told_of_is_missed_by_the_ledger() {
+fn detects_a_commit_past_an_unreported_drop() {
     caught(Sabotage::CommitUntold, &["ledger"]);
 }
 
 #[test]
-fn an_epoch_from_before_the_last_run_is_seen() {
+fn detects_a_reused_epoch() {
     caught(Sabotage::ForgetEpoch, &["epochs"]);
 }
 
 #[test]
-fn what_no_seed_knows_shows_in_the_trace() {
+fn detects_nondeterminism() {
     let options = with(Sabotage::Unseeded);
     let differs = |seed| run(seed, &options).trace != run(seed, &options).trace;
     assert!((0..SEEDS).any(differs));
 }
 
 #[test]
-fn what_depends_on_how_often_was_asked_shows_in_another_habit() {
+fn detects_dependence_on_polling() {
     let options = with(Sabotage::CountPolls);
     let mut lazily = options.clone();
     lazily.habit = Habit::Small { cut: 50, every: 3 };
@@ -141,7 +141,7 @@ fn what_depends_on_how_often_was_asked_shows_in_another_habit() {
 }
 
 #[test]
-fn a_seed_has_one_trace_however_it_is_drained_and_in_whichever_profile() {
+fn trace_is_independent_of_habit_and_profile() {
     let options = Options::default();
     for seed in 0..20 {
         let first = run(seed, &options);
@@ -174,7 +174,7 @@ fn a_seed_has_one_trace_however_it_is_drained_and_in_whichever_profile() {
 }
 
 #[test]
-fn a_band_of_seeds_holds() {
+fn first_seeds_pass() {
     for seed in 0..150 {
         let outcome = run(seed, &Options::default());
         assert!(
@@ -186,7 +186,7 @@ fn a_band_of_seeds_holds() {
 }
 
 #[test]
-fn a_trace_has_a_line_for_everything_and_changes_nothing() {
+fn tracing_does_not_change_a_run() {
     let mut options = Options::default();
     options.trace = true;
     for seed in 0..60 {
@@ -205,7 +205,7 @@ fn a_trace_has_a_line_for_everything_and_changes_nothing() {
 }
 
 #[test]
-fn a_run_that_fails_is_shrunk_to_a_few_acts_that_still_fail() {
+fn shrinks_a_failing_run() {
     let options = with(Sabotage::DeliverTwice);
     let seed = caught(Sabotage::DeliverTwice, &["once"]);
     let short = shrink(seed, &options, 200).expect("it fails");
@@ -221,6 +221,6 @@ fn a_run_that_fails_is_shrunk_to_a_few_acts_that_still_fail() {
     assert!(!short.outcome.lines.is_empty());
     assert!(
         shrink(seed, &Options::default(), 10).is_none(),
-        "without the bug it holds"
+        "the seed passes without the bug"
     );
 }

@@ -1,26 +1,24 @@
-//! What each act of a plan does.
-//!
-//! Decides: which calls and which faults an act is made of. Leaves to others: when (the plan). Believes: the true time. Bounded by: the plan.
+//! Executes the acts of a plan as API calls and injected faults.
 
 use alloc::vec::Vec;
 
+use super::frame_log::payload_of;
 use super::keys::Keys;
 use super::net::Kind;
+use super::oracle::PublicationRecord;
 use super::plan::{Burst, Fault, Op};
-use super::tap::payload_of;
+use super::run::{End, Job, Run};
 use super::trace::Name;
-use super::truth::Made;
-use super::world::{End, Job, World};
 use crate::code::CloseReason;
 use crate::{Duration, Publish};
 
-/// A station that sleeps for so long is held: its nodes give their links up.
+/// A station that is suspended for this long loses its links to the keepalive timeout.
 const HELD: Duration = Duration::from_secs(60);
 
-impl World {
+impl Run {
     pub(super) fn act(&mut self, op: Op) {
-        let now = self.net.truth();
-        self.trace.line(now, Name::World, format_args!("{op:?}"));
+        let now = self.net.true_time();
+        self.trace.line(now, Name::Run, format_args!("{op:?}"));
         match op {
             Op::Burst(burst) => self.burst(burst),
             Op::Cancel { node } => self.cancel(node),
@@ -35,9 +33,9 @@ impl World {
                 } else {
                     Fault::CrashForgetful
                 });
-                self.goes_away(node, lasts);
+                self.count_absence(node, lasts);
                 self.crash_node(node, persist);
-                self.in_time(lasts, Job::StartNode(node));
+                self.schedule_in(lasts, Job::StartNode(node));
             }
             Op::CrashStation { station, lasts } => self.crash_station(station, lasts),
             Op::Cut {
@@ -62,11 +60,11 @@ impl World {
                 station,
                 lasts,
             } => {
-                self.change(node, station, lasts, Fault::Partition, |way| {
-                    way.parted = true
+                self.change(node, station, lasts, Fault::Partition, |model| {
+                    model.partitioned = true
                 });
                 if self.is_cut_off(node) {
-                    self.goes_away(node, lasts);
+                    self.count_absence(node, lasts);
                 }
             }
             Op::Purge { station, node } => self.purge(station, node),
@@ -75,8 +73,8 @@ impl World {
                 station,
                 lasts,
             } => {
-                self.change(node, station, lasts, Fault::DialRefused, |way| {
-                    way.refuses = true
+                self.change(node, station, lasts, Fault::DialRefused, |model| {
+                    model.refuses = true
                 });
                 self.net.cut(self.nodes[node].client, station);
             }
@@ -93,8 +91,8 @@ impl World {
                     Fault::SleepNodeRuns
                 });
                 self.net.sleep(host, mono_stands);
-                self.in_time(lasts, Job::Wake(host));
-                self.goes_away(node, lasts);
+                self.schedule_in(lasts, Job::Wake(host));
+                self.count_absence(node, lasts);
             }
             Op::SleepStation {
                 station,
@@ -107,7 +105,7 @@ impl World {
                     self.count(Fault::HeldStation);
                 }
                 self.net.sleep(host, mono_stands);
-                self.in_time(lasts, Job::Wake(host));
+                self.schedule_in(lasts, Job::Wake(host));
             }
             Op::Slow {
                 node,
@@ -116,8 +114,8 @@ impl World {
                 rate,
                 budget,
             } => {
-                self.change(node, station, lasts, Fault::SlowLink, |way| {
-                    (way.rate, way.budget) = (rate, budget);
+                self.change(node, station, lasts, Fault::SlowLink, |model| {
+                    (model.rate, model.budget) = (rate, budget);
                 });
             }
             Op::Stall { slot, lasts } => self.stall(slot, lasts),
@@ -141,8 +139,8 @@ impl World {
                 lasts,
                 delay,
             } => {
-                self.change(node, station, lasts, Fault::Stretch, |way| {
-                    way.delay = delay
+                self.change(node, station, lasts, Fault::Stretch, |model| {
+                    model.delay = delay
                 });
             }
             Op::Subscribe { slot, wanted } => {
@@ -169,14 +167,14 @@ impl World {
         station: usize,
         lasts: Duration,
         fault: Fault,
-        how: impl Fn(&mut super::cable::Way),
+        how: impl Fn(&mut super::connection::LinkModel),
     ) {
         self.count(fault);
         let client = self.nodes[node].client;
-        let mut way = self.net.way(client, station);
-        how(&mut way);
-        self.net.set_way(client, station, way);
-        self.in_time(lasts, Job::Heal { node, station });
+        let mut model = self.net.model(client, station);
+        how(&mut model);
+        self.net.set_model(client, station, model);
+        self.schedule_in(lasts, Job::Heal { node, station });
     }
 
     fn burst(&mut self, burst: Burst) {
@@ -187,7 +185,7 @@ impl World {
         }
     }
 
-    /// Every process that has this node's key.
+    /// Returns every process that uses this node's key.
     fn with_key_of(&self, node: usize) -> Vec<usize> {
         let plan = self.nodes[node].plan;
         let all = 0..self.nodes.len();
@@ -205,19 +203,23 @@ impl World {
                 left -= 1;
             }
         } else if left > 0 {
-            return self.in_time(wanted.every, Job::Publish { burst, node, left });
+            return self.schedule_in(wanted.every, Job::Publish { burst, node, left });
         }
         self.end_publisher(burst, node);
     }
 
     fn publish(&mut self, burst: usize, node: usize, wanted: &Burst) {
         let state = &self.nodes[node];
-        let (client, life, key) = (state.client, state.life, self.plan.nodes[state.plan].key);
+        let (client, client_run, key) = (
+            state.client,
+            state.client_run,
+            self.plan.nodes[state.plan].key,
+        );
         let host = self.net.client_host(client);
         if !state.up || self.net.hosts[host].clock.is_asleep() {
             return;
         }
-        let number = self.truth.made.len() as u32;
+        let number = self.oracle.publications.len() as u32;
         let topic = self.plan.topics.name(wanted.topic);
         let payload = payload_of(number, wanted.size);
         let mut request = Publish::raw(Keys::realm(), topic, payload);
@@ -246,10 +248,10 @@ impl World {
                 {
                     made.push(number as usize);
                 }
-                let at = self.net.truth();
-                self.truth.made.push(Made {
+                let at = self.net.true_time();
+                self.oracle.publications.push(PublicationRecord {
                     key,
-                    life,
+                    client_run,
                     topic: wanted.topic,
                     one: wanted.one,
                     at,
@@ -274,8 +276,8 @@ impl World {
 
     fn cancel(&mut self, node: usize) {
         let state = &self.nodes[node];
-        let (client, life, Some(ticket), true) =
-            (state.client, state.life, state.last_ticket, state.up)
+        let (client, client_run, Some(ticket), true) =
+            (state.client, state.client_run, state.last_ticket, state.up)
         else {
             return;
         };
@@ -286,21 +288,23 @@ impl World {
         let now = self.net.now_of(host);
         if self.net.at(client).cancel(now, ticket).is_ok() {
             self.count(Fault::Cancel);
-            let mut made = self.truth.made.iter_mut().rev();
-            if let Some(made) = made.find(|made| made.life == life && made.ticket == ticket) {
+            let mut made = self.oracle.publications.iter_mut().rev();
+            if let Some(made) =
+                made.find(|made| made.client_run == client_run && made.ticket == ticket)
+            {
                 made.cancelled = true;
             }
         }
     }
 
     pub(super) fn crash_node(&mut self, node: usize, persist: bool) {
-        let now = self.net.truth();
+        let now = self.net.true_time();
         if !self.nodes[node].up {
             return;
         }
-        // What was there to be read was read, whenever its reader looks.
+        // Drain the streams first, so that the result does not depend on the reading habit.
         for sub in 0..self.subs.len() {
-            if self.subs[sub].life == self.nodes[node].life {
+            if self.subs[sub].client_run == self.nodes[node].client_run {
                 self.read_now(sub);
             }
         }
@@ -310,16 +314,20 @@ impl World {
         if !persist {
             state.last_epoch = 0;
         }
-        let (client, life) = (state.client, state.life);
+        let (client, client_run) = (state.client, state.client_run);
         self.trace
             .line(now, Name::Node(node), format_args!("is killed"));
-        self.truth.lives[life].ended = Some(now);
+        self.oracle.client_runs[client_run].ended = Some(now);
         let host = self.net.client_host(client);
         let asleep = self.net.hosts[host].clock.is_asleep();
         self.net.kill_client(client);
         self.observe();
-        for sub in self.subs.iter_mut().filter(|sub| sub.life == life) {
-            // Who is killed while asleep has read nothing since.
+        for sub in self
+            .subs
+            .iter_mut()
+            .filter(|sub| sub.client_run == client_run)
+        {
+            // A suspended node has read nothing since it was suspended.
             sub.was_stalled |= asleep;
             sub.ended.get_or_insert((now, End::Crash));
         }
@@ -332,12 +340,12 @@ impl World {
         self.count(Fault::CrashStation);
         self.stations[station].up = false;
         self.trace.line(
-            self.net.truth(),
+            self.net.true_time(),
             Name::Station(station),
             format_args!("is killed"),
         );
         self.net.kill(station);
-        self.in_time(lasts, Job::StartStation(station));
+        self.schedule_in(lasts, Job::StartStation(station));
     }
 
     pub(super) fn restart_station(&mut self, station: usize) {
@@ -347,10 +355,10 @@ impl World {
         let config = self.station_config(station);
         let run = self.stations[station].runs;
         self.net.start_station(station, config, run);
-        self.began_station(station);
+        self.record_station_start(station);
     }
 
-    /// A station goes away in good order, and a new one comes in its place.
+    /// Shuts a station down gracefully and schedules its restart.
     fn drain(&mut self, station: usize, lasts: Duration) {
         let host = self.net.station_host(station);
         if !self.stations[station].up || self.net.hosts[host].clock.is_asleep() {
@@ -358,15 +366,15 @@ impl World {
         }
         self.count(Fault::Drain);
         let run = self.stations[station].run;
-        self.truth.runs[run].draining = true;
+        self.oracle.runs[run].draining = true;
         let now = self.net.now_of(host);
         self.net.at_station(station).close(now);
-        let end = self.net.truth();
+        let end = self.net.true_time();
         self.net.step(end);
         self.observe();
         self.stations[station].up = false;
         self.net.kill(station);
-        self.in_time(lasts, Job::StartStation(station));
+        self.schedule_in(lasts, Job::StartStation(station));
     }
 
     fn hang_up(&mut self, node: usize, station: usize) {
@@ -375,8 +383,8 @@ impl World {
         if !up || self.net.hosts[host].clock.is_asleep() {
             return;
         }
-        for cable in self.net.between(client, station) {
-            let Some(link) = self.net.link_of(cable, host) else {
+        for conn in self.net.between(client, station) {
+            let Some(link) = self.net.link_of(conn, host) else {
                 continue;
             };
             let now = self.net.now_of(host);
@@ -403,9 +411,12 @@ impl World {
         if self.net.at_station(station).purge(now, id) > 0 {
             self.count(Fault::Purge);
             let run = self.stations[station].run;
-            let lives: Vec<usize> = self.with_key_of(node);
-            let lives: Vec<usize> = lives.iter().map(|node| self.nodes[*node].life).collect();
-            self.truth.purged(self.net.truth(), run, &lives);
+            let client_runs: Vec<usize> = self.with_key_of(node);
+            let client_runs: Vec<usize> = client_runs
+                .iter()
+                .map(|node| self.nodes[*node].client_run)
+                .collect();
+            self.oracle.purged(self.net.true_time(), run, &client_runs);
         }
     }
 
@@ -423,12 +434,12 @@ impl World {
     fn stall(&mut self, slot: usize, lasts: Duration) {
         let Some(sub) = self.slots[slot] else { return };
         self.count(Fault::Stall);
-        self.subs[sub].stalled_until = self.net.truth().saturating_add(lasts);
+        self.subs[sub].stalled_until = self.net.true_time().saturating_add(lasts);
         self.subs[sub].was_stalled = true;
-        self.in_time(lasts, Job::Read(sub));
+        self.schedule_in(lasts, Job::Read(sub));
     }
 
-    /// A second process with the same key starts; both begin a numbering at the same moment where they can.
+    /// Starts a second process with the same key. Both try to start an epoch at the same instant.
     fn twin(&mut self, node: usize, lasts: Duration) {
         if self.nodes.len() > self.plan.nodes.len() {
             return;
@@ -437,7 +448,7 @@ impl World {
         self.crash_node(node, false);
         self.start_node(node);
         let twin = self.add_node(self.nodes[node].plan);
-        self.in_time(lasts, Job::EndTwin(twin));
+        self.schedule_in(lasts, Job::EndTwin(twin));
         let burst = Burst {
             node,
             topic: 0,
@@ -450,7 +461,7 @@ impl World {
         let number = self.bursts.len();
         self.bursts.push(burst);
         for node in [node, twin] {
-            self.in_time(
+            self.schedule_in(
                 Duration::from_secs(1),
                 Job::Publish {
                     burst: number,
@@ -461,12 +472,11 @@ impl World {
         }
     }
 
-    /// Faults end: every host runs and is awake, every way is open, every reader reads.
-    pub(super) fn begin_calm(&mut self) {
-        let now = self.net.truth();
-        self.trace
-            .line(now, Name::World, format_args!("the calm begins"));
-        self.net.secrets.calm = true;
+    /// Ends all faults: starts and wakes every host, repairs every link and resumes every reader.
+    pub(super) fn end_faults(&mut self) {
+        let now = self.net.true_time();
+        self.trace.line(now, Name::Run, format_args!("faults end"));
+        self.net.group_keys.calm = true;
         self.net.lookups.calm = true;
         for node in 0..self.nodes.len() {
             let plan = self.nodes[node].plan;
@@ -491,17 +501,17 @@ impl World {
             self.read_now(sub);
         }
         self.calm = true;
-        // A subscription that was withdrawn is asked for again when its link comes back.
-        for wire in self.truth.purged_wires() {
-            let node = self.truth.lives[self.truth.wires[wire].life].node;
+        // A client requests a withdrawn subscription again after it reconnects.
+        for upstream in self.oracle.purged_upstreams() {
+            let node = self.oracle.client_runs[self.oracle.upstreams[upstream].client_run].node;
             for station in 0..self.stations.len() {
                 self.net.cut(self.nodes[node].client, station);
             }
         }
     }
 
-    /// Everybody publishes once more on every topic, and all of it has to come through.
-    pub(super) fn last_words(&mut self) {
+    /// Publishes from every node on every topic, after the faults have ended.
+    pub(super) fn publish_final_round(&mut self) {
         for node in 0..self.plan.nodes.len() {
             for topic in 0..self.plan.topics.count() {
                 let burst = Burst {
@@ -518,7 +528,7 @@ impl World {
         }
     }
 
-    /// Looks at what the machines keep.
+    /// Checks the memory report of every running machine.
     pub(super) fn inspect(&mut self, at_rest: bool) {
         for index in 0..self.net.hosts.len() {
             let report = match &self.net.hosts[index].kind {

@@ -1,16 +1,14 @@
-//! Whether what the streams said is what happened.
-//!
-//! Decides: which rule is broken, and how. Leaves to others: each rule (one file for each). Believes: the true time. Bounded by: the run.
+//! Compares the output of every stream with the oracle. Each submodule checks one group of rules.
 
-mod cause;
 mod commits;
 mod drops;
-mod idle;
+mod gap_windows;
 mod ledger;
-mod nobody;
+mod notice_cause;
 mod order;
+mod resources;
 mod unopened;
-mod windows;
+mod unsubscribe_race;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -18,39 +16,39 @@ use alloc::vec::Vec;
 
 use super::hash::Hash;
 use super::report::Broken;
-use super::world::{Told, World};
+use super::run::{Run, StreamItem};
 use crate::notice::Notice;
 use crate::{Duration, Instant};
 
-/// A question about a signature is given up after so long.
+/// The timeout of an external signature check.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One publisher's numbering on one topic: its key, the topic, the epoch.
-pub(super) type Numbering = (u8, u8, u64);
+/// Identifies a sequence: the publisher's key, the topic and the epoch.
+pub(super) type Sequence = (u8, u8, u64);
 
-/// What a stream said, sorted.
+/// The items of one stream, grouped by kind.
 #[derive(Debug, Default)]
-pub(super) struct Sorted<'a> {
-    /// Facts in their order: place in the stream, number, whether late.
+pub(super) struct StreamSummary<'a> {
+    /// Facts in delivery order: stream position, publication number, late flag.
     pub(super) facts: Vec<(usize, u32, bool)>,
     pub(super) notices: Vec<(usize, Instant, &'a Notice)>,
     pub(super) missed: u64,
-    pub(super) swallowed: u64,
+    pub(super) lost_notices: u64,
     pub(super) dropped: u64,
-    /// What was skipped: place in the stream, whose, first, last.
-    pub(super) skipped: Vec<(usize, Numbering, u64, u64)>,
-    pub(super) conflicts: Vec<(Numbering, u64, u64)>,
-    /// What was not opened: place in the stream, whose, number.
-    pub(super) unopened: Vec<(usize, Numbering, u64)>,
+    /// Skipped ranges: stream position, sequence, first seq, last seq.
+    pub(super) skipped: Vec<(usize, Sequence, u64, u64)>,
+    pub(super) conflicts: Vec<(Sequence, u64, u64)>,
+    /// Unopened facts: stream position, sequence, seq.
+    pub(super) unopened: Vec<(usize, Sequence, u64)>,
 }
 
-impl Sorted<'_> {
-    /// The numbers of what was not opened.
-    fn not_opened(&self) -> impl Iterator<Item = (Numbering, u64)> {
+impl StreamSummary<'_> {
+    /// Returns the sequence and seq of each unopened fact.
+    fn not_opened(&self) -> impl Iterator<Item = (Sequence, u64)> {
         self.unopened.iter().map(|(_, of, seq)| (*of, *seq))
     }
 
-    /// Whether one of the notices right before that place says that what was known of a numbering was given up.
+    /// Whether a `Resynced` is among the notices directly before `place`.
     fn forgot_before(&self, place: usize) -> bool {
         let next = self.notices.partition_point(|(at, ..)| *at < place);
         let before = self.notices[..next].iter().rev().enumerate();
@@ -60,17 +58,17 @@ impl Sorted<'_> {
     }
 }
 
-/// What all rules look things up in.
+/// A lookup table shared by the checkers.
 #[derive(Debug)]
 pub(super) struct Index {
-    /// The publications of each number of each numbering.
+    /// Publication numbers by key, topic, epoch and seq.
     pub(super) by_number: BTreeMap<(u8, u8, u64, u64), Vec<u32>>,
 }
 
 impl Index {
-    fn new(world: &World) -> Self {
+    fn new(run: &Run) -> Self {
         let mut by_number: BTreeMap<_, Vec<u32>> = BTreeMap::new();
-        for (number, made) in world.truth.made.iter().enumerate() {
+        for (number, made) in run.oracle.publications.iter().enumerate() {
             if let Some(fact) = made.fact.filter(|_| !made.one) {
                 let key = (made.key, made.topic, fact.epoch, fact.seq);
                 by_number.entry(key).or_default().push(number as u32);
@@ -90,38 +88,38 @@ impl Index {
     }
 }
 
-impl World {
-    /// Holds everything against every rule.
-    pub(super) fn judge(&mut self) -> Vec<Broken> {
-        let wrong = core::mem::take(&mut self.wrong);
+impl Run {
+    /// Runs every checker and returns the violations.
+    pub(super) fn check_all(&mut self) -> Vec<Broken> {
+        let wrong = core::mem::take(&mut self.violations);
         let mut broken: Vec<Broken> = wrong
             .into_iter()
             .map(|(rule, how)| Broken { rule, how })
             .collect();
-        for how in core::mem::take(&mut self.truth.broken) {
+        for how in core::mem::take(&mut self.oracle.broken) {
             broken.push(Broken { rule: "wire", how });
         }
         self.tally.runs = 1;
         self.tally
-            .fault(super::Fault::DuplicateCopies, self.truth.copies);
+            .fault(super::Fault::DuplicateCopies, self.oracle.copies);
         self.tally
-            .fault(super::Fault::Reordered, self.truth.reordered);
+            .fault(super::Fault::Reordered, self.oracle.reordered);
         self.tally
-            .fault(super::Fault::QuotaMet, self.truth.quota_met());
-        self.tally_secrets();
+            .fault(super::Fault::QuotaMet, self.oracle.quota_met());
+        self.tally_group_keys();
         self.tally_lookups();
         if !broken.is_empty() {
-            // It was stopped: nothing else can be said of it.
+            // The run was aborted, so the remaining rules do not apply.
             return broken;
         }
         self.stale = self.all_stale();
-        self.settle_wires();
-        self.settle_arrivals();
+        self.reassign_upstreams();
+        self.correct_arrivals();
         let index = Index::new(self);
         let mut found = Findings(Vec::new());
         let mut tally = super::Tally::default();
         for sub in 0..self.subs.len() {
-            let sorted = self.sorted(sub);
+            let sorted = self.summarize_stream(sub);
             tally.delivered += sorted.facts.len() as u64;
             self.check_once(sub, &sorted, &mut found);
             self.check_order(sub, &sorted, &mut found);
@@ -140,15 +138,15 @@ impl World {
         found.0
     }
 
-    fn sorted(&self, sub: usize) -> Sorted<'_> {
-        let mut sorted = Sorted::default();
-        for (place, (at, told)) in self.subs[sub].told.iter().enumerate() {
+    fn summarize_stream(&self, sub: usize) -> StreamSummary<'_> {
+        let mut sorted = StreamSummary::default();
+        for (place, (at, told)) in self.subs[sub].items.iter().enumerate() {
             let notice = match told {
-                Told::Fact { number, late } => {
+                StreamItem::Fact { number, late } => {
                     sorted.facts.push((place, *number, *late));
                     continue;
                 }
-                Told::Notice(notice) => notice,
+                StreamItem::Notice(notice) => notice,
             };
             sorted.notices.push((place, *at, notice));
             match notice {
@@ -156,7 +154,7 @@ impl World {
                     missed, notices, ..
                 } => {
                     sorted.missed += missed;
-                    sorted.swallowed += notices;
+                    sorted.lost_notices += notices;
                 }
                 Notice::Dropped { count, .. } => sorted.dropped += count,
                 Notice::Skipped { of, first, last } => {
@@ -182,27 +180,27 @@ impl World {
         sorted
     }
 
-    /// Whose numbering that is.
-    pub(super) fn numbering(&self, of: &crate::notice::Numbering) -> Option<Numbering> {
+    /// Converts a notice's sequence id to the simulator's indices.
+    pub(super) fn numbering(&self, of: &crate::notice::Numbering) -> Option<Sequence> {
         let key = self.key_of(&of.publisher)?;
         Some((key, self.plan.topics.number(&of.topic), of.epoch))
     }
 
-    /// The numbers of a publication, as they were on the wire: numbering and seq.
-    pub(super) fn place_of(&self, number: u32) -> Option<(Numbering, u64)> {
-        let made = self.truth.made.get(number as usize)?;
+    /// Returns the sequence and seq that a publication had on the wire.
+    pub(super) fn place_of(&self, number: u32) -> Option<(Sequence, u64)> {
+        let made = self.oracle.publications.get(number as usize)?;
         let fact = made.fact?;
         Some(((made.key, made.topic, fact.epoch), fact.seq))
     }
 
-    pub(super) fn hash_told(&mut self, sub: usize, told: &Told) {
+    pub(super) fn hash_item(&mut self, sub: usize, told: &StreamItem) {
         let mut hash = self.subs[sub].hash;
         match told {
-            Told::Fact { number, late } => {
+            StreamItem::Fact { number, late } => {
                 hash.word(u64::from(*number));
                 hash.word(u64::from(*late));
             }
-            Told::Notice(notice) => {
+            StreamItem::Notice(notice) => {
                 hash.word(1 << 40 | u64::from(notice.code().number()));
                 let (from, to) = notice.window();
                 hash.word(from.as_millis());
@@ -211,7 +209,7 @@ impl World {
                     hash.word(self.key_of(&of.publisher).map_or(99, u64::from));
                     hash.word(of.epoch);
                 }
-                let more = match notice {
+                let extra = match notice {
                     Notice::Skipped { first, last, .. } => (*first, *last),
                     Notice::Lagged {
                         missed, notices, ..
@@ -224,8 +222,8 @@ impl World {
                     Notice::Unopened { seq, reason, .. } => (*seq, u64::from(reason.number())),
                     _ => (0, 0),
                 };
-                hash.word(more.0);
-                hash.word(more.1);
+                hash.word(extra.0);
+                hash.word(extra.1);
             }
         }
         self.subs[sub].hash = hash;
@@ -235,7 +233,7 @@ impl World {
         self.subs.iter().map(|sub| sub.hash.value()).collect()
     }
 
-    /// The hash of the whole run, the streams' among it.
+    /// Returns the hash of the whole run, including its streams.
     pub(super) fn whole_hash(&self) -> u128 {
         let mut hash: Hash = self.hash;
         for stream in self.stream_hashes() {
@@ -246,12 +244,12 @@ impl World {
     }
 }
 
-/// Rules found broken.
+/// The violations found so far.
 #[derive(Debug)]
 pub(super) struct Findings(Vec<Broken>);
 
 impl Findings {
-    /// One more; of each rule a few are enough.
+    /// Records a violation. At most four are kept for each rule.
     pub(super) fn add(&mut self, rule: &'static str, how: impl FnOnce() -> String) {
         if self.0.iter().filter(|broken| broken.rule == rule).count() < 4 {
             self.0.push(Broken { rule, how: how() });
@@ -259,8 +257,8 @@ impl Findings {
     }
 }
 
-/// A publication as people find it in a trace.
-pub(super) fn named(number: u32, place: Option<(Numbering, u64)>) -> String {
+/// Formats a publication so that it can be found in a trace.
+pub(super) fn describe(number: u32, place: Option<(Sequence, u64)>) -> String {
     match place {
         Some(((key, topic, epoch), seq)) => {
             alloc::format!("#{number} (key {key}, topic {topic}, epoch {epoch}, seq {seq})")

@@ -1,8 +1,6 @@
-//! A hash of a trace: quick, the same everywhere, and no secret.
-//!
-//! Decides: how words are mixed. Leaves to others: which words a trace has. Believes: no clock. Bounded by: two words.
+//! A fast, portable, non-cryptographic hash for traces.
 
-/// Two lanes that are mixed with every word.
+/// The 128-bit hash state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hash([u64; 2]);
 

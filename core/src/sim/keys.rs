@@ -1,6 +1,4 @@
-//! Who signs, in either profile: names come out the same.
-//!
-//! Decides: which key belongs to whom. Leaves to others: signing. Believes: no clock. Bounded by: one key per host.
+//! Assigns a key to each host, in either the fake profile or Ed25519.
 
 use alloc::vec::Vec;
 
@@ -30,7 +28,7 @@ fn id(is_real: bool, number: u8) -> NodeId {
     }
 }
 
-/// The first station's key; nodes have those below.
+/// The number of the first station key. Nodes use lower numbers.
 const STATIONS: u8 = 100;
 
 impl Keys {
@@ -84,7 +82,7 @@ impl Keys {
         known.map(|key| key as u8)
     }
 
-    /// One bit per key; everybody without.
+    /// Converts a bit mask of keys to a source policy. `None` admits everyone.
     pub(super) fn sources(&self, of: Option<u8>) -> Sources {
         let Some(bits) = of else { return Sources::Open };
         let chosen = self.nodes.iter().enumerate();

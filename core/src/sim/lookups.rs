@@ -1,62 +1,60 @@
-//! Publishers that are looked up, in one run of ten: who is admitted, and whoever answers for it.
+//! Simulates publisher lookups in one run of ten, and checks deliveries against the verdicts.
 //!
-//! Decides: which seeds have it, what is answered, when, and what not. Leaves to others: verdicts and waiting facts (the clients), whether what
-//! was told had a cause (the checkers). Believes: the true time. Bounded by: the questions of the run.
-//!
-//! It is drawn from a stream of its own: the plans of all other seeds, and the acts of these, stay what they are. One publisher may be a stranger,
-//! whose bursts then are a flood of facts nobody admits; one may be revoked while it publishes. A quarter of these runs commits positions as well.
+//! One publisher may be a stranger that no source admits. Another may be revoked while it
+//! publishes. A quarter of these runs also commit positions. A separate random stream leaves the
+//! base plan unchanged.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::START;
-use super::check::{ANSWER_TIMEOUT, Numbering};
+use super::check::{ANSWER_TIMEOUT, Sequence};
 use super::clock::Clock;
-use super::draw::rng;
+use super::generate::rng;
 use super::keys::Keys;
-use super::plan::{Fault, Plan, Wanted};
+use super::plan::{Fault, Plan, SubscriptionPlan};
+use super::run::{End, Run};
 use super::trace::{Name, since_start};
-use super::world::{End, World};
 use crate::code::SourceRefusal;
 use crate::inbound::episode::LONGEST;
 use crate::inbound::sources::{SourceAnswer, SourceLimits};
 use crate::{AskId, Duration, Instant, NodeId, Rng, Source, Sources, WallMs};
 
-/// An answer on its way, and about whom.
-type Answering = (Instant, AskId, SourceAnswer, About);
+/// A pending answer, with its due time and subject.
+type PendingAnswer = (Instant, AskId, SourceAnswer, LookupSubject);
 
-/// A host, a source, a publisher.
+/// The subject of a lookup, and the host that asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct About {
+pub(super) struct LookupSubject {
     pub(super) host: usize,
     pub(super) source: Source,
     pub(super) publisher: NodeId,
 }
 
-/// How lookups are answered.
+/// The resolver.
 #[derive(Debug, Default)]
 pub(super) struct Lookups {
     pub(super) on: bool,
     pub(super) limits: SourceLimits,
-    /// How long an answer takes at most, in milliseconds.
+    /// The longest answer delay, in milliseconds.
     slow: u64,
-    /// Of so many questions one is never answered; 0 for none. And so on.
+    /// Every nth lookup is lost; 0 disables this. The next two fields work the same way.
     loses: u64,
     doubts: u64,
     contradicts: u64,
-    /// How long records are good for at most, in milliseconds.
+    /// The longest validity of an admission, in milliseconds.
     records: u64,
-    /// Whose key nobody admits.
+    /// A key that is never admitted.
     stranger: Option<u8>,
-    /// Whose key is admitted until then.
+    /// A key and the time of its revocation.
     revoked: Option<(u8, Instant)>,
-    /// The last fault is over: everything is answered well and soon.
+    /// Whether faults have ended. Answers are then correct and immediate.
     pub(super) calm: bool,
     names: Vec<NodeId>,
-    answers: VecDeque<Answering>,
-    /// What was answered in time, when, and until when it admits.
-    said: Vec<(Instant, About, Option<WallMs>)>,
-    /// So many of them are in the trace.
+    answers: VecDeque<PendingAnswer>,
+    /// The answers that arrived in time, with the expiry of each admission. `None` is a refusal.
+    said: Vec<(Instant, LookupSubject, Option<WallMs>)>,
+    /// The number of answers already written to the trace.
     traced: usize,
     draws: Option<Rng>,
     asked: u64,
@@ -95,18 +93,18 @@ impl Lookups {
         all
     }
 
-    /// Whose key is whose.
+    /// Records the node id of each key.
     pub(super) fn name(&mut self, keys: &Keys, nodes: usize) {
         self.names = (0..nodes).map(|key| keys.node_id(key)).collect();
     }
 
-    /// A wall is as far ahead as is tolerated: records last for longer by that.
+    /// Extends admissions by the skew tolerance.
     pub(super) fn allow_for_skew(&mut self) {
         self.records += crate::wire::SKEW_MS;
     }
 
-    /// What a planned subscription looks its publishers up by, if it does.
-    pub(super) fn source(&self, slot: usize, wanted: &Wanted) -> Option<Source> {
+    /// Returns the source in which a planned subscription looks up publishers, if any.
+    pub(super) fn source(&self, slot: usize, wanted: &SubscriptionPlan) -> Option<Source> {
         if !self.on || wanted.sources.is_some() {
             return None;
         }
@@ -116,8 +114,13 @@ impl Lookups {
         })
     }
 
-    /// A question came at the true time `now`: when its answer is back at its host, if it will be.
-    pub(super) fn ask(&mut self, now: Instant, ask: AskId, about: About) -> Option<Instant> {
+    /// Handles a lookup. Returns when the answer arrives, or `None` if it is lost.
+    pub(super) fn ask(
+        &mut self,
+        now: Instant,
+        ask: AskId,
+        about: LookupSubject,
+    ) -> Option<Instant> {
         self.asked += 1;
         let hits = |of: u64| !self.calm && of > 0 && self.asked.is_multiple_of(of);
         let (loses, doubts, contradicts) =
@@ -130,14 +133,14 @@ impl Lookups {
         let draws = self.draws.as_mut()?;
         let slow = if self.calm { 0 } else { self.slow };
         let at = now.saturating_add(Duration::from_millis(draws.between(0, slow)));
-        let life = draws.between(1, self.records);
+        let validity = draws.between(1, self.records);
         let is = |key: Option<u8>| {
             let name = key.and_then(|key| self.names.get(usize::from(key)));
             name == Some(&about.publisher)
         };
         let over = self.revoked.filter(|(_, since)| now >= *since);
         let admitted = SourceAnswer::Admit {
-            until: START.saturating_add(now.as_micros() / 1000 + life),
+            until: START.saturating_add(now.as_micros() / 1000 + validity),
         };
         let answer = if doubts {
             *doubted += 1;
@@ -159,25 +162,25 @@ impl Lookups {
         Some(at)
     }
 
-    /// The next answer that is there for a host by the true time `now`.
+    /// Returns the next answer that is due for a host.
     pub(super) fn answer(
         &mut self,
         now: Instant,
         host: usize,
-    ) -> Option<(AskId, SourceAnswer, About)> {
+    ) -> Option<(AskId, SourceAnswer, LookupSubject)> {
         let mut answers = self.answers.iter();
         let place = answers.position(|(at, .., about)| *at <= now && about.host == host)?;
         let (_, ask, answer, about) = self.answers.remove(place)?;
         Some((ask, answer, about))
     }
 
-    /// It was in time, by a host whose wall says `wall`.
+    /// Records an answer that a client accepted at its wall time `wall`.
     pub(super) fn answered(
         &mut self,
         now: Instant,
         wall: WallMs,
         answer: SourceAnswer,
-        about: About,
+        about: LookupSubject,
     ) {
         let until = match answer {
             SourceAnswer::Admit { until } => Some(until).filter(|until| *until > wall),
@@ -187,29 +190,35 @@ impl Lookups {
         self.said.push((now, about, until));
     }
 
-    /// Nothing is on its way to a host that is no more.
+    /// Discards the pending answers of a dead host.
     pub(super) fn forget(&mut self, host: usize) {
         self.answers.retain(|(.., about)| about.host != host);
     }
 
-    fn said_of<'a>(
+    fn answers_for<'a>(
         &'a self,
-        about: &'a About,
+        about: &'a LookupSubject,
     ) -> impl Iterator<Item = (Instant, Option<WallMs>)> + 'a {
         let its = self.said.iter().filter(move |(_, of, _)| of == about);
         its.map(|(at, _, until)| (*at, *until))
     }
 
-    /// Whether a fact that came then, when its host's wall said `wall`, may have been delivered by `now`: it was admitted while it waited, or by a
-    /// verdict that was not over and that no refusal had replaced.
-    pub(super) fn admits(&self, about: &About, came: Instant, wall: WallMs, now: Instant) -> bool {
+    /// Whether a fact may be delivered by `now`. Its publisher must have had a valid admission on
+    /// arrival, or have been admitted while the fact waited.
+    pub(super) fn admits(
+        &self,
+        about: &LookupSubject,
+        came: Instant,
+        wall: WallMs,
+        now: Instant,
+    ) -> bool {
         let lasts = Duration::from_millis(self.limits.cache_ttl_ms);
         let refused = |from: Instant| {
-            let mut said = self.said_of(about);
-            // What is refused in that moment may be the answer to what the fact began.
+            let mut said = self.answers_for(about);
+            // A refusal at the arrival instant may answer the lookup that this fact started.
             said.any(|(at, until)| until.is_none() && at > from && at < came)
         };
-        let mut said = self.said_of(about).filter(|(at, _)| *at <= now);
+        let mut said = self.answers_for(about).filter(|(at, _)| *at <= now);
         said.any(|(at, until)| {
             until.is_some_and(|until| {
                 at >= came || at.saturating_add(lasts) > came && until > wall && !refused(at)
@@ -217,21 +226,22 @@ impl Lookups {
         })
     }
 
-    /// Whether a refusal was there for a fact when it came, or came while it waited, by that time. A host that sleeps is answered when it wakes.
-    fn refuses(&self, about: &About, came: Instant, by: Instant, clock: &Clock) -> bool {
-        // For an answer about its signature, and for one about its publisher.
+    /// Whether a refusal applied to a fact on arrival or while it waited, no later than `by`. A
+    /// suspended host receives its answers when it wakes.
+    fn refuses(&self, about: &LookupSubject, came: Instant, by: Instant, clock: &Clock) -> bool {
+        // The fact may wait for a signature check and then for a lookup.
         let patience = ANSWER_TIMEOUT + Duration::from_millis(self.limits.lookup_timeout_ms);
         let upto = came.saturating_add(patience + clock.slept_since(came));
         let lasts = Duration::from_millis(self.limits.refusal_ttl_ms);
-        let mut said = self.said_of(about).filter(|(_, until)| until.is_none());
+        let mut said = self.answers_for(about).filter(|(_, until)| until.is_none());
         said.any(|(at, _)| {
             at <= upto.min(by) && at.saturating_add(lasts + clock.slept_since(at)) >= came
         })
     }
 }
 
-impl World {
-    /// What the run did to lookups.
+impl Run {
+    /// Adds the lookup counts to the tally.
     pub(super) fn tally_lookups(&mut self) {
         let done = self.net.lookups.done;
         let faults = [
@@ -246,7 +256,7 @@ impl World {
         }
     }
 
-    /// What was answered in time, in the trace.
+    /// Writes new answers to the trace.
     pub(super) fn trace_answers(&mut self) {
         let stations = self.stations.len();
         for (at, about, until) in &self.net.lookups.said[self.net.lookups.traced..] {
@@ -256,14 +266,14 @@ impl World {
             self.trace.line(
                 *at,
                 Name::host(about.host, stations),
-                format_args!("is answered about key {key} ({source:?}): until {until}"),
+                format_args!("lookup result for key {key} ({source:?}): until {until}"),
             );
         }
         self.net.lookups.traced = self.net.lookups.said.len();
     }
 
-    /// Whom a subscription asks for, as it stands in its request.
-    pub(super) fn sources_of(&self, slot: usize, wanted: &Wanted) -> Sources {
+    /// Returns the source policy of a planned subscription.
+    pub(super) fn sources_of(&self, slot: usize, wanted: &SubscriptionPlan) -> Sources {
         match self.net.lookups.source(slot, wanted) {
             Some(Source::Org(name)) => Sources::Org(name),
             Some(_) => Sources::Members,
@@ -271,35 +281,35 @@ impl World {
         }
     }
 
-    /// What verdicts on the publisher of a fact are about, where a subscription looks it up.
-    pub(super) fn about(&self, sub: usize, number: u32) -> Option<About> {
+    /// Returns the lookup that a subscription needs for a publication, if any.
+    pub(super) fn about(&self, sub: usize, number: u32) -> Option<LookupSubject> {
         let this = &self.subs[sub];
-        let made = self.truth.made.get(number as usize)?;
-        Some(About {
-            host: self.truth.lives[this.life].host,
+        let made = self.oracle.publications.get(number as usize)?;
+        Some(LookupSubject {
+            host: self.oracle.client_runs[this.client_run].host,
             source: this.looked_up.clone()?,
             publisher: self.keys.node_id(usize::from(made.key)),
         })
     }
 
-    /// Whether a source had refused a publication by then that came, which is counted and not told.
+    /// Whether the source policy had refused a publication by `by`. Such refusals cause no notice.
     pub(super) fn was_refused_by(&self, sub: usize, number: u32, by: Instant) -> bool {
-        let life = &self.truth.lives[self.subs[sub].life];
-        let Some(came) = life.arrivals.get(&number).filter(|came| **came <= by) else {
+        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
+        let Some(came) = client_run.arrivals.get(&number).filter(|came| **came <= by) else {
             return false;
         };
-        let clock = &self.net.hosts[life.host].clock;
+        let clock = &self.net.hosts[client_run.host].clock;
         let about = self.about(sub, number);
         about.is_some_and(|about| self.net.lookups.refuses(&about, *came, by, clock))
     }
 
-    /// The same at any time.
+    /// Whether the source policy ever refused a publication.
     pub(super) fn is_refused(&self, sub: usize, number: u32) -> bool {
         self.was_refused_by(sub, number, Instant::from_micros(u64::MAX))
     }
 
-    /// The same of any with these numbers.
-    pub(super) fn was_refused(&self, sub: usize, of: Numbering, seq: u64, by: Instant) -> bool {
+    /// Whether the source policy had refused any publication with this sequence and seq.
+    pub(super) fn was_refused(&self, sub: usize, of: Sequence, seq: u64, by: Instant) -> bool {
         if self.subs[sub].looked_up.is_none() {
             return false;
         }
@@ -307,44 +317,42 @@ impl World {
         all.any(|number| self.was_refused_by(sub, number, by))
     }
 
-    /// Whether one with these numbers may have been dropped without a verdict in an episode that was not over when its reader was killed.
-    pub(super) fn may_be_untold(&self, sub: usize, of: Numbering, seq: u64) -> bool {
+    /// Whether this seq may be in a drop report that was still open when the reader was killed.
+    pub(super) fn may_be_unreported(&self, sub: usize, of: Sequence, seq: u64) -> bool {
         let this = &self.subs[sub];
         let Some((end, End::Crash)) = this.ended.filter(|_| this.looked_up.is_some()) else {
             return false;
         };
         let patience = Duration::from_millis(self.net.lookups.limits.lookup_timeout_ms);
-        let arrivals = &self.truth.lives[this.life].arrivals;
+        let arrivals = &self.oracle.client_runs[this.client_run].arrivals;
         let mut came = self
             .numbered(of, seq)
             .filter_map(|number| arrivals.get(&number));
         came.any(|came| came.saturating_add(patience + LONGEST) > end)
     }
 
-    /// The publications with these numbers.
-    pub(super) fn numbered(&self, of: Numbering, seq: u64) -> impl Iterator<Item = u32> + '_ {
-        let all = 0..self.truth.made.len() as u32;
+    /// Returns the publications with this sequence and seq.
+    pub(super) fn numbered(&self, of: Sequence, seq: u64) -> impl Iterator<Item = u32> + '_ {
+        let all = 0..self.oracle.publications.len() as u32;
         all.filter(move |number| self.place_of(*number) == Some((of, seq)))
     }
 
-    /// A publisher is never delivered past its verdict.
-    pub(super) fn admitted_in_time(&mut self, now: Instant, sub: usize, number: u32) {
-        // Where a wall was stepped a verdict may be over by it, or not, at another time.
-        if !self.net.lookups.on || self.walls_differ() {
+    /// Checks that a delivered fact's publisher had a valid admission.
+    pub(super) fn check_verdict(&mut self, now: Instant, sub: usize, number: u32) {
+        // After a clock step, the expiry time of a verdict is ambiguous.
+        if !self.net.lookups.on || self.clocks_may_differ() {
             return;
         }
         let Some(about) = self.about(sub, number) else {
             return;
         };
-        let life = &self.truth.lives[self.subs[sub].life];
-        let came = life.arrivals.get(&number).copied().unwrap_or(now);
+        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
+        let came = client_run.arrivals.get(&number).copied().unwrap_or(now);
         let wall = self.net.hosts[about.host].clock.wall(came);
         if !self.net.lookups.admits(&about, came, wall, now) {
-            self.wrong(
+            self.violation(
                 "verdict",
-                alloc::format!(
-                    "#{number} was delivered to q{sub} past the verdict on its publisher"
-                ),
+                alloc::format!("#{number} was delivered to q{sub} without a valid admission"),
             );
         }
     }

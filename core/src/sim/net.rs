@@ -1,8 +1,7 @@
-//! A network in one thread: clients and stations joined by byte pipes, on a clock that is moved by hand.
+//! A single-threaded network of clients and stations, on a clock that the caller advances.
 //!
-//! Decides: when bytes arrive, when a link breaks, when a host sleeps. Leaves to others: what the machines make of it; it talks to them
-//! through their public contract and [`LinkIo`](crate::pump::LinkIo) only. Believes: the true time, of which each host's clocks are its own. Bounded by: what
-//! is put into it. The same calls give the same trace, whose hash is [`Net::trace`].
+//! The network drives machines only through their public API and [`LinkIo`](crate::pump::LinkIo).
+//! The same calls give the same [`Net::trace`].
 
 mod host;
 mod io;
@@ -12,16 +11,16 @@ use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::cable::{CLIENT, Cable, STATION, Way};
 use super::clock::Clock;
 pub use super::clock::START;
+use super::connection::{CLIENT, Connection, LinkModel, STATION};
+use super::frame_log::FrameSummary;
+use super::group_keys::GroupKeys;
 use super::hash::Hash;
 use super::lookups::Lookups;
 use super::plan::Topics;
 use super::sabotage::Saboteur;
-use super::said::Moment;
-use super::secrets::Secrets;
-use super::tap::Note;
+use super::timing_bounds::Moment;
 use crate::code::CloseReason;
 use crate::crypto::Profile;
 use crate::pump::Machine;
@@ -31,55 +30,55 @@ use crate::{
 };
 pub(super) use host::{Host, Kind};
 
-/// Calls of `handle_timeout` at one moment before that is called a hot loop.
-const HOT: usize = 10_000;
+/// The number of `handle_timeout` calls at one instant that counts as a busy loop.
+const BUSY_LOOP: usize = 10_000;
 
-/// What happens at a moment, in the order in which it does when more than one thing happens.
+/// The kinds of scheduled event. Simultaneous events run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum EventKind {
     Connect,
     Arrive,
     Down,
     Answer,
 }
 
-/// Something that happens: when, what, to which cable (or host), at which side.
-type Due = (Instant, What, usize, usize);
+/// A scheduled event: time, kind, connection or host, and side.
+type Due = (Instant, EventKind, usize, usize);
 
-/// What whoever watches is told, in its order.
+/// An event reported to the oracle.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Seen {
-    /// A machine took a frame.
-    Took {
-        cable: usize,
+pub(super) enum Observation {
+    /// A machine consumed a frame.
+    Received {
+        conn: usize,
         side: usize,
         written: Instant,
-        note: Note,
+        note: FrameSummary,
     },
-    /// A machine wrote a frame, which may have waited for its way since then.
+    /// A machine wrote a frame. The connection may have blocked it from `since`.
     Wrote {
-        cable: usize,
+        conn: usize,
         side: usize,
         since: Instant,
-        note: Note,
+        note: FrameSummary,
     },
-    /// A machine reads again what it had not read since then.
-    ReadsAgain {
-        cable: usize,
+    /// A machine resumed reading after a pause.
+    ReadResumed {
+        conn: usize,
         side: usize,
         since: Moment,
     },
-    /// A machine may not have been there for so long, and surely was not for so long, as its clocks show.
-    Away {
+    /// A machine's clocks show a suspend of at least `sure` and at most `most`.
+    Suspended {
         host: usize,
         most: Duration,
         sure: Duration,
     },
     /// A connection is up at both ends.
-    Up { cable: usize },
-    /// A connection ended at one end: the machine was told, or ended it.
+    Up { conn: usize },
+    /// One end of a connection closed.
     Ended {
-        cable: usize,
+        conn: usize,
         side: usize,
         reason: CloseReason,
     },
@@ -94,9 +93,9 @@ pub(super) enum Seen {
         host: usize,
         subscription: SubscriptionId,
     },
-    /// A machine ended a link for a fault of its peer.
+    /// A machine closed a link because of a protocol error.
     Fault {
-        cable: usize,
+        conn: usize,
         side: usize,
         error: LinkError,
     },
@@ -110,9 +109,9 @@ pub struct Net {
     pub(super) hosts: Vec<Host>,
     clients: Vec<usize>,
     stations: Vec<usize>,
-    pub(super) cables: Vec<Cable>,
-    ways: BTreeMap<(usize, usize), Way>,
-    usual: Way,
+    pub(super) connections: Vec<Connection>,
+    ways: BTreeMap<(usize, usize), LinkModel>,
+    default_model: LinkModel,
     due: BinaryHeap<Reverse<Due>>,
     cut_at: usize,
     trace: Hash,
@@ -120,15 +119,15 @@ pub struct Net {
     /// A machine whose deadlines make no progress.
     pub(super) stuck: Option<(usize, &'static str)>,
     pub(super) saboteur: Saboteur,
-    pub(super) secrets: Secrets,
+    pub(super) group_keys: GroupKeys,
     pub(super) lookups: Lookups,
-    /// Whoever watches: what its topics are called, in which profile publications are read.
+    /// The topics and profile for decoding frames. `None` disables observation.
     watch: Option<(Topics, Profile)>,
-    pub(super) seen: Vec<Seen>,
+    pub(super) seen: Vec<Observation>,
     spare: Vec<Vec<u8>>,
 }
 
-/// Entropy for tests: repeatable, and of a constructor that real machines do not have.
+/// Returns repeatable entropy. Use it only in tests.
 pub fn entropy(seed: u8) -> Entropy {
     Entropy::from_hardware([seed; 32])
 }
@@ -146,16 +145,16 @@ impl Net {
             hosts: Vec::new(),
             clients: Vec::new(),
             stations: Vec::new(),
-            cables: Vec::new(),
+            connections: Vec::new(),
             ways: BTreeMap::new(),
-            usual: Way::default(),
+            default_model: LinkModel::default(),
             due: BinaryHeap::new(),
             cut_at: usize::MAX,
             trace: Hash::default(),
             failed_input: 0,
             stuck: None,
             saboteur: Saboteur::default(),
-            secrets: Secrets::default(),
+            group_keys: GroupKeys::default(),
             lookups: Lookups::default(),
             watch: None,
             seen: Vec::new(),
@@ -163,25 +162,25 @@ impl Net {
         }
     }
 
-    /// Keeps what passes for whoever watches.
+    /// Starts recording observations.
     pub(super) fn watch(&mut self, topics: Topics, profile: Profile) {
         self.watch = Some((topics, profile));
     }
 
-    /// Cuts what arrives into reads of at most so many bytes.
+    /// Limits each read to `bytes` bytes.
     pub fn cut_reads(&mut self, bytes: usize) {
         self.cut_at = bytes.max(1);
     }
 
-    /// Lets a link take no more while so many bytes are under way in one direction, as a socket does.
+    /// Sets the socket buffer size. A writer blocks while `bytes` bytes are in flight.
     pub fn socket_bytes(&mut self, bytes: usize) {
-        self.usual.budget = bytes;
-        for way in self.ways.values_mut() {
-            way.budget = bytes;
+        self.default_model.budget = bytes;
+        for model in self.ways.values_mut() {
+            model.budget = bytes;
         }
     }
 
-    /// Both clocks, of a host that never slept.
+    /// Returns the current time.
     pub fn now(&self) -> Now {
         match self.hosts.first() {
             Some(host) => host.clock.now(self.now),
@@ -189,7 +188,7 @@ impl Net {
         }
     }
 
-    pub(super) fn truth(&self) -> Instant {
+    pub(super) fn true_time(&self) -> Instant {
         self.now
     }
 
@@ -197,7 +196,7 @@ impl Net {
         self.hosts[host].clock.now(self.now)
     }
 
-    /// Steps the wall of every host by so many milliseconds.
+    /// Steps every host's wall clock by `by` milliseconds.
     pub fn step_wall(&mut self, by: i64) {
         for host in &mut self.hosts {
             host.clock.step_wall(self.now, by);
@@ -212,10 +211,10 @@ impl Net {
         (Seed::new(bytes), Entropy::from_hardware(bytes))
     }
 
-    /// Adds a station; answers its index.
+    /// Adds a station and returns its index.
     ///
     /// # Panics
-    /// When the configuration is refused.
+    /// If the configuration is invalid.
     pub fn station(&mut self, config: StationConfig) -> usize {
         let index = self.stations.len();
         let host = self.hosts.len();
@@ -239,10 +238,10 @@ impl Net {
         self.hosts[host].dirty = true;
     }
 
-    /// Adds a client of these stations; answers its index.
+    /// Adds a client of these stations and returns its index.
     ///
     /// # Panics
-    /// When the configuration is refused, or a station is not running.
+    /// If the configuration is invalid or a station is not running.
     pub fn client(&mut self, config: ClientConfig, stations: &[usize]) -> usize {
         let config = stations.iter().fold(config, |config, station| {
             config.station(Some(self.at_station(*station).id()))
@@ -259,7 +258,7 @@ impl Net {
         self.clients.len() - 1
     }
 
-    /// Starts a client that is not running; its stations stand in its configuration.
+    /// Starts a stopped client. `config` must already list its stations.
     pub(super) fn start_client(&mut self, index: usize, config: ClientConfig, run: u8) {
         let (seed, entropy) = self.seeds(2, index, run);
         let host = self.clients[index];
@@ -281,81 +280,81 @@ impl Net {
         self.stations[station]
     }
 
-    /// Bytes between these two take so long from now on.
+    /// Sets the one-way delay between a client and a station.
     pub fn delay(&mut self, client: usize, station: usize, delay: Duration) {
-        self.way_mut(client, station).delay = delay;
+        self.model_mut(client, station).delay = delay;
     }
 
-    fn way_mut(&mut self, client: usize, station: usize) -> &mut Way {
+    fn model_mut(&mut self, client: usize, station: usize) -> &mut LinkModel {
         let key = (self.clients[client], self.stations[station]);
-        let usual = self.usual;
-        self.ways.entry(key).or_insert(usual)
+        let default_model = self.default_model;
+        self.ways.entry(key).or_insert(default_model)
     }
 
-    pub(super) fn way(&self, client: usize, station: usize) -> Way {
+    pub(super) fn model(&self, client: usize, station: usize) -> LinkModel {
         let key = (self.clients[client], self.stations[station]);
-        self.ways.get(&key).copied().unwrap_or(self.usual)
+        self.ways.get(&key).copied().unwrap_or(self.default_model)
     }
 
-    /// The way between these two is like that from now on. What waited for it to be open leaves.
-    pub(super) fn set_way(&mut self, client: usize, station: usize, way: Way) {
-        *self.way_mut(client, station) = way;
-        if way.parted {
+    /// Changes the network conditions. Bytes held by a partition are sent when it ends.
+    pub(super) fn set_model(&mut self, client: usize, station: usize, model: LinkModel) {
+        *self.model_mut(client, station) = model;
+        if model.partitioned {
             return;
         }
-        for cable in self.between(client, station) {
+        for conn in self.between(client, station) {
             for side in [CLIENT, STATION] {
-                let Cable { pipes, rng, .. } = &mut self.cables[cable];
-                for at in pipes[side].change(self.now, &way, rng) {
-                    self.due.push(Reverse((at, What::Arrive, cable, side)));
+                let Connection { pipes, rng, .. } = &mut self.connections[conn];
+                for at in pipes[side].change(self.now, &model, rng) {
+                    self.due.push(Reverse((at, EventKind::Arrive, conn, side)));
                 }
-                self.tell_end_sooner(cable, side);
+                self.reschedule_close(conn, side);
             }
         }
     }
 
-    fn way_of(&self, cable: &Cable) -> Way {
-        let key = (cable.hosts[CLIENT], cable.hosts[STATION]);
-        self.ways.get(&key).copied().unwrap_or(self.usual)
+    fn model_of(&self, conn: &Connection) -> LinkModel {
+        let key = (conn.hosts[CLIENT], conn.hosts[STATION]);
+        self.ways.get(&key).copied().unwrap_or(self.default_model)
     }
 
-    /// The connections between these two.
+    /// Returns the connections between a client and a station.
     pub(super) fn between(&self, client: usize, station: usize) -> Vec<usize> {
         let (client, station) = (self.clients[client], self.stations[station]);
-        let all = self.hosts[client].cables.iter().copied();
-        all.filter(|cable| self.cables[*cable].hosts[STATION] == station)
+        let all = self.hosts[client].connections.iter().copied();
+        all.filter(|conn| self.connections[*conn].hosts[STATION] == station)
             .collect()
     }
 
-    /// The client, to be called directly.
+    /// Returns a client for direct calls.
     ///
     /// # Panics
-    /// When it is not running.
+    /// If the client is not running.
     pub fn at(&mut self, client: usize) -> &mut Client {
         let host = &mut self.hosts[self.clients[client]];
         host.dirty = true;
         host.inputs += 1;
         match &mut host.kind {
             Some(Kind::Client(client)) => client,
-            _ => panic!("a client that runs"),
+            _ => panic!("the client is not running"),
         }
     }
 
-    /// The station, to be called directly.
+    /// Returns a station for direct calls.
     ///
     /// # Panics
-    /// When it was killed.
+    /// If the station was killed.
     pub fn at_station(&mut self, station: usize) -> &mut Station {
         let host = &mut self.hosts[self.stations[station]];
         host.dirty = true;
         host.inputs += 1;
         match &mut host.kind {
             Some(Kind::Station(station)) => station,
-            _ => panic!("a station that runs"),
+            _ => panic!("the station is not running"),
         }
     }
 
-    /// A station dies without a word.
+    /// Kills a station without sending `goodbye`.
     pub fn kill(&mut self, station: usize) {
         self.end_host(self.stations[station]);
     }
@@ -369,59 +368,59 @@ impl Net {
         host.kind = None;
         host.asks.clear();
         host.clock.wake(self.now);
-        self.secrets.forget(index);
+        self.group_keys.forget(index);
         self.lookups.forget(index);
         let host = &mut self.hosts[index];
-        for cable in core::mem::take(&mut host.cables) {
-            let side = usize::from(self.cables[cable].hosts[STATION] == index);
-            self.end(cable, side, CloseReason::Io);
-            // What it had sent still arrives, and the end of it after that.
-            self.tell_end(cable, 1 - side);
+        for conn in core::mem::take(&mut host.connections) {
+            let side = usize::from(self.connections[conn].hosts[STATION] == index);
+            self.end(conn, side, CloseReason::Io);
+            // The peer receives the bytes in flight, followed by the close.
+            self.schedule_close(conn, 1 - side);
         }
     }
 
-    /// Breaks the link between these two: what is under way is lost.
+    /// Cuts the link between a client and a station. Bytes in flight are lost.
     pub fn cut(&mut self, client: usize, station: usize) {
         self.cut_after(client, station, [Duration::ZERO; 2]);
     }
 
-    /// The same, which each end notices so much later.
+    /// Cuts a link. Each end notices after its delay in `after`.
     pub(super) fn cut_after(&mut self, client: usize, station: usize, after: [Duration; 2]) {
-        for cable in self.between(client, station) {
+        for conn in self.between(client, station) {
             for side in [CLIENT, STATION] {
-                self.cables[cable].lost = true;
-                self.cables[cable].pipes[side].lose();
+                self.connections[conn].lost = true;
+                self.connections[conn].pipes[side].lose();
                 let at = self.now.saturating_add(after[side]);
-                self.due.push(Reverse((at, What::Down, cable, side)));
+                self.due.push(Reverse((at, EventKind::Down, conn, side)));
             }
         }
     }
 
-    /// What became of a client's publications since the last call.
+    /// Returns the outcomes of a client's publications since the last call.
     pub fn settled(&mut self, client: usize) -> Vec<(Ticket, Outcome)> {
         core::mem::take(&mut self.hosts[self.clients[client]].settled)
     }
 
-    /// Everything that can be read of a stream now.
+    /// Drains a subscription's stream.
     pub fn items(&mut self, client: usize, subscription: SubscriptionId) -> Vec<Item> {
         let client = self.at(client);
         core::iter::from_fn(|| client.poll_item(subscription)).collect()
     }
 
-    /// Links that a machine ended for a fault of its peer.
+    /// Returns how many links were closed because of protocol errors.
     pub fn faults(&self) -> u64 {
         self.failed_input
     }
 
-    /// The hash of everything that was written and decided so far.
+    /// Returns a hash of all bytes written and all outcomes so far.
     pub fn trace(&self) -> u128 {
         self.trace.value()
     }
 
-    /// Lets so much time pass.
+    /// Advances the simulation by `time`.
     ///
     /// # Panics
-    /// When a machine's deadlines make no progress.
+    /// If a machine's deadlines make no progress.
     pub fn run_for(&mut self, time: Duration) {
         let end = self.now.saturating_add(time);
         while self.step(end) {}
@@ -430,12 +429,12 @@ impl Net {
         }
     }
 
-    /// Goes to the next moment at which something happens and lets it happen; at `until` when there is none before. False when there is
-    /// nothing more by then.
+    /// Advances to the next event and runs it. If none is due by `until`, advances to `until` and
+    /// returns false.
     pub(super) fn step(&mut self, until: Instant) -> bool {
         self.flush_all();
         if !self.seen.is_empty() {
-            // Whoever watches looks at it before time goes on.
+            // The observer must process these before time advances.
             return true;
         }
         let timers = self.hosts.iter().filter(|host| !host.clock.is_asleep());
@@ -456,63 +455,63 @@ impl Net {
             && due.0 <= self.now
         {
             self.due.pop();
-            self.happen(due);
+            self.dispatch(due);
         }
         for host in 0..self.hosts.len() {
-            self.work_off(host);
+            self.run_timers(host);
         }
         self.stuck.is_none()
     }
 
-    fn happen(&mut self, (_, what, index, side): Due) {
+    fn dispatch(&mut self, (_, what, index, side): Due) {
         let host = match what {
-            What::Answer => index,
-            _ => self.cables[index].hosts[side],
+            EventKind::Answer => index,
+            _ => self.connections[index].hosts[side],
         };
         match what {
-            What::Connect => self.connect(index),
-            What::Answer => self.answer(index),
-            _ if self.cables[index].gone[side] => {}
+            EventKind::Connect => self.connect(index),
+            EventKind::Answer => self.answer(index),
+            _ if self.connections[index].gone[side] => {}
             _ if self.hosts[host].clock.is_asleep() => {
-                self.cables[index].told_later[side] |= what == What::Down;
+                self.connections[index].close_pending[side] |= what == EventKind::Down;
             }
-            What::Arrive => {
-                let cable = &mut self.cables[index];
-                if cable.pipes[side].arrive(self.now) || !cable.pipes[side].waiting.is_empty() {
+            EventKind::Arrive => {
+                let conn = &mut self.connections[index];
+                if conn.pipes[side].arrive(self.now) || !conn.pipes[side].waiting.is_empty() {
                     self.read(index, side);
                 }
             }
-            What::Down => self.down(index, side, CloseReason::Io),
+            EventKind::Down => self.down(index, side, CloseReason::Io),
         }
         self.flush(host);
     }
 
-    /// Calls `handle_timeout` until nothing is due, and sees whether that makes progress.
-    fn work_off(&mut self, index: usize) {
-        let (truth, busy) = (self.now, self.saboteur.is_busy());
+    /// Calls `handle_timeout` until nothing is due, and detects a lack of progress.
+    fn run_timers(&mut self, index: usize) {
+        let (true_time, busy) = (self.now, self.saboteur.is_busy());
         let host = &mut self.hosts[index];
-        let idle = host.due().is_none_or(|at| at > truth);
+        let idle = host.due().is_none_or(|at| at > true_time);
         if host.clock.is_asleep() || (idle && !busy) {
             return;
         }
         let lies = self.saboteur.deadline_stands();
-        let now = host.clock.now(truth);
+        let now = host.clock.now(true_time);
         host.wakeups += 1;
-        host.touched = truth;
+        host.touched = true_time;
         for turn in 0.. {
-            let still = lies || host.due().is_some_and(|at| at <= truth);
+            let still = lies || host.due().is_some_and(|at| at <= true_time);
             if turn > 0 && !still {
                 break;
             }
             let Some(machine) = host.machine() else { break };
             let done = machine.handle_timeout(now);
-            let still = lies || host.due().is_some_and(|at| at <= truth);
+            let still = lies || host.due().is_some_and(|at| at <= true_time);
             if done == Turn::Done && still {
-                self.stuck = Some((index, "after Done something is due"));
+                self.stuck = Some((index, "a timer is due after Turn::Done"));
                 break;
             }
-            if turn > HOT {
-                self.stuck = Some((index, "a deadline that does not go away"));
+            if turn > BUSY_LOOP {
+                self.stuck = Some((index, "a deadline never clears"));
                 break;
             }
         }
@@ -528,7 +527,7 @@ impl Net {
         }
     }
 
-    /// Does everything a machine has decided, as a driver does after each input.
+    /// Executes a machine's pending actions, as a driver does after each input.
     fn flush(&mut self, index: usize) {
         if self.hosts[index].clock.is_asleep() {
             return;
@@ -549,20 +548,20 @@ impl Net {
         match action {
             Action::Ask { ask, question, .. } => self.asked(index, ask, question),
             Action::Close { link, reason } => {
-                if let Some((cable, side)) = self.cable_of(index, link) {
-                    self.close(cable, side, reason);
+                if let Some((conn, side)) = self.connection_of(index, link) {
+                    self.close(conn, side, reason);
                 }
             }
             Action::Dial { station } => self.dial(index, station),
             Action::Ready(Ready::Link(link)) => {
-                if let Some((cable, side)) = self.cable_of(index, link) {
-                    self.write(cable, side);
+                if let Some((conn, side)) = self.connection_of(index, link) {
+                    self.write(conn, side);
                 }
             }
             Action::Ready(Ready::Subscription(subscription)) => {
                 if self.watch.is_some() {
                     let host = index;
-                    self.seen.push(Seen::Readable { host, subscription });
+                    self.seen.push(Observation::Readable { host, subscription });
                 }
             }
             Action::Settle { ticket, outcome } => {
@@ -573,7 +572,7 @@ impl Net {
                 }
                 for _ in 0..self.saboteur.settles() {
                     let host = index;
-                    self.seen.push(Seen::Settled {
+                    self.seen.push(Observation::Settled {
                         host,
                         ticket,
                         outcome,

@@ -1,17 +1,17 @@
-//! What a run is made of: who is there, what the ways are like, and what happens when. All of it is drawn from the seed before the run.
+//! The scenario of a run: hosts, network conditions and timed acts.
 //!
-//! Decides: everything that is left to chance, but for the jitter of single chunks. Leaves to others: doing it (the world). Believes: the
-//! true time. Bounded by: a few hosts, a few dozen acts, a few hundred publications.
+//! [`drawn`](super::drawn) hashes the `Debug` output of these types, so their field names are
+//! fixed.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::draw;
+use super::generate;
 use crate::inbound::lane::Mode;
 use crate::inbound::stream::OnFull;
 use crate::{Duration, Instant, topic};
 
-/// The topics of a run, and the filters it subscribes with: each topic, and all of them.
+/// The topics of a run. The filters are these topics and one wildcard that matches them all.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Topics {
     names: Vec<String>,
@@ -33,7 +33,7 @@ impl Topics {
         self.names.len() as u8
     }
 
-    /// What stands in a `subscribe`.
+    /// Returns the text of a filter.
     pub(super) fn filter(&self, filter: u8) -> &str {
         self.names
             .get(usize::from(filter))
@@ -64,7 +64,7 @@ pub(super) struct StationPlan {
 /// A node of a run.
 #[derive(Clone, Debug)]
 pub(super) struct NodePlan {
-    /// Whose key it has.
+    /// The index of the node's key.
     pub(super) key: u8,
     pub(super) stations: Vec<usize>,
     pub(super) replication: usize,
@@ -74,32 +74,32 @@ pub(super) struct NodePlan {
     pub(super) held_bytes: usize,
     pub(super) lanes: usize,
     pub(super) resting_lanes: usize,
-    /// How long answers about signatures take, where they are asked for; of so many one is never given.
+    /// For external signature checks: their duration, and n if every nth is lost.
     pub(super) asks: Option<(Duration, u64)>,
-    /// How far its wall is ahead at first, in milliseconds.
+    /// The initial wall clock offset, in milliseconds.
     pub(super) skew: i64,
 }
 
-/// What the way between a node and a station is like when nothing is wrong.
+/// The normal network conditions between a node and a station.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct WayPlan {
+pub(super) struct LinkPlan {
     pub(super) delay: Duration,
     pub(super) jitter: Duration,
 }
 
-/// A subscription to be made.
+/// A planned subscription.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
+pub(super) struct SubscriptionPlan {
     pub(super) node: usize,
     pub(super) filter: u8,
     pub(super) mode: Mode,
     pub(super) on_full: OnFull,
     pub(super) capacity: usize,
-    /// Whose facts it takes, one bit per key; all of them when it is open.
+    /// A bit mask of the admitted keys. `None` admits everyone.
     pub(super) sources: Option<u8>,
 }
 
-/// Publications to be made.
+/// A planned series of publications.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Burst {
     pub(super) node: usize,
@@ -111,7 +111,7 @@ pub(super) struct Burst {
     pub(super) ttl: Option<Duration>,
 }
 
-/// One thing that happens. What lasts is undone by itself after `lasts`, at the latest when the calm begins.
+/// An operation or fault. A fault ends after `lasts`, or at [`Plan::calm`] if that is earlier.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Op {
     Burst(Burst),
@@ -197,7 +197,7 @@ pub(super) enum Op {
     },
     Subscribe {
         slot: usize,
-        wanted: Wanted,
+        wanted: SubscriptionPlan,
     },
     Twin {
         node: usize,
@@ -208,14 +208,14 @@ pub(super) enum Op {
     },
 }
 
-/// An op and when it happens.
+/// An operation and its time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Act {
     pub(super) at: Instant,
     pub(super) op: Op,
 }
 
-/// A whole run, drawn.
+/// A generated scenario.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub(super) seed: u64,
@@ -223,26 +223,26 @@ pub(super) struct Plan {
     pub(super) stations: Vec<StationPlan>,
     pub(super) nodes: Vec<NodePlan>,
     /// By node, then by station.
-    pub(super) ways: Vec<Vec<WayPlan>>,
+    pub(super) ways: Vec<Vec<LinkPlan>>,
     pub(super) acts: Vec<Act>,
-    /// Subscriptions that are made in all.
+    /// The number of planned subscriptions.
     pub(super) slots: usize,
     /// When faults end.
     pub(super) calm: Instant,
-    /// Everybody publishes once more when all is calm: what was lost before is missed then at the latest.
+    /// Whether every node publishes again after the faults end, which exposes earlier losses.
     pub(super) last_words: bool,
 }
 
 impl Plan {
     pub(super) fn draw(seed: u64) -> Self {
-        draw::plan(seed)
+        generate::plan(seed)
     }
 }
 
-/// What a run counts of what was done to it, by kind.
+/// Defines [`Fault`] with a label for each variant.
 macro_rules! faults {
     ($($name:ident = $text:literal,)+) => {
-        /// What is done to a run.
+        /// A kind of fault or unusual condition that a run can contain.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Fault {
@@ -250,10 +250,10 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// All of them.
+            /// Every kind of fault.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
-            /// What it is called in reports.
+            /// Returns the label used in reports.
             pub const fn text(self) -> &'static str {
                 match self { $(Self::$name => $text,)+ }
             }

@@ -1,6 +1,4 @@
-//! What runs count, and what a run that failed says of itself.
-//!
-//! Decides: nothing. Leaves to others: printing. Believes: no clock. Bounded by: one number per fault, notice and outcome.
+//! The results of runs: counts and violations.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,7 +8,7 @@ use crate::Outcome;
 use crate::code::{DropReason, GapReason, NoticeCode, OutcomeCode};
 use crate::notice::Notice;
 
-/// How often each thing occurred in one run or in many.
+/// Event counts for one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tally {
@@ -18,13 +16,13 @@ pub struct Tally {
     pub runs: u64,
     /// Publications that were accepted by their client.
     pub published: u64,
-    /// Publications that it refused.
+    /// Publications that were refused by their client.
     pub refused: u64,
     /// Deliveries.
     pub delivered: u64,
     /// Publications that had to be accounted for, one per subscription.
     pub owed: u64,
-    /// Those of them that came before their subscription over another link, which nothing tells of yet.
+    /// Owed publications excused because a copy arrived before the subscription existed.
     pub excused_copy: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
@@ -61,7 +59,7 @@ impl Tally {
         self.outcomes[usize::from(outcome.code().number())] += 1;
     }
 
-    /// Adds another's numbers.
+    /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
         self.runs += other.runs;
         self.published += other.published;
@@ -83,7 +81,7 @@ impl Tally {
         }
     }
 
-    /// Every name with its number: what was done, what was told, what became of publications.
+    /// Returns the category, name and count of every fault, notice and outcome.
     pub fn lines(&self) -> Vec<(&'static str, &'static str, u64)> {
         let mut lines: Vec<(&'static str, &'static str, u64)> = Vec::new();
         let faults = Fault::ALL.iter();
@@ -117,17 +115,17 @@ impl Tally {
         lines
     }
 
-    /// What never occurred and could have: a band in which that is so shows less than it seems to.
+    /// Returns the possible events that never occurred. They show gaps in the seeds' coverage.
     pub fn absent(&self) -> Vec<(&'static str, &'static str)> {
         let lines = self.lines().into_iter();
         let absent =
-            lines.filter(|(set, name, count)| *count == 0 && !NOT_YET.contains(&(set, name)));
+            lines.filter(|(set, name, count)| *count == 0 && !OPTIONAL.contains(&(set, name)));
         absent.map(|(set, name, _)| (set, name)).collect()
     }
 }
 
-/// What cannot occur before the machines can do it: replay, a mesh, sealed groups, lookups.
-const NOT_YET: &[(&str, &str)] = &[
+/// Events that a range of seeds is not required to produce.
+const OPTIONAL: &[(&str, &str)] = &[
     ("gap", "peer_interrupted"),
     ("dropped", "conflict_full"),
     ("dropped", "verify_full"),
@@ -139,12 +137,12 @@ const NOT_YET: &[(&str, &str)] = &[
 pub struct Broken {
     /// Which checker found it.
     pub rule: &'static str,
-    /// How.
+    /// A description of the violation.
     pub how: String,
 }
 
 impl Broken {
-    /// A rule that whoever compares runs found broken.
+    /// Creates a violation, for callers that compare runs themselves.
     pub fn new(rule: &'static str, how: impl Into<String>) -> Self {
         Self {
             rule,
@@ -153,22 +151,22 @@ impl Broken {
     }
 }
 
-/// What came of one run.
+/// The result of one run.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Outcomes {
-    /// Of which seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The hash of everything that was written, taken and told, by names.
+    /// A hash of all frames, outcomes and stream items. It does not depend on the key profile.
     pub trace: u128,
-    /// What each stream said, one hash per subscription in the order they were made.
+    /// A hash of each subscription's stream, in order of creation.
     pub streams: Vec<u128>,
-    /// What occurred.
+    /// The event counts.
     pub tally: Tally,
     /// The rules that were broken.
     pub broken: Vec<Broken>,
-    /// The lines of the trace, where they were asked for.
+    /// The trace as text, if [`Options::trace`](super::Options::trace) was set.
     pub lines: Vec<String>,
-    /// Acts that were drawn.
+    /// The number of acts in the plan.
     pub acts: usize,
 }

@@ -1,12 +1,10 @@
-//! Bugs that can be planted between the machines and whoever watches them, one per checker.
-//!
-//! Decides: where a planted bug shows. Leaves to others: catching it. Believes: nothing. Bounded by: one bug per run.
+//! Injects bugs between the machines and the oracle, to show that each checker detects its bug.
 
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::sync::atomic::{AtomicU64, Ordering};
 
-use super::world::Earlier;
+use super::run::Commit;
 use crate::code::SourceRefusal;
 use crate::inbound::sources::SourceAnswer;
 use crate::keyring::ACCEPT_MS;
@@ -14,19 +12,19 @@ use crate::notice::{Item, Notice, Numbering};
 use crate::wire::SKEW_MS;
 use crate::{MemoryReport, WallMs};
 
-/// A bug to be planted.
+/// A bug to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Sabotage {
-    /// A fact that was to be delivered is not.
+    /// A fact is not delivered.
     DropFact,
     /// A fact is delivered twice.
     DeliverTwice,
     /// Two facts change places.
     SwapTwo,
-    /// A notice is kept back.
+    /// A notice is not delivered.
     SwallowNotice,
-    /// A notice is told that has no cause.
+    /// A notice is delivered without a cause.
     InventNotice,
     /// The window of a notice begins late.
     NarrowWindow,
@@ -36,38 +34,38 @@ pub enum Sabotage {
     SettleTwice,
     /// A publication is not settled.
     SettleNever,
-    /// Something is kept for each publication.
+    /// Tickets leak.
     Leak,
-    /// A deadline does not move on.
+    /// An expired deadline is never cleared.
     StandingDeadline,
-    /// Deadlines come without need.
+    /// Timers fire needlessly.
     BusyDeadlines,
-    /// Something depends on what no seed knows.
+    /// Timing depends on state outside the seed.
     Unseeded,
     /// A station loses an event on its way to a link.
     DropEvent,
-    /// What is delivered depends on how often was asked.
+    /// Delivery depends on how often the stream is polled.
     CountPolls,
     /// The first commit is kept in place of the last.
     StaleCommit,
-    /// More is committed than the application did.
+    /// A commit covers facts that the application has not processed.
     EagerCommit,
-    /// The last epoch is not there in the next run.
+    /// A restart loses the persisted epoch.
     ForgetEpoch,
-    /// A fact that could not be opened is told twice.
+    /// An unopened fact is reported twice.
     UnopenedTwice,
-    /// One is not told.
+    /// An unopened fact is not reported.
     SwallowUnopened,
-    /// Keys open for long after they should.
+    /// Expired keys still open facts.
     OpenLate,
-    /// Whose publisher was revoked is taken for admitted.
+    /// A revoked publisher is admitted.
     AdmitRevoked,
-    /// A commit passes over what was dropped before that is told.
+    /// A commit covers a drop that was not yet reported.
     CommitUntold,
 }
 
 impl Sabotage {
-    /// All of them.
+    /// Every bug.
     pub const ALL: &'static [Self] = &[
         Self::DropFact,
         Self::DeliverTwice,
@@ -95,13 +93,13 @@ impl Sabotage {
     ];
 }
 
-/// What no seed knows: how many bytes were sent in this process so far.
+/// A process-wide count of writes, which is independent of the seed.
 static UNSEEDED: AtomicU64 = AtomicU64::new(0);
 
-/// The opportunity at which a bug shows that shows once.
+/// A one-time bug triggers at this opportunity.
 const ONCE_AT: u32 = 9;
 
-/// Who plants them.
+/// Injects at most one bug into a run.
 #[derive(Debug, Default)]
 pub(super) struct Saboteur {
     bug: Option<Sabotage>,
@@ -120,8 +118,8 @@ impl Saboteur {
         self.bug == Some(bug)
     }
 
-    /// Whether this is the opportunity to show a bug that shows once.
-    fn strikes(&mut self, bug: Sabotage) -> bool {
+    /// Counts an opportunity for a one-time bug, and returns whether it triggers.
+    fn triggers(&mut self, bug: Sabotage) -> bool {
         if !self.is(bug) {
             return false;
         }
@@ -129,7 +127,7 @@ impl Saboteur {
         self.seen == ONCE_AT
     }
 
-    /// What the reader of a stream gets in place of an item, in this order.
+    /// Returns the items that the reader receives instead of `item`.
     pub(super) fn item(&mut self, stream: usize, item: Item) -> [Option<Item>; 2] {
         match item {
             Item::Fact(fact) => self.fact(stream, fact),
@@ -138,7 +136,7 @@ impl Saboteur {
     }
 
     fn fact(&mut self, stream: usize, fact: crate::Delivery) -> [Option<Item>; 2] {
-        let bug = |saboteur: &mut Self, bug| !fact.anycast() && saboteur.strikes(bug);
+        let bug = |saboteur: &mut Self, bug| !fact.anycast() && saboteur.triggers(bug);
         if bug(self, Sabotage::DropFact) {
             return [None, None];
         }
@@ -173,7 +171,7 @@ impl Saboteur {
 
     fn notice(&mut self, told: Notice) -> [Option<Item>; 2] {
         if matches!(told, Notice::Unopened { .. }) {
-            if self.strikes(Sabotage::UnopenedTwice) {
+            if self.triggers(Sabotage::UnopenedTwice) {
                 return [Some(notice(told.clone())), Some(notice(told))];
             }
             if self.is(Sabotage::SwallowUnopened) {
@@ -217,25 +215,25 @@ impl Saboteur {
         [Some(notice(changed)), None]
     }
 
-    /// Somebody asked a stream for an item.
+    /// Counts a poll of a stream.
     pub(super) fn polled(&self) {
         self.polls.set(self.polls.get() + 1);
     }
 
-    /// How often an outcome is told.
+    /// Returns how many times to report an outcome.
     pub(super) fn settles(&mut self) -> usize {
-        if self.strikes(Sabotage::SettleTwice) {
+        if self.triggers(Sabotage::SettleTwice) {
             return 2;
         }
-        usize::from(!self.strikes(Sabotage::SettleNever))
+        usize::from(!self.triggers(Sabotage::SettleNever))
     }
 
-    /// What is kept of two commits of one subscription.
+    /// Chooses which of two commits is stored.
     pub(super) fn committed(
         &self,
-        before: Option<(Earlier, Vec<u8>)>,
-        now: (Earlier, Vec<u8>),
-    ) -> (Earlier, Vec<u8>) {
+        before: Option<(Commit, Vec<u8>)>,
+        now: (Commit, Vec<u8>),
+    ) -> (Commit, Vec<u8>) {
         match before.filter(|(of, _)| of.sub == now.0.sub) {
             Some((_, bytes)) if self.is(Sabotage::StaleCommit) => (now.0, bytes),
             Some((of, _)) if self.is(Sabotage::EagerCommit) => (of, now.1),
@@ -243,12 +241,12 @@ impl Saboteur {
         }
     }
 
-    /// Whether a commit is made though something has to be told first.
+    /// Whether to commit despite a pending drop notice.
     pub(super) fn commits_untold(&self) -> bool {
         self.is(Sabotage::CommitUntold)
     }
 
-    /// What a new run is told of the epochs before it.
+    /// Returns the persisted epoch that a restarted client receives.
     pub(super) fn last_epoch(&self, epoch: u64) -> u64 {
         match self.is(Sabotage::ForgetEpoch) {
             true => 0,
@@ -256,7 +254,7 @@ impl Saboteur {
         }
     }
 
-    /// Until when a key may open that does so until then.
+    /// Returns the key expiry that the checker applies.
     pub(super) fn opens_until(&self, until: WallMs) -> WallMs {
         match self.is(Sabotage::OpenLate) {
             true => until.saturating_sub(ACCEPT_MS + SKEW_MS),
@@ -264,7 +262,7 @@ impl Saboteur {
         }
     }
 
-    /// What a node is told of a publisher, of whom that was found out.
+    /// Returns the lookup result that the client receives.
     pub(super) fn verdict(&self, found: SourceAnswer) -> SourceAnswer {
         match found {
             SourceAnswer::Refuse(SourceRefusal::Withdrawn) if self.is(Sabotage::AdmitRevoked) => {
@@ -276,22 +274,22 @@ impl Saboteur {
         }
     }
 
-    /// Whether a deadline that was worked off is still there.
+    /// Whether a handled deadline appears to be still due.
     pub(super) fn deadline_stands(&mut self) -> bool {
-        self.strikes(Sabotage::StandingDeadline)
+        self.triggers(Sabotage::StandingDeadline)
     }
 
-    /// Whether every machine wants to be woken in a moment.
+    /// Whether every machine wakes each millisecond.
     pub(super) fn is_busy(&self) -> bool {
         self.is(Sabotage::BusyDeadlines)
     }
 
     /// Whether this event is lost.
     pub(super) fn drops_event(&mut self) -> bool {
-        self.strikes(Sabotage::DropEvent)
+        self.triggers(Sabotage::DropEvent)
     }
 
-    /// Microseconds that come from nowhere.
+    /// Returns a delay in microseconds that is independent of the seed.
     pub(super) fn unseeded(&self) -> u64 {
         if !self.is(Sabotage::Unseeded) {
             return 0;
@@ -299,7 +297,7 @@ impl Saboteur {
         UNSEEDED.fetch_add(1, Ordering::Relaxed) % 1009
     }
 
-    /// What a report of memory looks like.
+    /// Returns the memory report that the checker sees.
     pub(super) fn report(&mut self, mut report: MemoryReport) -> MemoryReport {
         if self.is(Sabotage::Leak) {
             self.leaked += 1;

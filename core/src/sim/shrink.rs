@@ -1,6 +1,4 @@
-//! Makes a run that fails as short as it can be and still fail in the same way.
-//!
-//! Decides: which acts are left out next. Leaves to others: running. Believes: nothing. Bounded by: a number of runs.
+//! Reduces a failing run to a few acts that still break the same rule.
 
 use alloc::vec::Vec;
 
@@ -12,14 +10,15 @@ use super::{Options, Outcomes, run};
 pub struct Shrunk {
     /// The acts that are left out.
     pub without: Vec<usize>,
-    /// What came of it, with its trace.
+    /// The result of the reduced run, with its trace.
     pub outcome: Outcomes,
-    /// How many runs it took.
+    /// The number of runs tried.
     pub runs: usize,
 }
 
-/// Leaves out acts of a failing run as long as the same rule stays broken, first many at once, then single ones. `None` when it does not
-/// fail. At most `most` runs.
+/// Removes acts from a failing run while the same rule stays broken.
+///
+/// Tries at most `most` runs, removing large groups first. Returns `None` if the seed passes.
 pub fn shrink(seed: u64, options: &Options, most: usize) -> Option<Shrunk> {
     let mut options = options.clone();
     options.trace = false;
@@ -30,7 +29,7 @@ pub fn shrink(seed: u64, options: &Options, most: usize) -> Option<Shrunk> {
     let mut chunk = acts.div_ceil(2).max(1);
     loop {
         let mut smaller = false;
-        let left: Vec<usize> = (0..acts).filter(|act| !options.masks(*act)).collect();
+        let left: Vec<usize> = (0..acts).filter(|act| !options.omits(*act)).collect();
         for group in left.chunks(chunk) {
             if runs >= most {
                 break;

@@ -1,30 +1,28 @@
-//! A run as people read it: time, who, what.
-//!
-//! Decides: the words. Leaves to others: what happens. Believes: the true time. Bounded by: the run, and nothing is kept unless it was asked for.
+//! Hashes the events of a run, and formats them as text on request.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::net::Seen;
-use super::tap::Note;
-use super::world::{Told, World};
+use super::frame_log::FrameSummary;
+use super::net::Observation;
+use super::run::{Run, StreamItem};
 use crate::notice::Notice;
 use crate::{Instant, Outcome};
 
-/// Who.
+/// The actor of a trace line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Name {
-    World,
+    Run,
     Station(usize),
     Node(usize),
     Sub(usize),
-    /// A client's end and a station's end of a connection.
-    Way(usize, usize),
+    /// The link between a node and a station.
+    Link(usize, usize),
 }
 
 impl Name {
-    /// The host of that number, where stations come first.
+    /// Names a host by its index. Stations come first.
     pub(super) fn host(host: usize, stations: usize) -> Self {
         match host.checked_sub(stations) {
             None => Self::Station(host),
@@ -36,11 +34,11 @@ impl Name {
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::World => f.write_str("-"),
+            Self::Run => f.write_str("-"),
             Self::Station(n) => write!(f, "s{n}"),
             Self::Node(n) => write!(f, "n{n}"),
             Self::Sub(n) => write!(f, "q{n}"),
-            Self::Way(from, to) => write!(f, "n{from}-s{to}"),
+            Self::Link(from, to) => write!(f, "n{from}-s{to}"),
         }
     }
 }
@@ -70,8 +68,8 @@ impl Trace {
     }
 }
 
-/// A notice in a few words.
-pub(super) fn words(notice: &Notice) -> String {
+/// Formats a notice briefly.
+pub(super) fn describe_notice(notice: &Notice) -> String {
     match notice {
         Notice::Skipped { of, first, last } => {
             alloc::format!(
@@ -122,79 +120,75 @@ pub(super) fn words(notice: &Notice) -> String {
     }
 }
 
-/// A wall time in seconds since the run began, by a wall that was never stepped.
+/// Formats a wall time as seconds since the start of the run.
 pub(super) fn since_start(wall: crate::WallMs) -> String {
     let millis = wall.since(super::net::START);
     alloc::format!("{}.{:03}", millis / 1000, millis.abs() % 1000)
 }
 
-impl World {
-    pub(super) fn trace_seen(&mut self, now: Instant, seen: &Seen) {
-        self.hash_seen(now, seen);
+impl Run {
+    pub(super) fn trace_observation(&mut self, now: Instant, seen: &Observation) {
+        self.hash_observation(now, seen);
         if !self.options.trace {
             return;
         }
-        let name = |world: &Self, cable: usize| {
-            let [client, station] = world.net.cables[cable].hosts;
-            Name::Way(client - world.stations.len(), station)
+        let name = |run: &Self, conn: usize| {
+            let [client, station] = run.net.connections[conn].hosts;
+            Name::Link(client - run.stations.len(), station)
         };
         let arrow = |side| if side == 0 { "<" } else { ">" };
         match *seen {
-            Seen::Took {
-                note: Note::Handshake | Note::Ping(_) | Note::Pong(_),
+            Observation::Received {
+                note: FrameSummary::Handshake | FrameSummary::Ping(_) | FrameSummary::Pong(_),
                 ..
             }
-            | Seen::Away { .. }
-            | Seen::ReadsAgain { .. }
-            | Seen::Wrote { .. } => {}
-            Seen::Took {
-                cable, side, note, ..
+            | Observation::Suspended { .. }
+            | Observation::ReadResumed { .. }
+            | Observation::Wrote { .. } => {}
+            Observation::Received {
+                conn, side, note, ..
             } => {
-                let who = name(self, cable);
+                let who = name(self, conn);
                 self.trace.line(
                     now,
                     who,
-                    format_args!("{} {}", arrow(side), note_words(&note)),
+                    format_args!("{} {}", arrow(side), describe_frame(&note)),
                 );
             }
-            Seen::Up { cable } => {
-                let who = name(self, cable);
+            Observation::Up { conn } => {
+                let who = name(self, conn);
                 self.trace
-                    .line(now, who, format_args!("connected ({cable})"));
+                    .line(now, who, format_args!("connected ({conn})"));
             }
-            Seen::Ended {
-                cable,
-                side,
-                reason,
-            } => {
-                let who = name(self, cable);
+            Observation::Ended { conn, side, reason } => {
+                let who = name(self, conn);
                 let end = ["node's", "station's"][side];
                 self.trace
                     .line(now, who, format_args!("{end} end is down: {reason}"));
             }
-            Seen::Settled { host, outcome, .. } => {
+            Observation::Settled { host, outcome, .. } => {
                 let who = Name::host(host, self.stations.len());
                 self.trace
                     .line(now, who, format_args!("settled {outcome:?}"));
             }
-            Seen::Fault { cable, side, error } => {
-                let who = name(self, cable);
+            Observation::Fault { conn, side, error } => {
+                let who = name(self, conn);
                 self.trace
                     .line(now, who, format_args!("{} fault: {error}", arrow(side)));
             }
-            Seen::Readable { .. } => {}
+            Observation::Readable { .. } => {}
         }
     }
 
-    pub(super) fn trace_told(&mut self, now: Instant, sub: usize, told: &Told) {
+    pub(super) fn trace_item(&mut self, now: Instant, sub: usize, told: &StreamItem) {
         if !self.options.trace {
             return;
         }
         match told {
-            Told::Fact { number, late } => {
+            StreamItem::Fact { number, late } => {
                 let seq = self
-                    .truth
-                    .made
+                    .oracle
+                    .publications
                     .get(*number as usize)
                     .and_then(|made| made.fact);
                 let seq = seq.map_or(0, |fact| fact.seq);
@@ -205,24 +199,27 @@ impl World {
                     format_args!("#{number} (seq {seq}){late}"),
                 );
             }
-            Told::Notice(notice) => {
-                self.trace
-                    .line(now, Name::Sub(sub), format_args!("{}", words(notice)));
+            StreamItem::Notice(notice) => {
+                self.trace.line(
+                    now,
+                    Name::Sub(sub),
+                    format_args!("{}", describe_notice(notice)),
+                );
             }
         }
     }
 
-    fn hash_seen(&mut self, now: Instant, seen: &Seen) {
+    fn hash_observation(&mut self, now: Instant, seen: &Observation) {
         let hash = &mut self.hash;
         match *seen {
-            Seen::Took {
-                cable, side, note, ..
+            Observation::Received {
+                conn, side, note, ..
             } => {
                 hash.word(now.as_micros());
-                hash.word((cable * 2 + side) as u64);
-                hash_note(hash, &note);
+                hash.word((conn * 2 + side) as u64);
+                hash_frame(hash, &note);
             }
-            Seen::Settled { host, outcome, .. } => {
+            Observation::Settled { host, outcome, .. } => {
                 hash.word(now.as_micros());
                 hash.word(host as u64);
                 hash.word(u64::from(outcome.code().number()));
@@ -230,40 +227,36 @@ impl World {
                     hash.word(subscribers);
                 }
             }
-            Seen::Ended {
-                cable,
-                side,
-                reason,
-            } => {
+            Observation::Ended { conn, side, reason } => {
                 hash.word(now.as_micros());
-                hash.word((cable * 2 + side) as u64);
+                hash.word((conn * 2 + side) as u64);
                 hash.word(u64::from(reason.number()));
             }
-            Seen::Away { .. }
-            | Seen::ReadsAgain { .. }
-            | Seen::Up { .. }
-            | Seen::Wrote { .. }
-            | Seen::Readable { .. }
-            | Seen::Fault { .. } => {}
+            Observation::Suspended { .. }
+            | Observation::ReadResumed { .. }
+            | Observation::Up { .. }
+            | Observation::Wrote { .. }
+            | Observation::Readable { .. }
+            | Observation::Fault { .. } => {}
         }
     }
 }
 
-fn hash_note(hash: &mut super::hash::Hash, note: &Note) {
+fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
     let words: [u64; 5] = match *note {
-        Note::Event { id, fact, offset } => [1, id, fact.number.into(), fact.seq, offset],
-        Note::Goodbye(reason) => [2, reason.number().into(), 0, 0, 0],
-        Note::Handshake => [3, 0, 0, 0, 0],
-        Note::Other => [4, 0, 0, 0, 0],
-        Note::Ping(_) => [5, 0, 0, 0, 0],
-        Note::Pong(_) => [6, 0, 0, 0, 0],
-        Note::Progress {
+        FrameSummary::Event { id, fact, offset } => [1, id, fact.number.into(), fact.seq, offset],
+        FrameSummary::Goodbye(reason) => [2, reason.number().into(), 0, 0, 0],
+        FrameSummary::Handshake => [3, 0, 0, 0, 0],
+        FrameSummary::Other => [4, 0, 0, 0, 0],
+        FrameSummary::Ping(_) => [5, 0, 0, 0, 0],
+        FrameSummary::Pong(_) => [6, 0, 0, 0, 0],
+        FrameSummary::Progress {
             id,
             offset,
             behind_ms,
         } => [7, id, offset, behind_ms, 0],
-        Note::Publish { id, fact } => [8, id, fact.number.into(), fact.seq, fact.epoch],
-        Note::Published {
+        FrameSummary::Publish { id, fact } => [8, id, fact.number.into(), fact.seq, fact.epoch],
+        FrameSummary::Published {
             id,
             outcome,
             subscribers,
@@ -272,34 +265,34 @@ fn hash_note(hash: &mut super::hash::Hash, note: &Note) {
             let reason = reason.map_or(0, |reason| reason.number());
             [9, id, outcome.number().into(), subscribers, reason.into()]
         }
-        Note::Refused { id, reason } => [10, id, reason.number().into(), 0, 0],
-        Note::Skipped {
+        FrameSummary::Refused { id, reason } => [10, id, reason.number().into(), 0, 0],
+        FrameSummary::Skipped {
             id,
             from,
             to,
             count,
             ..
         } => [11, id, from, to, count],
-        Note::Subscribe { id, filter, resume } => [12, id, filter.into(), resume.into(), 0],
-        Note::Subscribed { id, offset, .. } => [13, id, offset, 0, 0],
-        Note::Unsubscribe { id } => [14, id, 0, 0, 0],
+        FrameSummary::Subscribe { id, filter, resume } => [12, id, filter.into(), resume.into(), 0],
+        FrameSummary::Subscribed { id, offset, .. } => [13, id, offset, 0, 0],
+        FrameSummary::Unsubscribe { id } => [14, id, 0, 0, 0],
     };
     words.iter().for_each(|word| hash.word(*word));
 }
 
-fn note_words(note: &Note) -> String {
+fn describe_frame(note: &FrameSummary) -> String {
     match note {
-        Note::Event { id, fact, offset } => {
+        FrameSummary::Event { id, fact, offset } => {
             alloc::format!(
                 "event {id}: #{} (seq {}) at {offset}",
                 fact.number,
                 fact.seq
             )
         }
-        Note::Publish { id, fact } => {
+        FrameSummary::Publish { id, fact } => {
             alloc::format!("publish {id}: #{} (seq {})", fact.number, fact.seq)
         }
-        Note::Published {
+        FrameSummary::Published {
             id,
             outcome,
             subscribers,
@@ -308,15 +301,15 @@ fn note_words(note: &Note) -> String {
             Some(reason) => alloc::format!("published {id}: {outcome} {reason}"),
             None => alloc::format!("published {id}: {outcome} to {subscribers}"),
         },
-        Note::Progress {
+        FrameSummary::Progress {
             id,
             offset,
             behind_ms,
         } => {
             alloc::format!("progress {id}: {offset}, behind {behind_ms} ms")
         }
-        Note::Refused { id, reason } => alloc::format!("refused {id}: {reason}"),
-        Note::Skipped {
+        FrameSummary::Refused { id, reason } => alloc::format!("refused {id}: {reason}"),
+        FrameSummary::Skipped {
             id,
             from,
             to,
@@ -325,17 +318,17 @@ fn note_words(note: &Note) -> String {
         } => {
             alloc::format!("skipped {id}: {count} {reason}, ages {from} to {to} ms")
         }
-        Note::Subscribe { id, filter, resume } => {
+        FrameSummary::Subscribe { id, filter, resume } => {
             alloc::format!(
                 "subscribe {id} filter {filter}{}",
                 if *resume { ", resume" } else { "" }
             )
         }
-        Note::Subscribed { id, resume, offset } => {
+        FrameSummary::Subscribed { id, resume, offset } => {
             alloc::format!("subscribed {id} at {offset}, {resume:?}")
         }
-        Note::Unsubscribe { id } => alloc::format!("unsubscribe {id}"),
-        Note::Goodbye(reason) => alloc::format!("goodbye {reason}"),
+        FrameSummary::Unsubscribe { id } => alloc::format!("unsubscribe {id}"),
+        FrameSummary::Goodbye(reason) => alloc::format!("goodbye {reason}"),
         other => alloc::format!("{other:?}"),
     }
 }

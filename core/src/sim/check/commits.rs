@@ -1,36 +1,34 @@
-//! What one run hands to the next: nothing that was committed comes again, nothing after it is lost, no epoch is used twice.
-//!
-//! Decides: what a committed stream owes the one that goes on from it. Leaves to others: what accounts for it (the ledger), windows. Believes:
-//! the true time. Bounded by: the publications of the run, once per subscription that goes on.
+//! Checks restarts from a commit. Committed facts must not repeat, later facts must not be lost,
+//! and epochs must not be reused.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::{Findings, Index, Numbering, Sorted, named};
+use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::Instant;
 use crate::code::GapReason;
 use crate::notice::Notice;
-use crate::sim::said::Said;
-use crate::sim::world::{Earlier, Told, World};
+use crate::sim::run::{Commit, Run, StreamItem};
+use crate::sim::timing_bounds::TimeBounds;
 
-/// What earlier runs account for.
+/// The publications that earlier client runs account for.
 #[derive(Debug, Default)]
-pub(super) struct Done {
+pub(super) struct CommittedOutput {
     pub(super) given: BTreeSet<u32>,
-    /// What their sources had refused.
+    /// Publications refused by the source policy.
     refused: BTreeSet<u32>,
-    skipped: Vec<(Numbering, u64, u64)>,
-    unopened: BTreeSet<(Numbering, u64)>,
+    skipped: Vec<(Sequence, u64, u64)>,
+    unopened: BTreeSet<(Sequence, u64)>,
     windows: Vec<(i64, i64)>,
     open: bool,
-    /// What was counted, and is not known one by one.
+    /// The number of publications reported only as a count.
     pub(super) counted: u64,
-    /// Notices that a slow reader did not get: what they counted is not known.
-    pub(super) swallowed: u64,
+    /// The number of notices lost by a slow reader. Their counts are unknown.
+    pub(super) lost_notices: u64,
 }
 
-/// Whether an interruption is open after that notice.
+/// Whether an interruption is open after `notice`. `None` means no change.
 fn is_open(notice: &Notice) -> Option<bool> {
     match notice {
         Notice::Interrupted { .. } => Some(true),
@@ -42,62 +40,71 @@ fn is_open(notice: &Notice) -> Option<bool> {
     }
 }
 
-impl World {
-    /// Those a subscription goes on from, the last one first.
-    pub(super) fn ancestors(&self, sub: usize) -> impl Iterator<Item = Earlier> {
-        let after = |of: &Earlier| self.subs[of.sub].after;
+impl Run {
+    /// Returns the chain of commits that a subscription resumes from, newest first.
+    pub(super) fn ancestors(&self, sub: usize) -> impl Iterator<Item = Commit> {
+        let after = |of: &Commit| self.subs[of.sub].after;
         core::iter::successors(self.subs[sub].after, after)
     }
 
-    /// Whether a publication reached a run that a subscription goes on from.
+    /// Whether a publication reached a client run that this subscription resumes from.
     pub(super) fn came_before(&self, sub: usize, number: u32) -> bool {
-        let mut lives = self.ancestors(sub).map(|of| self.subs[of.sub].life);
-        lives.any(|life| self.truth.lives[life].arrivals.contains_key(&number))
-    }
-
-    /// The publications a stream had given out when it was committed.
-    fn given(&self, of: Earlier) -> impl Iterator<Item = u32> {
-        let told = self.subs[of.sub].told[..of.place].iter();
-        told.filter_map(|(_, told)| match told {
-            Told::Fact { number, .. } => Some(*number),
-            Told::Notice(_) => None,
+        let mut client_runs = self.ancestors(sub).map(|of| self.subs[of.sub].client_run);
+        client_runs.any(|client_run| {
+            self.oracle.client_runs[client_run]
+                .arrivals
+                .contains_key(&number)
         })
     }
 
-    /// What was committed is not given again.
+    /// Returns the publications delivered before a commit.
+    fn delivered_before(&self, of: Commit) -> impl Iterator<Item = u32> {
+        let told = self.subs[of.sub].items[..of.place].iter();
+        told.filter_map(|(_, told)| match told {
+            StreamItem::Fact { number, .. } => Some(*number),
+            StreamItem::Notice(_) => None,
+        })
+    }
+
+    /// Checks that no committed fact is delivered again.
     pub(super) fn check_commits(
         &self,
         sub: usize,
-        sorted: &Sorted<'_>,
+        sorted: &StreamSummary<'_>,
         index: &Index,
         found: &mut Findings,
     ) {
-        if self.subs[sub].after.is_none() || !self.is_roomy(sub) {
+        if self.subs[sub].after.is_none() || !self.has_large_limits(sub) {
             return;
         }
-        let given: BTreeSet<u32> = self.ancestors(sub).flat_map(|of| self.given(of)).collect();
+        let given: BTreeSet<u32> = self
+            .ancestors(sub)
+            .flat_map(|of| self.delivered_before(of))
+            .collect();
         for (_, number, _) in &sorted.facts {
             let Some(of) = self.place_of(*number).filter(|_| given.contains(number)) else {
                 continue;
             };
             let ((key, topic, _), _) = of;
-            // The edges of two numberings of one publisher on one topic are kept.
-            if index.epochs(key, topic).len() <= 2 && !self.truth.made[*number as usize].one {
+            // A commit stores the positions of two epochs for each publisher and topic.
+            if index.epochs(key, topic).len() <= 2
+                && !self.oracle.publications[*number as usize].one
+            {
                 found.add("commits", || {
-                    let named = named(*number, Some(of));
+                    let named = describe(*number, Some(of));
                     format!("q{sub} got {named}, which was committed before")
                 });
             }
         }
     }
 
-    /// Whether a stream said before that place that what was known of a numbering was given up, when it had reached beyond that number: from then
-    /// on nobody can tell what came of it.
-    pub(super) fn is_given_up(
+    /// Whether the stream passed `seq` and then reported `Resynced`, both before `place`. The
+    /// client then no longer knows whether it delivered `seq`.
+    pub(super) fn history_lost(
         &self,
-        sorted: &Sorted<'_>,
+        sorted: &StreamSummary<'_>,
         given: &BTreeSet<u32>,
-        numbering: Numbering,
+        numbering: Sequence,
         seq: u64,
         place: usize,
     ) -> bool {
@@ -121,15 +128,17 @@ impl World {
         })
     }
 
-    /// What the streams had said when they were committed that a subscription goes on from.
-    pub(super) fn done(&self, sub: usize) -> Done {
-        let mut done = Done::default();
+    /// Collects the committed output of the streams that a subscription resumes from.
+    pub(super) fn committed_output(&self, sub: usize) -> CommittedOutput {
+        let mut done = CommittedOutput::default();
         for of in self.ancestors(sub) {
-            done.given.extend(self.given(of));
-            let came = self.truth.lives[self.subs[of.sub].life].arrivals.keys();
+            done.given.extend(self.delivered_before(of));
+            let came = self.oracle.client_runs[self.subs[of.sub].client_run]
+                .arrivals
+                .keys();
             let refused = came.filter(|number| self.was_refused_by(of.sub, **number, of.at));
             done.refused.extend(refused);
-            let mut sorted = self.sorted(of.sub);
+            let mut sorted = self.summarize_stream(of.sub);
             sorted.notices.retain(|(place, ..)| *place < of.place);
             let mut last = sorted.notices.iter().rev();
             let open = last.find_map(|(.., notice)| is_open(notice));
@@ -141,7 +150,7 @@ impl World {
                         missed, notices, ..
                     } => {
                         done.counted += missed;
-                        done.swallowed += notices;
+                        done.lost_notices += notices;
                     }
                     _ => {}
                 }
@@ -157,11 +166,11 @@ impl World {
         done
     }
 
-    /// The number at which the runs a subscription goes on from joined each numbering.
-    pub(super) fn committed_joins(&self, sub: usize) -> BTreeMap<Numbering, u64> {
+    /// Returns the seq at which the earlier client runs joined each sequence.
+    pub(super) fn committed_joins(&self, sub: usize) -> BTreeMap<Sequence, u64> {
         let mut joined = BTreeMap::new();
         for of in self.ancestors(sub) {
-            let sorted = self.sorted(of.sub);
+            let sorted = self.summarize_stream(of.sub);
             let facts = sorted.facts.iter().filter(|(.., late)| !late);
             let facts = facts.filter_map(|(place, number, _)| {
                 let (numbering, seq) = self.place_of(*number)?;
@@ -177,8 +186,8 @@ impl World {
         joined
     }
 
-    /// Whether an earlier stream accounts for a publication that was admitted then.
-    pub(super) fn is_done(&self, done: &Done, number: u32, at: Instant) -> bool {
+    /// Whether an earlier stream accounts for a publication admitted at `at`.
+    pub(super) fn is_done(&self, done: &CommittedOutput, number: u32, at: Instant) -> bool {
         let millis = (at.as_micros() / 1000) as i64;
         let inside = |(from, to): &(i64, i64)| (*from..=*to).contains(&millis);
         let place = self.place_of(number);
@@ -191,40 +200,49 @@ impl World {
         skipped || unopened || known || done.windows.iter().any(inside)
     }
 
-    /// What stations admitted that had the committed stream, or go on with it.
-    pub(super) fn owed_since_commit(&self, sub: usize, done: &Done) -> Vec<(usize, u32, Instant)> {
+    /// Returns the publications admitted by stations that carried or resumed the committed stream.
+    pub(super) fn owed_since_commit(
+        &self,
+        sub: usize,
+        done: &CommittedOutput,
+    ) -> Vec<(usize, u32, Instant)> {
         let this = &self.subs[sub];
         let mut owed = Vec::new();
         let Some(of) = this.after else {
             return owed;
         };
         let earlier = &self.subs[of.sub];
-        let holds = self.truth.holds.iter();
-        let mut own = holds.clone().filter(|hold| hold.wire == this.wire);
+        let holds = self.oracle.holds.iter();
+        let mut own = holds.clone().filter(|hold| hold.upstream == this.upstream);
         let accepted = own.any(|hold| hold.accepted.is_some());
-        // As long as no station has said whether it goes on, what is missing is not decided.
-        let decided = this.told.iter().any(|(_, told)| match told {
-            Told::Notice(notice) => is_open(notice) == Some(false),
-            Told::Fact { .. } => false,
+        // Losses are undecided until a station has answered the request to resume.
+        let decided = this.items.iter().any(|(_, told)| match told {
+            StreamItem::Notice(notice) => is_open(notice) == Some(false),
+            StreamItem::Fact { .. } => false,
         });
-        if done.open || done.swallowed > 0 || !decided || !accepted || !self.is_roomy(sub) {
+        if done.open
+            || done.lost_notices > 0
+            || !decided
+            || !accepted
+            || !self.has_large_limits(sub)
+        {
             return owed;
         }
-        let arrivals = &self.truth.lives[earlier.life].arrivals;
+        let arrivals = &self.oracle.client_runs[earlier.client_run].arrivals;
         for (index, hold) in holds.enumerate() {
-            let carried = hold.wire == earlier.wire
+            let carried = hold.upstream == earlier.upstream
                 && hold.accepted.is_some_and(|accepted| accepted <= of.at)
                 && hold.left.is_none_or(|left| left > of.at);
-            let goes_on = hold.wire == this.wire && hold.resumed;
-            if !carried && !goes_on {
+            let resumes = hold.upstream == this.upstream && hold.resumed;
+            if !carried && !resumes {
                 continue;
             }
-            let since = if goes_on { of.at } else { earlier.born };
-            let admitted = hold.admitted(&self.truth).iter();
+            let since = if resumes { of.at } else { earlier.created };
+            let admitted = hold.admitted(&self.oracle).iter();
             for (number, at) in admitted.filter(|(_, at)| *at > since) {
                 let copy = arrivals
                     .get(number)
-                    .is_some_and(|came| *came <= earlier.born);
+                    .is_some_and(|came| *came <= earlier.created);
                 if !copy {
                     owed.push((index, *number, *at));
                 }
@@ -233,27 +251,28 @@ impl World {
         owed
     }
 
-    /// Up to where the streams were read that a subscription goes on from: from their beginning to their commit. Runs have the wall alone in
-    /// common, so that where it was stepped, a window may be off by the step.
-    pub(super) fn committed(&self, sub: usize) -> impl Iterator<Item = Said> {
+    /// Bounds the time up to which each earlier stream was read: between its start and its commit.
+    ///
+    /// Client runs share only the wall clock, so a clock step can shift a window by its size.
+    pub(super) fn committed(&self, sub: usize) -> impl Iterator<Item = TimeBounds> {
         let stepped = self.is_stepped(sub);
-        self.ancestors(sub).map(move |of| Said {
+        self.ancestors(sub).map(move |of| TimeBounds {
             low: match stepped {
                 true => Instant::ORIGIN,
-                false => self.subs[of.sub].born,
+                false => self.subs[of.sub].created,
             },
             high: of.at,
         })
     }
 
-    /// A run publishes under epochs that none before it has used, where those were written down.
+    /// Checks that a restarted client uses only epochs above the persisted one.
     pub(super) fn check_epochs(&self, found: &mut Findings) {
-        for (number, made) in self.truth.made.iter().enumerate() {
-            let floor = self.truth.lives[made.life].floor;
+        for (number, made) in self.oracle.publications.iter().enumerate() {
+            let floor = self.oracle.client_runs[made.client_run].floor;
             if made.fact.is_some_and(|fact| fact.epoch <= floor) {
                 found.add("epochs", || {
-                    let named = named(number as u32, self.place_of(number as u32));
-                    format!("{named} is published under an epoch that was there before {floor}")
+                    let named = describe(number as u32, self.place_of(number as u32));
+                    format!("{named} reuses an epoch at or below {floor}")
                 });
             }
         }

@@ -1,31 +1,28 @@
-//! At most once, nobody's facts but those that were asked for, and in order unless marked late.
-//!
-//! Decides: what a stream may hold at which place. Leaves to others: whether all is there (the ledger). Believes: no clock. Bounded by: the
-//! streams of the run.
+//! Checks that streams deliver only requested facts, at most once, and in order unless marked late.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
-use super::{Findings, Numbering, Sorted, named};
+use super::{Findings, Sequence, StreamSummary, describe};
 use crate::inbound::lane::Mode;
 use crate::notice::Notice;
-use crate::sim::world::{End, Told, World};
+use crate::sim::run::{End, Run, StreamItem};
 
-impl World {
-    /// Each publication once, and none that was not asked for.
-    pub(super) fn check_once(&self, sub: usize, sorted: &Sorted<'_>, found: &mut Findings) {
+impl Run {
+    /// Checks that each delivered publication was requested and is delivered once.
+    pub(super) fn check_once(&self, sub: usize, sorted: &StreamSummary<'_>, found: &mut Findings) {
         let wanted = &self.subs[sub].wanted;
         let mut seen = BTreeMap::new();
         for (place, number, _) in &sorted.facts {
             if let Some(first) = seen.insert(*number, *place) {
                 found.add("once", || {
-                    let named = named(*number, self.place_of(*number));
+                    let named = describe(*number, self.place_of(*number));
                     format!("q{sub} got {named} at places {first} and {place}")
                 });
             }
-            let Some(made) = self.truth.made.get(*number as usize) else {
+            let Some(made) = self.oracle.publications.get(*number as usize) else {
                 found.add("once", || {
-                    format!("q{sub} got #{number}, which nobody made")
+                    format!("q{sub} got #{number}, which was never published")
                 });
                 continue;
             };
@@ -40,29 +37,29 @@ impl World {
         }
     }
 
-    /// A publication for one subscriber goes to one.
+    /// Checks that an anycast publication reaches at most one subscriber.
     pub(super) fn check_anycast(&self, found: &mut Findings) {
         let mut seen = BTreeMap::new();
         for (index, sub) in self.subs.iter().enumerate() {
-            for (_, told) in &sub.told {
-                if let Told::Fact { number, .. } = told
+            for (_, told) in &sub.items {
+                if let StreamItem::Fact { number, .. } = told
                     && self
-                        .truth
-                        .made
+                        .oracle
+                        .publications
                         .get(*number as usize)
                         .is_some_and(|made| made.one)
                     && let Some(first) = seen.insert(*number, index)
                 {
                     found.add("once", || {
-                        format!("#{number}, for one, went to q{first} and q{index}")
+                        format!("anycast #{number} went to q{first} and q{index}")
                     });
                 }
             }
         }
     }
 
-    /// In order unless late, and no hole that nothing tells of.
-    pub(super) fn check_order(&self, sub: usize, sorted: &Sorted<'_>, found: &mut Findings) {
+    /// Checks the order of facts, and that a notice covers each hole.
+    pub(super) fn check_order(&self, sub: usize, sorted: &StreamSummary<'_>, found: &mut Findings) {
         match self.subs[sub].wanted.mode {
             Mode::LatestOnly => self.check_newest(sub, sorted, found),
             Mode::AsArrives => {}
@@ -70,23 +67,24 @@ impl World {
         }
     }
 
-    fn check_runs(&self, sub: usize, sorted: &Sorted<'_>, found: &mut Findings) {
-        let mut edges: BTreeMap<Numbering, u64> = BTreeMap::new();
-        // What is late is where it belongs in no order, and is not missing behind it: so an epoch goes on that others had replaced.
+    fn check_runs(&self, sub: usize, sorted: &StreamSummary<'_>, found: &mut Findings) {
+        let mut edges: BTreeMap<Sequence, u64> = BTreeMap::new();
+        // A late fact has no place in the order, but leaves no hole. An evicted epoch continues
+        // this way.
         let mut came_late = BTreeSet::new();
-        // Places that were closed are told of elsewhere, and not one by one; who is killed does not live to see it.
+        // Drops are reported as counts, and a killed client may not have reported them yet.
         let killed = matches!(self.subs[sub].ended, Some((_, End::Crash)));
         let whole = sorted.missed == 0
-            && !(killed && self.walls_differ())
+            && !(killed && self.clocks_may_differ())
             && sorted.dropped == 0
             && sorted.conflicts.is_empty()
-            && self.is_roomy(sub);
+            && self.has_large_limits(sub);
         let mut notices = sorted.notices.iter().peekable();
         for (place, number, late) in &sorted.facts {
             if sorted.forgot_before(*place) {
                 edges.clear();
             }
-            // One that others had replaced begins anew.
+            // An evicted epoch starts again.
             while let Some((_, _, notice)) = notices.next_if(|(at, ..)| at < place) {
                 if let Notice::Restarted { of, .. } | Notice::Resynced { of } = notice
                     && let Some(of) = self.numbering(of)
@@ -94,7 +92,7 @@ impl World {
                     edges.remove(&of);
                 }
             }
-            let made = &self.truth.made[*number as usize];
+            let made = &self.oracle.publications[*number as usize];
             let Some((numbering, seq)) = self.place_of(*number).filter(|_| !made.one) else {
                 continue;
             };
@@ -107,12 +105,12 @@ impl World {
             };
             if seq <= before {
                 found.add("order", || {
-                    let named = named(*number, Some((numbering, seq)));
-                    format!("q{sub} got {named} behind seq {before}, not marked late")
+                    let named = describe(*number, Some((numbering, seq)));
+                    format!("q{sub} got {named} after seq {before}, not marked late")
                 });
                 continue;
             }
-            let (at, _) = self.subs[sub].told[*place];
+            let (at, _) = self.subs[sub].items[*place];
             let told = |missing: u64| {
                 came_late.contains(&(numbering, missing))
                     || sorted.skipped.iter().any(|(told, of, first, last)| {
@@ -123,20 +121,20 @@ impl World {
                         .iter()
                         .any(|(told, of, seq)| told < place && *of == numbering && *seq == missing)
                     || self.was_refused(sub, numbering, missing, at)
-                    || self.may_be_untold(sub, numbering, missing)
+                    || self.may_be_unreported(sub, numbering, missing)
                     || killed && self.was_stale(sub, numbering, missing)
             };
             if whole && let Some(missing) = (before + 1..seq).find(|missing| !told(*missing)) {
                 found.add("order", || {
-                    let named = named(*number, Some((numbering, seq)));
-                    format!("q{sub} got {named} behind seq {before}, and nothing says where {missing} is")
+                    let named = describe(*number, Some((numbering, seq)));
+                    format!("q{sub} got {named} after seq {before}, with no notice for {missing}")
                 });
             }
         }
     }
 
-    /// Newer and newer, unless another numbering took over.
-    fn check_newest(&self, sub: usize, sorted: &Sorted<'_>, found: &mut Findings) {
+    /// Checks that each fact is newer than the last, unless the publisher restarted.
+    fn check_newest(&self, sub: usize, sorted: &StreamSummary<'_>, found: &mut Findings) {
         let mut newest: BTreeMap<(u8, u8), (u64, u64)> = BTreeMap::new();
         let mut restarts = sorted.notices.iter().peekable();
         for (place, number, _) in &sorted.facts {
@@ -149,12 +147,12 @@ impl World {
                     newest.remove(&(key, topic));
                 }
                 if let Notice::Lagged { .. } = notice {
-                    // It may have swallowed one.
+                    // A restart notice may have been lost to lag.
                     newest.clear();
                 }
                 restarts.next();
             }
-            let made = &self.truth.made[*number as usize];
+            let made = &self.oracle.publications[*number as usize];
             let Some(((key, topic, epoch), seq)) = self.place_of(*number).filter(|_| !made.one)
             else {
                 continue;
@@ -163,15 +161,15 @@ impl World {
                 && before >= (epoch, seq)
             {
                 found.add("order", || {
-                    let named = named(*number, Some(((key, topic, epoch), seq)));
-                    format!("q{sub} got {named} behind the newer {before:?}")
+                    let named = describe(*number, Some(((key, topic, epoch), seq)));
+                    format!("q{sub} got {named} after the newer {before:?}")
                 });
             }
         }
     }
 
-    /// Whether nothing but the wire limits what its node can put in order.
-    pub(super) fn is_roomy(&self, sub: usize) -> bool {
+    /// Whether the node's limits are too large to affect ordering.
+    pub(super) fn has_large_limits(&self, sub: usize) -> bool {
         let node = self.node_of(sub);
         let plan = &self.plan.nodes[self.nodes[node].plan];
         plan.order_max_buffer >= 64

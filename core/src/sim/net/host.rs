@@ -1,49 +1,46 @@
-//! A machine, its clocks, and what a driver keeps for it.
-//!
-//! Decides: when it sleeps, and what of that it can see. Leaves to others: driving it (the network). Believes: its own clocks. Bounded by: one entry per connection and per
-//! question.
+//! A simulated host: its machine, clocks and driver state.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::{Net, Seen, What};
+use super::{EventKind, Net, Observation};
 use crate::link::connection::PROMPT;
 use crate::pump::Machine;
-use crate::sim::cable::STATION;
 use crate::sim::clock::Clock;
+use crate::sim::connection::STATION;
 use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};
 
-/// A machine at its host.
+/// The machine that runs on a host.
 #[derive(Debug)]
 pub(in crate::sim) enum Kind {
     Client(Box<Client>),
     Station(Box<Station>),
 }
 
-/// A machine, its clocks, and what it has asked for.
+/// A machine with its clocks and pending signature checks.
 #[derive(Debug)]
 pub(in crate::sim) struct Host {
     pub(in crate::sim) kind: Option<Kind>,
     pub(in crate::sim) clock: Clock,
-    /// Its connections.
-    pub(in crate::sim) cables: Vec<usize>,
+    /// Indices of the open connections.
+    pub(in crate::sim) connections: Vec<usize>,
     /// The station behind each `StationRef` of a client.
     pub(in crate::sim) stations: Vec<usize>,
     pub(in crate::sim) settled: Vec<(Ticket, Outcome)>,
     pub(in crate::sim) asks: VecDeque<(Instant, AskId, VerifyJob)>,
-    /// How long answers to its questions take.
+    /// The duration of an external signature check.
     pub(in crate::sim) answers_after: Duration,
-    /// Of so many questions one is never answered; 0 for none.
+    /// Every nth signature check is lost; 0 disables this.
     pub(in crate::sim) answers_lose: u64,
     pub(in crate::sim) asked: u64,
-    /// Something may have been decided that was not handed out.
+    /// Whether the machine may have pending actions.
     pub(in crate::sim) dirty: bool,
-    /// Calls of `handle_timeout` that were due, and everything else that was put in.
+    /// The number of timer wake-ups. `inputs` counts all other calls.
     pub(in crate::sim) wakeups: u64,
     pub(in crate::sim) inputs: u64,
-    /// When something that takes the time was last put in, commands aside.
+    /// The time of the last input that advanced the machine's clock, excluding commands.
     pub(in crate::sim) touched: Instant,
 }
 
@@ -53,7 +50,7 @@ impl Host {
         Self {
             kind: None,
             clock: Clock::default(),
-            cables: Vec::new(),
+            connections: Vec::new(),
             stations,
             settled: Vec::new(),
             asks: VecDeque::new(),
@@ -79,58 +76,59 @@ impl Host {
             Kind::Client(client) => client.poll_timeout(),
             Kind::Station(station) => station.poll_timeout(),
         };
-        Some(self.clock.truth(mono?))
+        Some(self.clock.true_time(mono?))
     }
 
-    /// Something was taken out of its machine, which may cure a pause.
+    /// Notes that a stream was drained, which may end a pause.
     pub(in crate::sim) fn touch(&mut self) {
         self.dirty = true;
     }
 }
 
 impl Net {
-    /// A host does nothing until it wakes.
+    /// Suspends a host.
     pub(in crate::sim) fn sleep(&mut self, host: usize, mono_stands: bool) {
         self.hosts[host].clock.sleep(self.now, mono_stands);
     }
 
-    /// A host goes on: what arrived meanwhile is there, and what was due is due.
+    /// Resumes a suspended host and delivers everything that arrived meanwhile.
     pub(in crate::sim) fn wake(&mut self, index: usize) {
         let Some((since, stood)) = self.hosts[index].clock.asleep() else {
             return;
         };
         self.hosts[index].clock.wake(self.now);
-        self.see_away(index, since, stood);
+        self.observe_suspend(index, since, stood);
         let host = &mut self.hosts[index];
         host.dirty = true;
-        let cables = host.cables.clone();
-        for cable in cables {
-            let side = usize::from(self.cables[cable].hosts[STATION] == index);
+        let connections = host.connections.clone();
+        for conn in connections {
+            let side = usize::from(self.connections[conn].hosts[STATION] == index);
             self.due
-                .push(Reverse((self.now, What::Arrive, cable, side)));
-            if self.cables[cable].told_later[side] {
-                self.due.push(Reverse((self.now, What::Down, cable, side)));
+                .push(Reverse((self.now, EventKind::Arrive, conn, side)));
+            if self.connections[conn].close_pending[side] {
+                self.due
+                    .push(Reverse((self.now, EventKind::Down, conn, side)));
             }
-            if core::mem::take(&mut self.cables[cable].pipes[1 - side].blocked) {
-                self.write_again(cable, side);
+            if core::mem::take(&mut self.connections[conn].pipes[1 - side].blocked) {
+                self.write_again(conn, side);
             }
         }
     }
 
-    /// Whether a connection of a host has ended that it still believes in.
-    pub(in crate::sim) fn is_deceived(&self, host: usize) -> bool {
+    /// Whether a host has a dead connection that it has not noticed yet.
+    pub(in crate::sim) fn has_dead_connection(&self, host: usize) -> bool {
         let of_it = self.hosts[host]
-            .cables
+            .connections
             .iter()
-            .map(|cable| &self.cables[*cable]);
+            .map(|conn| &self.connections[*conn]);
         of_it
             .into_iter()
-            .any(|cable| cable.lost || cable.gone != [false; 2])
+            .any(|conn| conn.lost || conn.gone != [false; 2])
     }
 
-    /// A host wakes. Its machine sees that its mono stood still, or that something is long due; then it may have been away since its last
-    /// input.
-    fn see_away(&mut self, host: usize, since: Instant, stood: bool) {
+    /// Records how much of a suspend the machine can detect. It sees a stopped monotonic clock or
+    /// an overdue timer. With an overdue timer, the suspend may date from its last input.
+    fn observe_suspend(&mut self, host: usize, since: Instant, stood: bool) {
         let (now, slept) = (self.now, self.now.saturating_since(since));
         let found = &self.hosts[host];
         if self.watch.is_none() || !matches!(found.kind, Some(Kind::Client(_))) {
@@ -150,17 +148,17 @@ impl Net {
         } else {
             Duration::ZERO
         };
-        self.seen.push(Seen::Away { host, most, sure });
+        self.seen.push(Observation::Suspended { host, most, sure });
     }
 
-    /// The wall of a host is stepped. Set forward, it looks to its machine as if mono had stood still.
+    /// Steps a host's wall clock. The machine mistakes a forward step for a suspend.
     pub(in crate::sim) fn step_host(&mut self, host: usize, millis: i64) {
         self.hosts[host].clock.step_wall(self.now, millis);
         let client = matches!(self.hosts[host].kind, Some(Kind::Client(_)));
         if client && self.watch.is_some() {
             let forward = Duration::from_millis(millis.max(0).unsigned_abs());
             let (most, sure) = (forward + PROMPT, Duration::ZERO);
-            self.seen.push(Seen::Away { host, most, sure });
+            self.seen.push(Observation::Suspended { host, most, sure });
         }
     }
 }

@@ -1,46 +1,43 @@
-//! Connections: made, written to, read from, ended.
-//!
-//! Decides: in which pieces bytes travel, when a blocked writer goes on. Leaves to others: when (the network). Believes: the true time for
-//! the way, the host's clocks for its machine. Bounded by: the way's budget.
+//! The simulated driver: connects, writes, reads, closes and answers the machines' questions.
 
 use core::cmp::Reverse;
 
-use super::{Kind, Net, Seen, What};
+use super::{EventKind, Kind, Net, Observation};
 use crate::code::CloseReason;
 use crate::keyring::Which;
 use crate::pump::LinkIo;
-use crate::sim::cable::{CLIENT, Cable, Pipe, STATION};
-use crate::sim::lookups::About;
-use crate::sim::said::Moment;
-use crate::sim::tap::{Note, Record, note_of};
+use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
+use crate::sim::frame_log::{FrameSummary, Record, summarize};
+use crate::sim::lookups::LookupSubject;
+use crate::sim::timing_bounds::Moment;
 use crate::wire::{Split, next_frame};
 use crate::{
     Answer, AskId, Binding, Duration, Intake, LinkEvent, LinkId, Question, StationRef, VerifyJob,
 };
 
 impl Net {
-    pub(super) fn cable_of(&self, host: usize, link: LinkId) -> Option<(usize, usize)> {
-        self.hosts[host].cables.iter().find_map(|index| {
-            let cable = &self.cables[*index];
-            let side = usize::from(cable.hosts[STATION] == host);
-            let end = cable.ends[side].as_ref()?;
-            (end.link() == link && !cable.gone[side]).then_some((*index, side))
+    pub(super) fn connection_of(&self, host: usize, link: LinkId) -> Option<(usize, usize)> {
+        self.hosts[host].connections.iter().find_map(|index| {
+            let conn = &self.connections[*index];
+            let side = usize::from(conn.hosts[STATION] == host);
+            let end = conn.ends[side].as_ref()?;
+            (end.link() == link && !conn.gone[side]).then_some((*index, side))
         })
     }
 
-    /// The link of that host's end of a connection.
-    pub(in crate::sim) fn link_of(&self, cable: usize, host: usize) -> Option<LinkId> {
-        let cable = &self.cables[cable];
-        let side = usize::from(cable.hosts[STATION] == host);
-        cable.ends[side].as_ref().map(LinkIo::link)
+    /// Returns the host's link id for a connection.
+    pub(in crate::sim) fn link_of(&self, conn: usize, host: usize) -> Option<LinkId> {
+        let conn = &self.connections[conn];
+        let side = usize::from(conn.hosts[STATION] == host);
+        conn.ends[side].as_ref().map(LinkIo::link)
     }
 
-    /// A question goes to whoever answers such.
+    /// Routes a question to the service that answers it.
     pub(super) fn asked(&mut self, index: usize, ask: AskId, question: Question) {
         match question {
             Question::KeyPeriods(question) => self.ask_keys(index, ask, question.which),
             Question::Source(question) => {
-                let about = About {
+                let about = LookupSubject {
                     host: index,
                     source: question.source,
                     publisher: question.publisher,
@@ -60,93 +57,94 @@ impl Net {
         let at = self.now.saturating_add(host.answers_after);
         host.asks.push_back((at, ask, job));
         if at > self.now {
-            self.due.push(Reverse((at, What::Answer, index, 0)));
+            self.due.push(Reverse((at, EventKind::Answer, index, 0)));
         } else {
             self.answer(index);
         }
     }
 
-    /// A question about the keys of a group goes to whoever gives them out.
+    /// Sends a request to the key distributor.
     fn ask_keys(&mut self, index: usize, ask: AskId, which: Which) {
-        if let Some(at) = self.secrets.ask(self.now, index, (ask, which)) {
-            self.due.push(Reverse((at, What::Answer, index, 0)));
+        if let Some(at) = self.group_keys.ask(self.now, index, (ask, which)) {
+            self.due.push(Reverse((at, EventKind::Answer, index, 0)));
         }
     }
 
-    /// A question about a publisher goes to whoever knows.
-    fn ask_source(&mut self, ask: AskId, about: About) {
+    /// Sends a lookup to the resolver.
+    fn ask_source(&mut self, ask: AskId, about: LookupSubject) {
         let host = about.host;
         if let Some(at) = self.lookups.ask(self.now, ask, about) {
-            self.due.push(Reverse((at, What::Answer, host, 0)));
+            self.due.push(Reverse((at, EventKind::Answer, host, 0)));
         }
     }
 
     pub(super) fn answer(&mut self, index: usize) {
-        let (truth, now) = (self.now, self.now_of(index));
+        let (true_time, now) = (self.now, self.now_of(index));
         let host = &mut self.hosts[index];
         if host.clock.is_asleep() {
-            // It is answered when the next answer is.
+            // This answer is delivered together with the next one.
             return;
         }
-        while let Some((ask, answer)) = self.secrets.answer(truth, index) {
+        while let Some((ask, answer)) = self.group_keys.answer(true_time, index) {
             if let Some(Kind::Client(client)) = &mut host.kind {
                 let _given_up = client.answer(now, ask, answer);
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = truth;
+                host.touched = true_time;
             }
         }
-        while let Some((ask, answer, about)) = self.lookups.answer(truth, index) {
+        while let Some((ask, answer, about)) = self.lookups.answer(true_time, index) {
             if let Some(Kind::Client(client)) = &mut host.kind {
                 let told = Answer::Source(self.saboteur.verdict(answer));
                 if client.answer(now, ask, told).is_ok() {
-                    self.lookups.answered(truth, now.wall, answer, about);
+                    self.lookups.answered(true_time, now.wall, answer, about);
                 }
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = truth;
+                host.touched = true_time;
             }
         }
-        while host.asks.front().is_some_and(|(at, ..)| *at <= truth)
+        while host.asks.front().is_some_and(|(at, ..)| *at <= true_time)
             && let Some((_, ask, job)) = host.asks.pop_front()
         {
             if let Some(Kind::Client(client)) = &mut host.kind {
-                // It may have been given up.
+                // The check may have timed out.
                 let _given_up = client.answer(now, ask, Answer::Verified(job.run()));
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = truth;
+                host.touched = true_time;
             }
         }
     }
 
     pub(super) fn dial(&mut self, host: usize, station: StationRef) {
         let there = self.stations[self.hosts[host].stations[usize::from(station.0)]];
-        let index = self.cables.len();
+        let index = self.connections.len();
         let rng = self.seeds(3, index, 0).0.fork("cable");
-        let cable = Cable {
+        let conn = Connection {
             hosts: [host, there],
             ends: [None, None],
             pipes: [Pipe::default(), Pipe::default()],
             lost: false,
             gone: [false; 2],
-            told_later: [false; 2],
+            close_pending: [false; 2],
             rng,
             station,
         };
-        let way = self.way_of(&cable);
-        self.cables.push(cable);
-        if way.delay.is_zero() {
+        let model = self.model_of(&conn);
+        self.connections.push(conn);
+        if model.delay.is_zero() {
             return self.connect(index);
         }
-        let at = self.now.saturating_add(way.delay * 2);
-        self.due.push(Reverse((at, What::Connect, index, CLIENT)));
+        let at = self.now.saturating_add(model.delay * 2);
+        self.due
+            .push(Reverse((at, EventKind::Connect, index, CLIENT)));
     }
 
-    /// The connection is there, or is not to be had.
+    /// Completes or fails a connection attempt.
     pub(super) fn connect(&mut self, index: usize) {
-        let cable = &self.cables[index];
-        let (hosts, station, way) = (cable.hosts, cable.station, self.way_of(cable));
+        let conn = &self.connections[index];
+        let (hosts, station, model) = (conn.hosts, conn.station, self.model_of(conn));
         let awake = hosts.map(|host| !self.hosts[host].clock.is_asleep());
         let up = |dialled| LinkEvent::Up {
             dialled,
@@ -157,11 +155,12 @@ impl Net {
         }
         if !awake[CLIENT] {
             let at = self.now.saturating_add(Duration::from_secs(1));
-            self.due.push(Reverse((at, What::Connect, index, CLIENT)));
+            self.due
+                .push(Reverse((at, EventKind::Connect, index, CLIENT)));
             return;
         }
         let (here, there) = (self.now_of(hosts[CLIENT]), self.now_of(hosts[STATION]));
-        let open = awake[STATION] && !way.parted && !way.refuses;
+        let open = awake[STATION] && !model.partitioned && !model.refuses;
         let accepted = match (&mut self.hosts[hosts[STATION]].kind, open) {
             (Some(Kind::Station(station)), true) => station.handle_link(there, up(None)).ok(),
             _ => None,
@@ -174,7 +173,7 @@ impl Net {
             return;
         };
         let Some(accepted) = accepted else {
-            // A client that was started anew did not ask for it.
+            // A restarted client does not know this attempt.
             let _forgotten = client.handle_dial_failed(here, station, "refused");
             return;
         };
@@ -192,50 +191,50 @@ impl Net {
             );
             return;
         };
-        self.cables[index].ends = [Some(LinkIo::new(dialled)), Some(LinkIo::new(accepted))];
+        self.connections[index].ends = [Some(LinkIo::new(dialled)), Some(LinkIo::new(accepted))];
         for host in hosts {
-            self.hosts[host].cables.push(index);
+            self.hosts[host].connections.push(index);
             self.hosts[host].dirty = true;
         }
         if self.watch.is_some() {
-            self.seen.push(Seen::Up { cable: index });
+            self.seen.push(Observation::Up { conn: index });
         }
         self.flush(hosts[STATION]);
     }
 
-    /// What a driver does on `Close`: write what is left, then end the transport.
-    pub(super) fn close(&mut self, cable: usize, side: usize, reason: CloseReason) {
-        self.write_all(cable, side, usize::MAX);
-        self.down(cable, side, reason);
-        self.tell_end(cable, 1 - side);
+    /// Handles `Action::Close`: writes the remaining bytes and closes the transport.
+    pub(super) fn close(&mut self, conn: usize, side: usize, reason: CloseReason) {
+        self.write_all(conn, side, usize::MAX);
+        self.down(conn, side, reason);
+        self.schedule_close(conn, 1 - side);
     }
 
-    /// That end hears of the end of the connection behind what was sent to it.
-    pub(super) fn tell_end(&mut self, cable: usize, side: usize) {
-        let found = &self.cables[cable];
+    /// Schedules the close at one end, after the bytes in flight to it.
+    pub(super) fn schedule_close(&mut self, conn: usize, side: usize) {
+        let found = &self.connections[conn];
         let at = found.pipes[side].last_arrival(self.now);
-        let delay = self.way_of(found).delay;
+        let delay = self.model_of(found).delay;
         let at = at.max(self.now.saturating_add(delay));
-        self.due.push(Reverse((at, What::Down, cable, side)));
+        self.due.push(Reverse((at, EventKind::Down, conn, side)));
     }
 
-    /// The last byte may come sooner now, and so may the end behind it.
-    pub(super) fn tell_end_sooner(&mut self, cable: usize, side: usize) {
-        let found = &self.cables[cable];
+    /// Reschedules a pending close after the connection became faster.
+    pub(super) fn reschedule_close(&mut self, conn: usize, side: usize) {
+        let found = &self.connections[conn];
         if found.gone[1 - side] && !found.lost {
-            self.tell_end(cable, side);
+            self.schedule_close(conn, side);
         }
     }
 
-    /// A machine is told that its link is down.
-    pub(super) fn down(&mut self, cable: usize, side: usize, reason: CloseReason) {
-        if self.cables[cable].gone[side] {
+    /// Notifies a machine that its link is down.
+    pub(super) fn down(&mut self, conn: usize, side: usize, reason: CloseReason) {
+        if self.connections[conn].gone[side] {
             return;
         }
-        let host = self.cables[cable].hosts[side];
-        self.hosts[host].cables.retain(|other| *other != cable);
-        let link = self.cables[cable].ends[side].as_ref().map(LinkIo::link);
-        self.end(cable, side, reason);
+        let host = self.connections[conn].hosts[side];
+        self.hosts[host].connections.retain(|other| *other != conn);
+        let link = self.connections[conn].ends[side].as_ref().map(LinkIo::link);
+        self.end(conn, side, reason);
         let now = self.now_of(host);
         self.hosts[host].dirty = true;
         self.hosts[host].inputs += 1;
@@ -246,40 +245,37 @@ impl Net {
         }
     }
 
-    pub(super) fn end(&mut self, cable: usize, side: usize, reason: CloseReason) {
-        let found = &mut self.cables[cable];
+    pub(super) fn end(&mut self, conn: usize, side: usize, reason: CloseReason) {
+        let found = &mut self.connections[conn];
         found.gone[side] = true;
         found.ends[side] = None;
         found.pipes[side].lose();
         if self.watch.is_some() {
-            self.seen.push(Seen::Ended {
-                cable,
-                side,
-                reason,
-            });
+            self.seen.push(Observation::Ended { conn, side, reason });
         }
     }
 
-    /// Takes what one end has to send and puts it under way, as far as the way takes it.
+    /// Writes one end's output until the socket buffer is full.
     pub(super) fn write(&mut self, index: usize, side: usize) {
-        let budget = self.way_of(&self.cables[index]).budget;
+        let budget = self.model_of(&self.connections[index]).budget;
         self.write_all(index, side, budget);
     }
 
-    /// Goes on after a wait: the machine is told the time first, as what it writes of ages counts from it.
+    /// Resumes a blocked writer. The machine needs the current time first, to compute ages in
+    /// frames.
     pub(super) fn write_again(&mut self, index: usize, side: usize) {
-        let cable = &mut self.cables[index];
-        let host = &mut self.hosts[cable.hosts[side]];
+        let conn = &mut self.connections[index];
+        let host = &mut self.hosts[conn.hosts[side]];
         let now = host.clock.now(self.now);
-        if let (Some(io), Some(machine)) = (cable.ends[side].as_mut(), host.machine()) {
+        if let (Some(io), Some(machine)) = (conn.ends[side].as_mut(), host.machine()) {
             io.wrote(machine, now, 0);
         }
         self.write(index, side);
     }
 
     fn write_all(&mut self, index: usize, side: usize, budget: usize) {
-        let way = self.way_of(&self.cables[index]);
-        let Cable {
+        let model = self.model_of(&self.connections[index]);
+        let Connection {
             hosts,
             ends,
             pipes,
@@ -287,7 +283,7 @@ impl Net {
             lost,
             rng,
             ..
-        } = &mut self.cables[index];
+        } = &mut self.connections[index];
         let (host, vanishes) = (&mut self.hosts[hosts[side]], *lost || gone[1 - side]);
         let now = host.clock.now(self.now);
         let pipe = &mut pipes[1 - side];
@@ -322,13 +318,13 @@ impl Net {
                 let since = pipe.behind.unwrap_or(self.now);
                 let mut at = 0;
                 while let Ok(Split::Frame { body, taken }) = next_frame(&bytes[at..], u32::MAX) {
-                    let note = note_of(body, *profile, topics);
-                    let cable = index;
+                    let note = summarize(body, *profile, topics);
+                    let conn = index;
                     if vanishes {
-                        // Its machine waits for an answer all the same.
-                        if let Note::Ping(_) = note {
-                            self.seen.push(Seen::Wrote {
-                                cable,
+                        // The machine expects an answer even though the ping is lost.
+                        if let FrameSummary::Ping(_) = note {
+                            self.seen.push(Observation::Wrote {
+                                conn,
                                 side,
                                 since,
                                 note,
@@ -337,7 +333,7 @@ impl Net {
                         at += taken;
                         continue;
                     }
-                    if matches!(note, Note::Event { .. }) && self.saboteur.drops_event() {
+                    if matches!(note, FrameSummary::Event { .. }) && self.saboteur.drops_event() {
                         bytes.drain(at..at + taken);
                         continue;
                     }
@@ -345,8 +341,8 @@ impl Net {
                     pipe.written += taken as u64;
                     let (end, written) = (pipe.written, self.now);
                     pipe.records.push_back(Record { end, written, note });
-                    self.seen.push(Seen::Wrote {
-                        cable,
+                    self.seen.push(Observation::Wrote {
+                        conn,
                         side,
                         since,
                         note,
@@ -361,17 +357,18 @@ impl Net {
             let now = self
                 .now
                 .saturating_add(Duration::from_micros(self.saboteur.unseeded()));
-            if let Some(at) = pipe.send(now, &way, rng, bytes) {
-                self.due.push(Reverse((at, What::Arrive, index, 1 - side)));
+            if let Some(at) = pipe.send(now, &model, rng, bytes) {
+                self.due
+                    .push(Reverse((at, EventKind::Arrive, index, 1 - side)));
             }
         }
     }
 
-    /// Hands what arrived to the machine at that end, in reads of the chosen size. Answers whether it took something.
+    /// Passes received bytes to the machine. Returns whether it consumed any.
     pub(super) fn read(&mut self, index: usize, side: usize) -> bool {
-        let Cable {
+        let Connection {
             hosts, ends, pipes, ..
-        } = &mut self.cables[index];
+        } = &mut self.connections[index];
         let host = &mut self.hosts[hosts[side]];
         let now = host.clock.now(self.now);
         let (pipe, Some(io)) = (&mut pipes[side], ends[side].as_mut()) else {
@@ -381,7 +378,7 @@ impl Net {
             return false;
         };
         let before = io.input().len() + pipe.waiting.len();
-        // A paused link takes what it has first, and is read on only when it did.
+        // A paused link must consume its buffer before more is read.
         let mut fresh = !pipe.paused;
         let mut failed = None;
         loop {
@@ -406,13 +403,14 @@ impl Net {
         }
         let taken = before - (io.input().len() + pipe.waiting.len());
         pipe.taken += taken as u64;
-        // It reads again when it took something, or would have.
+        // The pause ends when the machine consumes bytes or is ready to.
         if (taken > 0 || !pipe.paused)
             && let Some(since) = pipe.paused_at.take()
             && self.watch.is_some()
         {
-            let cable = index;
-            self.seen.push(Seen::ReadsAgain { cable, side, since });
+            let conn = index;
+            self.seen
+                .push(Observation::ReadResumed { conn, side, since });
         }
         if pipe.paused {
             let moment = Moment::new(self.now, now);
@@ -424,9 +422,9 @@ impl Net {
             .is_some_and(|record| record.end <= pipe.taken)
             && let Some(Record { written, note, .. }) = pipe.records.pop_front()
         {
-            let cable = index;
-            self.seen.push(Seen::Took {
-                cable,
+            let conn = index;
+            self.seen.push(Observation::Received {
+                conn,
                 side,
                 written,
                 note,
@@ -439,17 +437,17 @@ impl Net {
         if let Some(error) = failed {
             self.failed_input += 1;
             if self.watch.is_some() {
-                self.seen.push(Seen::Fault {
-                    cable: index,
+                self.seen.push(Observation::Fault {
+                    conn: index,
                     side,
                     error,
                 });
             }
         }
-        let writer = self.cables[index].hosts[1 - side];
+        let writer = self.connections[index].hosts[1 - side];
         if unblocked {
             if self.hosts[writer].clock.is_asleep() {
-                self.cables[index].pipes[side].blocked = true;
+                self.connections[index].pipes[side].blocked = true;
             } else {
                 self.write_again(index, 1 - side);
                 self.hosts[writer].dirty = true;
@@ -458,13 +456,13 @@ impl Net {
         taken > 0
     }
 
-    /// Reads again what was paused: draining may have cured it, or its time has come.
+    /// Retries paused links. A drained stream or a timer may have ended the pause.
     pub(super) fn read_paused(&mut self, host: usize) {
         let mut at = 0;
-        while let Some(index) = self.hosts[host].cables.get(at).copied() {
+        while let Some(index) = self.hosts[host].connections.get(at).copied() {
             at += 1;
-            let side = usize::from(self.cables[index].hosts[STATION] == host);
-            if self.cables[index].pipes[side].paused {
+            let side = usize::from(self.connections[index].hosts[STATION] == host);
+            if self.connections[index].pipes[side].paused {
                 let before = self.hosts[host].dirty;
                 let taken = self.read(index, side);
                 self.hosts[host].dirty = before || taken;

@@ -1,71 +1,68 @@
-//! One connection between a client and a station, and the bytes under way on it.
-//!
-//! Decides: when bytes arrive, never before those sent earlier on the same connection. Leaves to others: reading and writing them.
-//! Believes: the true time. Bounded by: the way's budget of bytes under way, as a socket's.
+//! A simulated connection: two ordered byte pipes with delay, jitter, a rate and a buffer limit.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::said::Moment;
-use super::tap::Record;
+use super::frame_log::Record;
+use super::timing_bounds::Moment;
 use crate::pump::LinkIo;
 use crate::{Duration, Instant, Rng, StationRef};
 
-/// The index of the client's end, and of what arrives there.
+/// The index of the client's end, and of the pipe towards it.
 pub(super) const CLIENT: usize = 0;
-/// The index of the station's end, and of what arrives there.
+/// The index of the station's end, and of the pipe towards it.
 pub(super) const STATION: usize = 1;
 
-/// What the way between two hosts is like, for every connection between them.
+/// The network conditions for all connections between two hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Way {
-    /// How long bytes take at least.
+pub(super) struct LinkModel {
+    /// The minimum one-way delay.
     pub(super) delay: Duration,
-    /// How much longer they may take.
+    /// The maximum additional delay.
     pub(super) jitter: Duration,
-    /// How many bytes leave per millisecond; 0 for any number.
+    /// Bytes per millisecond, or 0 for unlimited.
     pub(super) rate: u32,
-    /// A sender stops while so many bytes are under way.
+    /// The number of bytes in flight at which the sender blocks.
     pub(super) budget: usize,
-    /// Nothing passes; what is sent waits.
-    pub(super) parted: bool,
-    /// Nobody connects.
+    /// Whether the hosts are partitioned. Sent bytes wait until the partition ends.
+    pub(super) partitioned: bool,
+    /// Whether connection attempts fail.
     pub(super) refuses: bool,
 }
 
-impl Default for Way {
+impl Default for LinkModel {
     fn default() -> Self {
         Self {
             delay: Duration::ZERO,
             jitter: Duration::ZERO,
             rate: 0,
             budget: usize::MAX,
-            parted: false,
+            partitioned: false,
             refuses: false,
         }
     }
 }
 
-/// Bytes under way in one direction.
+/// The bytes in flight in one direction.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
     chunks: VecDeque<(Instant, Vec<u8>)>,
-    /// Arrived and not read.
+    /// Bytes that have arrived but are unread.
     pub(super) waiting: Vec<u8>,
-    /// Its reader is paused.
+    /// Whether the reader is paused.
     pub(super) paused: bool,
-    /// Since when.
+    /// The start of the pause.
     pub(super) paused_at: Option<Moment>,
-    /// Its writer stopped for the budget.
+    /// Whether the writer is blocked by the buffer limit.
     pub(super) blocked: bool,
-    /// Since when it has not taken all of what its writer has.
+    /// The time since which the writer has had unsent data.
     pub(super) behind: Option<Instant>,
-    /// When the last byte arrives, and until when the line is busy.
+    /// The arrival time of the last byte. `busy` is the end of its transmission.
     last: Instant,
     busy: Instant,
-    /// Sent while nothing passes.
+    /// Chunks sent during a partition.
     held: Vec<Vec<u8>>,
-    /// What was written, by the count of bytes at its end.
+    /// The frames in flight, in order.
     pub(super) records: VecDeque<Record>,
     pub(super) written: u64,
     pub(super) taken: u64,
@@ -78,24 +75,30 @@ impl Pipe {
         self.bytes
     }
 
-    /// Sends bytes. Answers when they arrive, unless they wait.
+    /// Sends bytes and returns their arrival time, or `None` during a partition.
     pub(super) fn send(
         &mut self,
         now: Instant,
-        way: &Way,
+        model: &LinkModel,
         rng: &mut Rng,
         bytes: Vec<u8>,
     ) -> Option<Instant> {
         self.bytes += bytes.len();
-        if way.parted {
+        if model.partitioned {
             self.held.push(bytes);
             return None;
         }
-        Some(self.launch(now, way, rng, bytes))
+        Some(self.launch(now, model, rng, bytes))
     }
 
-    fn launch(&mut self, now: Instant, way: &Way, rng: &mut Rng, bytes: Vec<u8>) -> Instant {
-        let micros = match way.rate {
+    fn launch(
+        &mut self,
+        now: Instant,
+        model: &LinkModel,
+        rng: &mut Rng,
+        bytes: Vec<u8>,
+    ) -> Instant {
+        let micros = match model.rate {
             0 => 0,
             rate => bytes.len() as u64 * 1000 / u64::from(rate),
         };
@@ -103,36 +106,41 @@ impl Pipe {
             .busy
             .max(now)
             .saturating_add(Duration::from_micros(micros));
-        let jitter = Duration::from_micros(rng.below(way.jitter.as_micros() as u64 + 1));
-        let at = self.busy.saturating_add(way.delay).saturating_add(jitter);
+        let jitter = Duration::from_micros(rng.below(model.jitter.as_micros() as u64 + 1));
+        let at = self.busy.saturating_add(model.delay).saturating_add(jitter);
         self.last = self.last.max(at);
         let at = self.last;
         self.chunks.push_back((at, bytes));
         at
     }
 
-    /// The way has changed: what waited leaves, and what is under way is not slower than on the new way. Answers when it arrives.
-    pub(super) fn change(&mut self, now: Instant, way: &Way, rng: &mut Rng) -> Vec<Instant> {
-        let soon = now.saturating_add(way.delay);
+    /// Applies new network conditions to held and in-flight chunks. Returns the new arrival times.
+    pub(super) fn change(
+        &mut self,
+        now: Instant,
+        model: &LinkModel,
+        rng: &mut Rng,
+    ) -> Vec<Instant> {
+        let soon = now.saturating_add(model.delay);
         let mut times = Vec::new();
         for (at, _) in &mut self.chunks {
-            if way.rate == 0 && *at > soon {
+            if model.rate == 0 && *at > soon {
                 *at = soon;
                 times.push(soon);
             }
         }
-        if way.rate == 0 {
+        if model.rate == 0 {
             (self.busy, self.last) = (self.busy.min(now), self.last.min(soon.max(now)));
         }
         let held = core::mem::take(&mut self.held);
         times.extend(
             held.into_iter()
-                .map(|bytes| self.launch(now, way, rng, bytes)),
+                .map(|bytes| self.launch(now, model, rng, bytes)),
         );
         times
     }
 
-    /// Takes over what has arrived. Answers whether something did.
+    /// Makes the chunks that are due readable. Returns whether there were any.
     pub(super) fn arrive(&mut self, now: Instant) -> bool {
         let mut any = false;
         while self.chunks.front().is_some_and(|(at, _)| *at <= now)
@@ -144,7 +152,7 @@ impl Pipe {
         any
     }
 
-    /// Takes so many bytes to be read.
+    /// Reads at most `most` bytes.
     pub(super) fn take(&mut self, most: usize, into: &mut bytes::BytesMut) {
         let take = self.waiting.len().min(most);
         into.extend_from_slice(&self.waiting[..take]);
@@ -156,12 +164,12 @@ impl Pipe {
         self.bytes -= take;
     }
 
-    /// When the last byte under way arrives; at once when there is none.
+    /// Returns when the last byte in flight arrives, or `now` if there is none.
     pub(super) fn last_arrival(&self, now: Instant) -> Instant {
         self.last.max(now)
     }
 
-    /// What is under way is lost.
+    /// Discards everything in flight.
     pub(super) fn lose(&mut self) {
         *self = Self::default();
     }
@@ -169,18 +177,18 @@ impl Pipe {
 
 /// One connection.
 #[derive(Debug)]
-pub(super) struct Cable {
+pub(super) struct Connection {
     /// The hosts at its ends.
     pub(super) hosts: [usize; 2],
     pub(super) ends: [Option<LinkIo>; 2],
     pub(super) pipes: [Pipe; 2],
-    /// It was cut: nothing arrives any more, though an end may not know yet.
+    /// Whether the connection was cut. An end may not have noticed yet.
     pub(super) lost: bool,
-    /// That end is gone: its machine was told, or is no more.
+    /// For each end, whether its machine was notified of the close or has died.
     pub(super) gone: [bool; 2],
-    /// That end's machine is told of its end when it wakes.
-    pub(super) told_later: [bool; 2],
+    /// For each end, whether its machine must be notified of the close when it wakes.
+    pub(super) close_pending: [bool; 2],
     pub(super) rng: Rng,
-    /// How its client calls its station.
+    /// The station's index in the client's configuration.
     pub(super) station: StationRef,
 }

@@ -1,38 +1,36 @@
-//! Tickets, memory, deadlines: what has to come to an end, stay small, and keep still.
-//!
-//! Decides: what is too much, too often, or never over. Leaves to others: streams. Believes: the true time. Bounded by: the run.
+//! Checks that tickets settle, memory stays within its limits, and timers fire only when needed.
 
 use alloc::format;
 
 use super::Findings;
 use crate::sim::plan::Op;
-use crate::sim::world::World;
+use crate::sim::run::Run;
 use crate::{Duration, Instant, MemoryReport, Outcome};
 
 /// How long a publication may stay unsettled.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl World {
-    /// Each publication is settled once, in time, and as it went.
+impl Run {
+    /// Checks that each publication settles once, in time, and with a true outcome.
     pub(super) fn check_tickets(&self, found: &mut Findings) {
-        for (number, made) in self.truth.made.iter().enumerate() {
-            let life = &self.truth.lives[made.life];
+        for (number, made) in self.oracle.publications.iter().enumerate() {
+            let client_run = &self.oracle.client_runs[made.client_run];
             let times = made.settled.len();
-            if times > 1 || (times == 0 && life.ended.is_none()) {
+            if times > 1 || (times == 0 && client_run.ended.is_none()) {
                 found.add("tickets", || format!("#{number} was settled {times} times"));
                 continue;
             }
             let Some((at, outcome)) = made.settled.first().copied() else {
                 continue;
             };
-            let late = at > made.at.saturating_add(PATIENCE + Duration::from_millis(1));
+            let late = at > made.at.saturating_add(TIMEOUT + Duration::from_millis(1));
             if late && !self.sleeps() {
                 found.add("tickets", || {
                     format!("#{number} was settled after more than 5 s")
                 });
             }
             let admitted = || {
-                let mut runs = self.truth.runs.iter();
+                let mut runs = self.oracle.runs.iter();
                 runs.any(|run| {
                     run.admitted
                         .iter()
@@ -42,7 +40,7 @@ impl World {
             let right = match outcome {
                 Outcome::Cancelled => made.cancelled,
                 Outcome::Routed { .. } | Outcome::NoSubscriber => admitted(),
-                Outcome::Unknown => self.is_troubled(made.at, made.at.saturating_add(PATIENCE)),
+                Outcome::Unknown => self.fault_active(made.at, made.at.saturating_add(TIMEOUT)),
                 Outcome::Refused(_) => true,
             };
             if !right {
@@ -60,16 +58,16 @@ impl World {
             .any(|act| matches!(act.op, Op::SleepNode { .. }))
     }
 
-    /// Whether a fault was at work between these two.
-    fn is_troubled(&self, from: Instant, to: Instant) -> bool {
+    /// Whether a fault was active between `from` and `to`.
+    fn fault_active(&self, from: Instant, to: Instant) -> bool {
         let margin = Duration::from_secs(3);
-        self.troubles
+        self.fault_periods
             .iter()
             .any(|(began, ended)| *began <= to && ended.saturating_add(margin) >= from)
             || from <= self.plan.calm && to >= self.plan.calm
     }
 
-    /// What a machine keeps is within its bounds, and at rest nothing is kept of what is over.
+    /// Checks a machine's memory against its limits. At rest, its transient tables must be empty.
     pub(in crate::sim) fn check_memory(
         &mut self,
         host: usize,
@@ -83,14 +81,14 @@ impl World {
         };
         let bytes = report.bytes();
         if bytes > most {
-            self.wrong(
+            self.violation(
                 "memory",
                 format!("host {host} keeps {bytes} bytes, at most {most} are allowed"),
             );
         }
         for line in &report.lines {
             if line.used > line.capacity {
-                self.wrong(
+                self.violation(
                     "memory",
                     format!(
                         "host {host}: {} holds {} of {}",
@@ -103,7 +101,7 @@ impl World {
                 "tickets" | "verifications" | "held_bytes" | "read_bytes"
             );
             if at_rest && idle && line.used > 0 {
-                self.wrong(
+                self.violation(
                     "memory",
                     format!("host {host} at rest: {} holds {}", line.name, line.used),
                 );
@@ -111,9 +109,9 @@ impl World {
         }
     }
 
-    /// Nobody is woken for nothing.
+    /// Checks that no machine wakes much more often than its inputs and the elapsed time explain.
     pub(super) fn check_wakeups(&self, found: &mut Findings) {
-        let seconds = self.net.truth().as_micros() / 1_000_000;
+        let seconds = self.net.true_time().as_micros() / 1_000_000;
         for (index, host) in self.net.hosts.iter().enumerate() {
             let most = 200 + 8 * seconds + 4 * host.inputs;
             let wakeups = host.wakeups;

@@ -1,10 +1,10 @@
-//! How a run is drawn from its seed.
-//!
-//! Decides: how likely each fault is. Leaves to others: what a fault does. Believes: nothing. Bounded by: what it draws.
+//! Generates the base plan from a seed. This file sets the probability of each fault.
 
 use alloc::vec::Vec;
 
-use super::plan::{Act, Burst, NodePlan, Op, Plan, StationPlan, Topics, Wanted, WayPlan};
+use super::plan::{
+    Act, Burst, LinkPlan, NodePlan, Op, Plan, StationPlan, SubscriptionPlan, Topics,
+};
 use crate::inbound::lane::Mode;
 use crate::inbound::stream::OnFull;
 use crate::{Duration, Instant, Rng, Seed};
@@ -13,14 +13,14 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A generator for one purpose of one seed.
+/// Returns an independent random stream for a seed and a label.
 pub(super) fn rng(seed: u64, label: &str) -> Rng {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_be_bytes());
     Seed::new(bytes).fork(label)
 }
 
-/// Draws of one generator.
+/// Random choices from one stream.
 struct Draw(Rng);
 
 impl Draw {
@@ -32,7 +32,7 @@ impl Draw {
         self.0.between(low, high)
     }
 
-    /// True once in so many draws.
+    /// Returns true with probability `1 / many`.
     fn once_in(&mut self, many: usize) -> bool {
         self.below(many) == 0
     }
@@ -41,7 +41,7 @@ impl Draw {
         choices[self.below(choices.len())]
     }
 
-    /// From `low` to `high` milliseconds, short ones more often.
+    /// Returns `low` to `high` milliseconds, biased towards short times.
     fn time(&mut self, low: u64, high: u64) -> Duration {
         let most = self.between(low, high);
         ms(self.between(low, most))
@@ -140,25 +140,25 @@ fn nodes(draw: &mut Draw, stations: usize) -> Vec<NodePlan> {
     nodes
 }
 
-fn ways(draw: &mut Draw, nodes: usize, stations: usize) -> Vec<Vec<WayPlan>> {
-    let way = |draw: &mut Draw| {
+fn ways(draw: &mut Draw, nodes: usize, stations: usize) -> Vec<Vec<LinkPlan>> {
+    let model = |draw: &mut Draw| {
         let delay = draw.of(&[1, 3, 10, 30, 80]);
-        WayPlan {
+        LinkPlan {
             delay: ms(delay),
             jitter: ms(draw.between(0, delay)),
         }
     };
-    let of_node = |draw: &mut Draw| (0..stations).map(|_| way(draw)).collect();
+    let of_node = |draw: &mut Draw| (0..stations).map(|_| model(draw)).collect();
     (0..nodes).map(|_| of_node(draw)).collect()
 }
 
-/// The acts of a run while they are drawn.
+/// Builds the acts of a plan.
 struct Acts {
     draw: Draw,
     topics: u8,
     stations: usize,
     nodes: usize,
-    /// Whose subscription each slot is.
+    /// The node of each subscription slot.
     slots: Vec<usize>,
     acts: Vec<Act>,
     /// When faults end, in milliseconds.
@@ -172,7 +172,7 @@ impl Acts {
     }
 
     fn draw(&mut self) {
-        // One run in ten is long, with pauses in it.
+        // One run in ten is long and has idle periods.
         let long = self.draw.once_in(10);
         self.end = match long {
             true => self.draw.between(90_000, 900_000),
@@ -186,7 +186,7 @@ impl Acts {
             let at = self.draw.between(0, self.end);
             self.burst(at);
         }
-        // A run has few kinds of faults, so that each meets the others in many combinations.
+        // Each run uses few kinds of fault, so that the seeds cover many combinations.
         let kinds: Vec<usize> = (0..1 + self.draw.below(4))
             .map(|_| self.draw.below(KINDS))
             .collect();
@@ -219,7 +219,7 @@ impl Acts {
             OnFull::Disconnect,
             OnFull::Pause,
         ]);
-        let wanted = Wanted {
+        let wanted = SubscriptionPlan {
             node,
             filter: self.draw.below(usize::from(self.topics) + 1) as u8,
             mode: self.draw.of(&[
@@ -259,7 +259,7 @@ impl Acts {
                 .then(|| ms(self.draw.between(1, 60_000))),
         };
         self.push(at, Op::Burst(burst));
-        // A second publisher on the topic, or the same one over again, soon after.
+        // Sometimes a second burst follows on the same topic.
         if self.draw.once_in(3) {
             let node = self.node();
             let at = at + self.draw.between(0, 500);
@@ -355,7 +355,7 @@ impl Acts {
             15 => {
                 let mut lasts = d.time(100, 5000);
                 if d.once_in(3) {
-                    // More than the minute after which two counters are told.
+                    // Exceed the minute after which `TwoCounters` is reported.
                     lasts = ms(75_000);
                     self.end = self.end.max(at + 78_000);
                 }
@@ -367,7 +367,7 @@ impl Acts {
             _ => return self.subscribe(at),
         };
         self.push(at, op);
-        // Often something is published just then.
+        // Half of the faults coincide with a burst.
         if self.draw.once_in(2) {
             let at = at.saturating_sub(self.draw.between(0, 300));
             self.burst(at);
@@ -375,10 +375,10 @@ impl Acts {
     }
 }
 
-/// Kinds of faults `fault` knows.
+/// The number of fault kinds that `fault` generates.
 const KINDS: usize = 20;
 
-/// A step of a wall: a moment, or more than what publications live.
+/// Generates a wall clock step, from a millisecond to more than a publication's lifetime.
 fn step(draw: &mut Draw) -> i64 {
     let size = match draw.below(3) {
         0 => draw.between(1, 5000),

@@ -1,61 +1,58 @@
-//! A sealed group, in one run of ten: who is in it, and whoever gives its keys out.
+//! Simulates a sealed group and its key distributor in one run of ten.
 //!
-//! Decides: which seeds have it, what is answered, when, and what not. Leaves to others: asking and opening (the clients), whether what was told
-//! had a cause (the checkers). Believes: the true time, which a node's wall may be far from. Bounded by: the questions of the run.
-//!
-//! It is drawn from a stream of its own: the plans of all other seeds, and the acts of these, stay what they are. A period's secret follows from
-//! its id, so that whoever watches the wires opens what passes there.
+//! A separate random stream leaves the base plan unchanged. Each period's secret is derived from
+//! its id, so that the oracle can open every publication.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::START;
-use super::draw::rng;
+use super::generate::rng;
 use super::plan::{Fault, Plan};
-use super::world::World;
+use super::run::Run;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey};
 use crate::keyring::{KeyPeriod, Which};
 use crate::wire::Publication;
 use crate::{Answer, AskId, Duration, Group, Instant, KeyPeriods, Rng, WallMs};
 
-/// How long a period is sealed under: as short as it may be, so that runs see it end.
+/// The length of a key period. It is the shortest allowed, so that runs include a rotation.
 pub(super) const ROTATION_MS: u64 = 60_000;
 
-/// How long where a wall is as far off as is tolerated: a third of it, in which the next is there already, is as long as that.
+/// The length of a key period under maximum skew. The next key is available during the last third,
+/// which must cover the skew.
 const SLOW_ROTATION_MS: u64 = 900_000;
 
-/// What covers all topics of a run, but not the filter that matches all of them.
+/// The group prefix. It covers every topic, but not the wildcard filter.
 const PREFIX: &str = "sim/acme";
 
-/// How a group is answered.
+/// The key distributor.
 #[derive(Debug, Default)]
-pub(super) struct Secrets {
+pub(super) struct GroupKeys {
     pub(super) on: bool,
-    /// How long a period is sealed under, in milliseconds.
+    /// The length of a key period, in milliseconds.
     pub(super) rotation: u64,
-    /// How far the first period had gone when the run began, in milliseconds.
+    /// The age of the first period at the start of the run, in milliseconds.
     gone: u64,
-    /// How long an answer takes at most, in milliseconds.
+    /// The longest answer delay, in milliseconds.
     slow: u64,
-    /// Of so many questions one is never answered; 0 for none. And so on.
+    /// Every nth request is lost; 0 disables this. The next two fields work the same way.
     loses: u64,
     refuses: u64,
     contradicts: u64,
-    /// Whose key is let in never, and its hosts.
+    /// The key of a node that is not a member. `outsiders` lists its hosts.
     pub(super) outsider: Option<u8>,
     pub(super) outsiders: Vec<usize>,
-    /// The last fault is over: everything is answered well and soon.
+    /// Whether faults have ended. Answers are then correct and immediate.
     pub(super) calm: bool,
-    /// Answers on their way, by host.
+    /// Pending answers, by host.
     answers: Vec<VecDeque<(Instant, AskId, Answer)>>,
     draws: Option<Rng>,
     asked: u64,
-    /// What was done.
     pub(super) done: Done,
 }
 
-/// What was done to questions.
+/// Counts of key requests, by kind and by injected fault.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Done {
     pub(super) lost: u64,
@@ -66,10 +63,10 @@ pub(super) struct Done {
     pub(super) past: u64,
 }
 
-impl World {
-    /// What the run did to questions.
-    pub(super) fn tally_secrets(&mut self) {
-        let done = self.net.secrets.done;
+impl Run {
+    /// Adds the key request counts to the tally.
+    pub(super) fn tally_group_keys(&mut self) {
+        let done = self.net.group_keys.done;
         for (fault, times) in [
             (Fault::KeysById, done.by_id),
             (Fault::KeysContradicted, done.contradicted),
@@ -93,7 +90,7 @@ fn secret_of(id: [u8; 8]) -> [u8; 32] {
     secret
 }
 
-/// What a publication holds that is sealed.
+/// Decrypts a sealed publication.
 pub(super) fn plain_of(publication: &Publication<'_>) -> Option<Vec<u8>> {
     let (sealed, _) = publication.sealed()?;
     let key = PeriodKey::new(*sealed.key_id, secret_of(*sealed.key_id));
@@ -105,50 +102,50 @@ pub(super) fn plain_of(publication: &Publication<'_>) -> Option<Vec<u8>> {
         .map(<[u8]>::to_vec)
 }
 
-impl Secrets {
+impl GroupKeys {
     pub(super) fn draw(plan: &Plan) -> Self {
-        let mut secrets = Self::default();
-        // Some of those that commit, and others.
+        let mut group_keys = Self::default();
+        // Include some of the seeds that commit.
         let commits = matches!(plan.seed % 200, 47 | 107 | 167 | 187);
         if !commits && !matches!(plan.seed % 40, 8 | 25 | 34) {
-            return secrets;
+            return group_keys;
         }
         let mut draw = rng(plan.seed, "secrets");
-        secrets.on = true;
+        group_keys.on = true;
         // The first period ends early in the run.
-        secrets.rotation = ROTATION_MS;
-        secrets.gone = ROTATION_MS - draw.between(1000, 12_000);
-        secrets.slow = [0, 20, 500, 4000][draw.below(4) as usize];
+        group_keys.rotation = ROTATION_MS;
+        group_keys.gone = ROTATION_MS - draw.between(1000, 12_000);
+        group_keys.slow = [0, 20, 500, 4000][draw.below(4) as usize];
         let some = |draw: &mut Rng, low, high| match draw.below(3) {
             0 => draw.between(low, high),
             _ => 0,
         };
-        secrets.loses = some(&mut draw, 2, 6);
-        secrets.refuses = some(&mut draw, 2, 6);
-        secrets.contradicts = some(&mut draw, 2, 6);
+        group_keys.loses = some(&mut draw, 2, 6);
+        group_keys.refuses = some(&mut draw, 2, 6);
+        group_keys.contradicts = some(&mut draw, 2, 6);
         let outsider = draw.below(4 * plan.nodes.len() as u64);
-        secrets.outsider = (outsider < plan.nodes.len() as u64).then_some(outsider as u8);
-        secrets.draws = Some(draw);
-        secrets
+        group_keys.outsider = (outsider < plan.nodes.len() as u64).then_some(outsider as u8);
+        group_keys.draws = Some(draw);
+        group_keys
     }
 
-    /// A wall is as far off as is tolerated: periods are longer, and the first ends as early.
+    /// Lengthens the periods for maximum skew. The first period still ends at the same time.
     pub(super) fn allow_for_skew(&mut self) {
         self.gone += SLOW_ROTATION_MS - self.rotation;
         self.rotation = SLOW_ROTATION_MS;
     }
 
-    /// Whether some questions are not answered as they should be, or late.
+    /// Whether some requests are lost, refused or answered wrongly.
     pub(super) fn fails(&self) -> bool {
         self.loses > 0 || self.refuses > 0 || self.contradicts > 0
     }
 
-    /// Whether what is current may be over by more than is tolerated, by a wall that is so far ahead, when an answer that holds it is back.
+    /// Whether the current key can expire before the answer arrives, on a clock `ahead` ms fast.
     pub(super) fn comes_late(&self, ahead: i64) -> bool {
         ahead.saturating_add_unsigned(self.slow) > crate::wire::SKEW_MS as i64
     }
 
-    /// What a node joins.
+    /// Returns the group that every node joins.
     pub(super) fn group() -> Group {
         Group::new(super::keys::Keys::realm(), PREFIX)
     }
@@ -165,14 +162,14 @@ impl Secrets {
         KeyPeriod::new(id, secret_of(id), WallMs::new(from), until)
     }
 
-    /// The last moment, by a node's wall, at which a fact may be opened that is sealed under this.
+    /// Returns the last wall time at which a node may open facts with this key.
     pub(super) fn opens_until(&self, id: [u8; 8]) -> WallMs {
         let n = u64::from_be_bytes(id).saturating_sub(1);
         let accept_until = self.period(n).accept_until;
         accept_until.saturating_add(crate::wire::SKEW_MS)
     }
 
-    /// A question came at the true time `now`: when its answer is back at its host, if it will be.
+    /// Handles a key request. Returns when the answer arrives, or `None` if it is lost.
     pub(super) fn ask(
         &mut self,
         now: Instant,
@@ -234,7 +231,7 @@ impl Secrets {
             }
         };
         if contradicts {
-            // Another period than was asked for, or than is current.
+            // Answer with the wrong period.
             self.done.contradicted += 1;
             numbers[0] += 7;
         }
@@ -243,7 +240,7 @@ impl Secrets {
         Ok(KeyPeriods { policy, periods })
     }
 
-    /// The next answer that is there for a host by the true time `now`.
+    /// Returns the next answer that is due for a host.
     pub(super) fn answer(&mut self, now: Instant, host: usize) -> Option<(AskId, Answer)> {
         let queue = self.answers.get_mut(host)?;
         let (at, ..) = queue.front()?;
@@ -253,7 +250,7 @@ impl Secrets {
         queue.pop_front().map(|(_, ask, answer)| (ask, answer))
     }
 
-    /// Nothing is on its way to a host that is no more.
+    /// Discards the pending answers of a dead host.
     pub(super) fn forget(&mut self, host: usize) {
         if let Some(queue) = self.answers.get_mut(host) {
             queue.clear();

@@ -1,18 +1,15 @@
-//! What passes on a cable, in a few words per frame.
-//!
-//! Decides: what of a frame matters to whoever watches. Leaves to others: what follows from it. Believes: nothing; it reads the wire's own
-//! decoder. Bounded by: one record per frame under way.
+//! Summarises the frames on a connection for the oracle and the trace.
 
+use super::group_keys::plain_of;
 use super::plan::Topics;
-use super::secrets::plain_of;
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use crate::crypto::Profile;
 use crate::wire::{Body, Frame, Phase, Publication, ResumeOutcome};
 use crate::{Instant, WallMs};
 
-/// What a frame says.
+/// The fields of a frame that the checkers need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Note {
+pub(super) enum FrameSummary {
     Event {
         id: u64,
         fact: Fact,
@@ -67,7 +64,7 @@ pub(super) enum Note {
 /// A publication as it is seen on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fact {
-    /// Which publication of the run, as its payload says.
+    /// The publication's index in the run, read from its payload.
     pub(super) number: u32,
     pub(super) epoch: u64,
     pub(super) seq: u64,
@@ -75,16 +72,16 @@ pub(super) struct Fact {
     pub(super) expires_at: WallMs,
 }
 
-/// A frame under way.
+/// A frame in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record {
-    /// The count of bytes of its pipe at its end.
+    /// The pipe's byte offset at the end of the frame.
     pub(super) end: u64,
     pub(super) written: Instant,
-    pub(super) note: Note,
+    pub(super) note: FrameSummary,
 }
 
-/// The number a payload carries: a byte string that begins with it.
+/// Reads the publication number from the start of a CBOR byte string.
 pub(super) fn number_of(payload: &[u8]) -> Option<u32> {
     let skip = match payload.first()? {
         0x40..=0x57 => 1,
@@ -95,7 +92,7 @@ pub(super) fn number_of(payload: &[u8]) -> Option<u32> {
     Some(u32::from_be_bytes(bytes.try_into().ok()?))
 }
 
-/// A payload of `size` bytes, 4 at least, that carries a number.
+/// Builds a payload of `size` bytes (at least 4) that starts with `number`.
 pub(super) fn payload_of(number: u32, size: usize) -> alloc::vec::Vec<u8> {
     let size = size.clamp(4, 60_000);
     let mut payload = alloc::vec::Vec::with_capacity(size + 3);
@@ -112,70 +109,70 @@ pub(super) fn payload_of(number: u32, size: usize) -> alloc::vec::Vec<u8> {
     payload
 }
 
-/// Reads a frame's body.
-pub(super) fn note_of(body: &[u8], profile: Profile, topics: &Topics) -> Note {
+/// Summarises a frame body.
+pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> FrameSummary {
     let Ok(frame) = Frame::decode(body, Phase::Established) else {
-        return Note::Handshake;
+        return FrameSummary::Handshake;
     };
     match frame {
         Frame::Event(event) => match fact_of(event.publication, profile) {
-            Some(fact) => Note::Event {
+            Some(fact) => FrameSummary::Event {
                 id: event.id,
                 fact,
                 offset: event.offset,
             },
-            None => Note::Other,
+            None => FrameSummary::Other,
         },
-        Frame::Goodbye(goodbye) => Note::Goodbye(goodbye.reason),
-        Frame::Ping(nonce) => Note::Ping(*nonce),
-        Frame::Pong(nonce) => Note::Pong(*nonce),
-        Frame::Progress(p) => Note::Progress {
+        Frame::Goodbye(goodbye) => FrameSummary::Goodbye(goodbye.reason),
+        Frame::Ping(nonce) => FrameSummary::Ping(*nonce),
+        Frame::Pong(nonce) => FrameSummary::Pong(*nonce),
+        Frame::Progress(p) => FrameSummary::Progress {
             id: p.id,
             offset: p.offset,
             behind_ms: p.behind_ms,
         },
         Frame::Publish(publish) => match fact_of(publish.publication, profile) {
-            Some(fact) => Note::Publish {
+            Some(fact) => FrameSummary::Publish {
                 id: publish.id,
                 fact,
             },
-            None => Note::Other,
+            None => FrameSummary::Other,
         },
-        Frame::Published(p) => Note::Published {
+        Frame::Published(p) => FrameSummary::Published {
             id: p.id,
             outcome: p.outcome,
             subscribers: p.subscribers,
             reason: p.reason,
         },
-        Frame::Refused(r) => Note::Refused {
+        Frame::Refused(r) => FrameSummary::Refused {
             id: r.id,
             reason: r.reason,
         },
-        Frame::Skipped(s) => Note::Skipped {
+        Frame::Skipped(s) => FrameSummary::Skipped {
             id: s.id,
             from: s.from,
             to: s.to,
             count: s.count,
             reason: s.reason,
         },
-        Frame::Subscribe(s) => Note::Subscribe {
+        Frame::Subscribe(s) => FrameSummary::Subscribe {
             id: s.id,
             filter: topics.filter_number(s.filter),
             resume: s.resume.is_some(),
         },
-        Frame::Subscribed(s) => Note::Subscribed {
+        Frame::Subscribed(s) => FrameSummary::Subscribed {
             id: s.id,
             resume: s.resume,
             offset: s.position.offset,
         },
-        Frame::Unsubscribe(id) => Note::Unsubscribe { id },
-        _ => Note::Other,
+        Frame::Unsubscribe(id) => FrameSummary::Unsubscribe { id },
+        _ => FrameSummary::Other,
     }
 }
 
 fn fact_of(object: &[u8], profile: Profile) -> Option<Fact> {
     let publication = Publication::parse(object, profile).ok()?;
-    // What a publisher announces of itself has a topic of its own.
+    // Publisher announcements use other topics and are not tracked.
     if !publication.topic.starts_with("sim/") {
         return None;
     }

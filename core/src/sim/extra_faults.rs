@@ -1,56 +1,52 @@
-//! What one seed in ten has beside its plan: committed positions, publisher handles, epochs that are kept before they are used, a station
-//! that is held for minutes and then goes on.
-//!
-//! Decides: which seeds have it, and which part of it. Leaves to others: doing it (the world). Believes: nothing. Bounded by: a dozen acts.
-//!
-//! It is drawn from a stream of its own: the plans of all other seeds, and the acts of these, stay what they are.
+//! Adds commits, publisher handles, persisted epochs and long station suspends to one seed in ten.
+//! A separate random stream leaves the base plan unchanged.
 
 use alloc::vec::Vec;
 
-use super::draw::rng;
-use super::plan::{Act, Burst, Op, Plan, Wanted};
+use super::generate::rng;
+use super::plan::{Act, Burst, Op, Plan, SubscriptionPlan};
 use crate::inbound::lane::Mode;
 use crate::{Duration, Instant, Rng};
 
-/// What a run has beside its plan.
+/// The additions to one plan.
 #[derive(Clone, Debug, Default)]
-pub(super) struct More {
+pub(super) struct ExtraFaults {
     /// Subscriptions that commit, by slot.
     pub(super) commits: Vec<usize>,
-    /// Bursts are published by handles.
+    /// Whether bursts use publisher handles.
     pub(super) publishers: bool,
-    /// Nothing is published under an epoch that was not written down.
+    /// Whether nodes persist each epoch before they use it.
     pub(super) keep_epochs: bool,
-    /// Happen beside the acts of the plan, and are counted behind them.
+    /// Acts appended to the plan.
     pub(super) acts: Vec<Act>,
-    /// When faults end, if that is later than planned.
+    /// The earliest time at which faults may end.
     pub(super) calm: Instant,
 }
 
-/// The longest a station is held, in milliseconds.
+/// The shortest and longest station suspend, in milliseconds.
 const HELD: [u64; 2] = [60_000, 150_000];
 
-impl More {
+impl ExtraFaults {
     pub(super) fn draw(plan: &Plan) -> Self {
-        let mut more = Self::default();
+        let mut extra = Self::default();
         if !matches!(plan.seed % 20, 0 | 7) {
-            return more;
+            return extra;
         }
         let mut draw = rng(plan.seed, "more");
-        more.publishers = draw.below(2) == 0;
-        more.keep_epochs = draw.below(2) == 0;
+        extra.publishers = draw.below(2) == 0;
+        extra.keep_epochs = draw.below(2) == 0;
         if draw.below(4) < 3 {
-            more.draw_commits(plan, &mut draw);
+            extra.draw_commits(plan, &mut draw);
         }
         if draw.below(3) == 0 {
-            more.draw_held(plan, &mut draw);
+            extra.draw_held(plan, &mut draw);
         }
         if draw.below(2) == 0 {
             let node = draw.below(plan.nodes.len() as u64) as usize;
             let at = draw.between(1500, 4000);
-            more.draw_restart(node, at, &mut draw);
+            extra.draw_restart(node, at, &mut draw);
         }
-        more
+        extra
     }
 
     pub(super) fn is_any(&self) -> bool {
@@ -62,15 +58,15 @@ impl More {
         self.acts.push(Act { at, op });
     }
 
-    /// Subscriptions in order that are alone with their filter at their node commit now and then, and their nodes are started again.
+    /// Adds commits and restarts for each ordered subscription whose filter is unique on its node.
     fn draw_commits(&mut self, plan: &Plan, draw: &mut Rng) {
         let made = plan.acts.iter().filter_map(|act| match act.op {
             Op::Subscribe { slot, wanted } => Some((slot, wanted)),
             _ => None,
         });
-        let made: Vec<(usize, Wanted)> = made.collect();
+        let made: Vec<(usize, SubscriptionPlan)> = made.collect();
         for (slot, wanted) in &made {
-            let same = |other: &&(usize, Wanted)| {
+            let same = |other: &&(usize, SubscriptionPlan)| {
                 (other.1.node, other.1.filter) == (wanted.node, wanted.filter)
             };
             if wanted.mode == Mode::Ordered && made.iter().filter(same).count() == 1 {
@@ -115,7 +111,7 @@ impl More {
         }
     }
 
-    /// A node that has published is started again behind a wall that was stepped back.
+    /// Restarts a publisher after stepping its wall clock back.
     fn draw_restart(&mut self, node: usize, at: u64, draw: &mut Rng) {
         let burst = |count| Burst {
             node,
@@ -143,7 +139,7 @@ impl More {
         self.calm = self.calm.max(Instant::from_millis(at + 2500));
     }
 
-    /// A station is stopped for minutes, and runs on.
+    /// Suspends a station for a minute or more.
     fn draw_held(&mut self, plan: &Plan, draw: &mut Rng) {
         let station = draw.below(plan.stations.len() as u64) as usize;
         let at = draw.between(1500, 10_000);

@@ -1,46 +1,42 @@
-//! Nodes that are far from the others: by their wall, by as much as is tolerated, or away for longer than a key lasts.
-//!
-//! Decides: which runs with a group or with lookups have one, and who it is. Leaves to others: doing it (the world), keys and lookups. Believes:
-//! nothing. Bounded by: two dozen acts.
-//!
-//! It is drawn from a stream of its own: the plans of all other seeds, and the acts of these, stay what they are.
+//! Adds the largest tolerated clock skew, or an absence longer than a key period, to some runs with
+//! groups or lookups. A separate random stream leaves the base plan unchanged.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::draw::rng;
-use super::plan::{Act, Burst, Fault, Op, Plan, Wanted};
-use super::secrets::{ROTATION_MS, Secrets};
-use super::world::{Sub, World};
+use super::generate::rng;
+use super::group_keys::{GroupKeys, ROTATION_MS};
+use super::plan::{Act, Burst, Fault, Op, Plan, SubscriptionPlan};
+use super::run::{Run, Sub};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 use crate::{Duration, Instant, Rng};
 
-/// What a run has of it.
+/// The skew or absence of one run.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Afar {
-    /// Whose wall is ahead, or behind, by so many milliseconds; no other is.
+pub(super) struct ClockSkew {
+    /// The only skewed node, and its offset in milliseconds.
     pub(super) skew: Option<(usize, i64)>,
-    /// Happen beside the acts of the plan, and are counted behind them.
+    /// Acts appended to the plan.
     pub(super) acts: Vec<Act>,
-    /// When faults end, if that is later than planned.
+    /// The earliest time at which faults may end.
     pub(super) calm: Instant,
 }
 
-impl Afar {
-    /// With a group, or with lookups; of those that commit, these slots do.
+impl ClockSkew {
+    /// Generates the skew or absence. `commits` lists the subscription slots that commit.
     pub(super) fn draw(plan: &Plan, sealed: bool, looked_up: bool, commits: &[usize]) -> Self {
-        let mut afar = Self::default();
+        let mut skew = Self::default();
         if !sealed && !looked_up {
-            return afar;
+            return skew;
         }
         let mut draw = rng(plan.seed, "distant");
         match draw.below(8) {
-            0 | 1 if sealed => afar.draw_away(plan, commits, &mut draw),
-            2 | 3 => afar.draw_skew(plan, looked_up, &mut draw),
+            0 | 1 if sealed => skew.draw_away(plan, commits, &mut draw),
+            2 | 3 => skew.draw_skew(plan, looked_up, &mut draw),
             _ => {}
         }
-        afar
+        skew
     }
 
     pub(super) fn is_any(&self) -> bool {
@@ -52,9 +48,9 @@ impl Afar {
         self.acts.push(Act { at, op });
     }
 
-    /// One of those that subscribe, or another, has a wall that is as far off as it may be.
+    /// Skews the clock of one node, usually a subscriber, up to the tolerance.
     fn draw_skew(&mut self, plan: &Plan, looked_up: bool, draw: &mut Rng) {
-        let (_, Wanted { node, filter, .. }) = one_of(&subscribed(plan), draw);
+        let (_, SubscriptionPlan { node, filter, .. }) = one_of(&subscribed(plan), draw);
         let node = match draw.below(3) {
             0 => draw.below(plan.nodes.len() as u64) as usize,
             _ => node,
@@ -66,7 +62,7 @@ impl Afar {
         };
         let is_ahead = draw.below(if looked_up { 4 } else { 2 }) > 0;
         self.skew = Some((node, if is_ahead { by } else { -by }));
-        // To a wall that is ahead, what lives for moments is over moments after it came.
+        // On a clock that runs ahead, short-lived facts expire just after they arrive.
         for _ in 0..draw.between(3, 6) {
             let at = draw.between(1000, 12_000);
             let ttl = Duration::from_millis(draw.between(50, 1500));
@@ -75,14 +71,15 @@ impl Afar {
         }
     }
 
-    /// A reader is stopped, or cut off, for longer than a period is sealed under, or than it opens. Others publish before, meanwhile, and after.
+    /// Stops or partitions a reader for longer than a key seals or opens. Other nodes publish
+    /// before, during and after the absence.
     fn draw_away(&mut self, plan: &Plan, commits: &[usize], draw: &mut Rng) {
         let all = subscribed(plan);
-        let named = |(_, wanted): &(usize, Wanted)| {
-            Secrets::covers(plan.topics.filter(wanted.filter)) && wanted.sources.is_none()
+        let named = |(_, wanted): &(usize, SubscriptionPlan)| {
+            GroupKeys::covers(plan.topics.filter(wanted.filter)) && wanted.sources.is_none()
         };
-        let named: Vec<(usize, Wanted)> = all.iter().copied().filter(named).collect();
-        let (slot, Wanted { node, filter, .. }) =
+        let named: Vec<(usize, SubscriptionPlan)> = all.iter().copied().filter(named).collect();
+        let (slot, SubscriptionPlan { node, filter, .. }) =
             one_of(if named.is_empty() { &all } else { &named }, draw);
         let at = draw.between(2500, 9000);
         let lasts = match draw.below(3) {
@@ -141,8 +138,8 @@ impl Afar {
     }
 }
 
-/// Those that are made: slot and wish.
-fn subscribed(plan: &Plan) -> Vec<(usize, Wanted)> {
+/// Returns the planned subscriptions with their slots.
+fn subscribed(plan: &Plan) -> Vec<(usize, SubscriptionPlan)> {
     let made = plan.acts.iter().filter_map(|act| match act.op {
         Op::Subscribe { slot, wanted } => Some((slot, wanted)),
         _ => None,
@@ -150,11 +147,11 @@ fn subscribed(plan: &Plan) -> Vec<(usize, Wanted)> {
     made.collect()
 }
 
-fn one_of(all: &[(usize, Wanted)], draw: &mut Rng) -> (usize, Wanted) {
+fn one_of(all: &[(usize, SubscriptionPlan)], draw: &mut Rng) -> (usize, SubscriptionPlan) {
     all[draw.below(all.len() as u64) as usize]
 }
 
-/// A few publications for this node, of another.
+/// Generates a short burst from another node that matches the filter.
 fn burst(plan: &Plan, (node, filter): (usize, u8), ttl: Option<Duration>, draw: &mut Rng) -> Burst {
     let (nodes, topics) = (plan.nodes.len(), plan.topics.count());
     let topic = draw.below(topics.into()) as u8;
@@ -169,18 +166,18 @@ fn burst(plan: &Plan, (node, filter): (usize, u8), ttl: Option<Duration>, draw: 
     }
 }
 
-impl World {
-    /// A node stops for so long, or is cut off, which matters where it reads sealed facts.
-    pub(super) fn goes_away(&mut self, node: usize, lasts: Duration) {
-        let life = self.nodes[node].life;
+impl Run {
+    /// Counts the absence of a node that reads sealed facts.
+    pub(super) fn count_absence(&mut self, node: usize, lasts: Duration) {
+        let client_run = self.nodes[node].client_run;
         let reads = |sub: &Sub| {
             let filter = self.plan.topics.filter(sub.wanted.filter);
-            sub.life == life && sub.ended.is_none() && Secrets::covers(filter)
+            sub.client_run == client_run && sub.ended.is_none() && GroupKeys::covers(filter)
         };
-        if !self.net.secrets.on || !self.subs.iter().any(reads) {
+        if !self.net.group_keys.on || !self.subs.iter().any(reads) {
             return;
         }
-        let rotation = Duration::from_millis(self.net.secrets.rotation);
+        let rotation = Duration::from_millis(self.net.group_keys.rotation);
         let opens = rotation + Duration::from_millis(ACCEPT_MS + SKEW_MS);
         if lasts > opens {
             self.count(Fault::AwayAcceptance);
@@ -189,25 +186,26 @@ impl World {
         }
     }
 
-    /// Whether no way of a node is open.
+    /// Whether a node is partitioned from all its stations.
     pub(super) fn is_cut_off(&self, node: usize) -> bool {
         let state = &self.nodes[node];
         let mut stations = self.plan.nodes[state.plan].stations.iter();
-        stations.all(|station| self.net.way(state.client, *station).parted)
+        stations.all(|station| self.net.model(state.client, *station).partitioned)
     }
 
-    /// The facts that were not live by the wall of a node when that had them and knew that they are genuine: in which of its runs, and which.
+    /// Returns each client run and publication that was out of date once its signature was
+    /// verified.
     pub(super) fn all_stale(&self) -> BTreeSet<(usize, u32)> {
-        let holds = self.truth.holds.iter();
+        let holds = self.oracle.holds.iter();
         let stale = holds.flat_map(|hold| {
-            let life = self.truth.wires[hold.wire].life;
-            let host = self.truth.lives[life].host;
+            let client_run = self.oracle.upstreams[hold.upstream].client_run;
+            let host = self.oracle.client_runs[client_run].host;
             let verified = self.net.hosts[host].answers_after;
             let arrived = hold.arrived.iter();
             let late = arrived.filter(move |(number, at)| {
                 !self.is_live_at(host, *number, at.saturating_add(verified))
             });
-            late.map(move |(number, _)| (life, *number))
+            late.map(move |(number, _)| (client_run, *number))
         });
         stale.collect()
     }

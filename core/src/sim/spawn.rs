@@ -1,29 +1,27 @@
-//! Who is there: hosts are made as the plan has them, started and started again.
-//!
-//! Decides: the bounds of machines where the plan does not. Leaves to others: what happens to them. Believes: the true time. Bounded by: the plan.
+//! Configures, starts and restarts the hosts of a plan.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use super::cable::Way;
+use super::connection::LinkModel;
+use super::group_keys::GroupKeys;
+use super::oracle::{ClientRun, StationRun};
 use super::plan::Fault;
-use super::secrets::Secrets;
+use super::run::{End, Job, NodeState, Run, StationState};
 use super::trace::Name;
-use super::truth::{Life, Run};
-use super::world::{End, Job, NodeState, StationState, World};
 use crate::wire::SKEW_MS;
 use crate::{ClientConfig, ClientLimits, StationConfig, StationLimits, Verification};
 
-impl World {
+impl Run {
     pub(super) fn populate(&mut self) {
         for station in 0..self.plan.stations.len() {
             self.net.station(self.station_config(station));
-            self.truth.current.push(0);
+            self.oracle.current.push(0);
             self.stations.push(StationState {
                 run: 0,
                 runs: 0,
                 up: false,
             });
-            self.began_station(station);
+            self.record_station_start(station);
             if self.plan.stations[station].ring_items < 64 {
                 self.count(Fault::SmallRing);
             }
@@ -50,26 +48,26 @@ impl World {
             }
         }
         for act in 0..self.plan.acts.len() {
-            if !self.options.masks(act) {
-                self.later(self.plan.acts[act].at, Job::Act(act));
+            if !self.options.omits(act) {
+                self.schedule_at(self.plan.acts[act].at, Job::Act(act));
             }
         }
     }
 
-    /// A client host of a planned node, or a second one of its key.
+    /// Adds a host for a planned node, or for a second process with its key.
     pub(super) fn add_node(&mut self, plan: usize) -> usize {
         let node = self.nodes.len();
         let stations = self.plan.nodes[plan].stations.clone();
         for station in &stations {
-            // A host knows its stations whether they run or not.
+            // The station need not be running.
             debug_assert!(*station < self.stations.len(), "a planned station");
         }
         let client = self.net.client_of(stations);
         let host = self.net.client_host(client);
-        self.truth.current.resize(host + 1, 0);
+        self.oracle.current.resize(host + 1, 0);
         self.nodes.push(NodeState {
             client,
-            life: 0,
+            client_run: 0,
             runs: 0,
             up: false,
             last_epoch: 0,
@@ -79,7 +77,7 @@ impl World {
         });
         let planned = &self.plan.nodes[plan];
         if planned.skew != 0 {
-            let now = self.net.truth();
+            let now = self.net.true_time();
             self.net.hosts[host].clock.step_wall(now, planned.skew);
         }
         if let Some((after, lose)) = planned.asks {
@@ -150,12 +148,12 @@ impl World {
             .order_timeout(plan.order_timeout)
             .replication_factor(plan.replication)
             .last_epoch(self.net.saboteur.last_epoch(state.last_epoch))
-            .keep_epochs(self.more.keep_epochs)
+            .keep_epochs(self.extra.keep_epochs)
     }
 
     pub(super) fn start_node(&mut self, node: usize) {
         let config = self.client_config(node);
-        let now = self.net.truth();
+        let now = self.net.true_time();
         let state = &mut self.nodes[node];
         if state.up {
             return;
@@ -165,9 +163,9 @@ impl World {
         state.runs += 1;
         let host = self.net.client_host(client);
         let floor = state.last_epoch;
-        state.life = self.truth.lives.len();
-        self.truth.current[host] = state.life;
-        self.truth.lives.push(Life {
+        state.client_run = self.oracle.client_runs.len();
+        self.oracle.current[host] = state.client_run;
+        self.oracle.client_runs.push(ClientRun {
             node,
             host,
             ended: None,
@@ -180,7 +178,7 @@ impl World {
         self.join_group(node);
         self.trace
             .line(now, Name::Node(node), format_args!("starts"));
-        // What it was subscribed to before it was killed, it subscribes to again.
+        // Restore the subscriptions that the crash ended.
         for slot in 0..self.slots.len() {
             if let Some(sub) = self.slots[slot]
                 && self.nodes[self.node_of(sub)].client == client
@@ -192,50 +190,50 @@ impl World {
         }
     }
 
-    /// A node that was started joins the group of the run, if it has one.
+    /// Joins the run's sealed group, if there is one.
     fn join_group(&mut self, node: usize) {
         let state = &self.nodes[node];
         let (client, plan) = (state.client, state.plan);
-        if !self.net.secrets.on {
+        if !self.net.group_keys.on {
             return;
         }
         let host = self.net.client_host(client);
-        if self.net.secrets.outsider == Some(self.plan.nodes[plan].key)
-            && !self.net.secrets.outsiders.contains(&host)
+        if self.net.group_keys.outsider == Some(self.plan.nodes[plan].key)
+            && !self.net.group_keys.outsiders.contains(&host)
         {
-            self.net.secrets.outsiders.push(host);
+            self.net.group_keys.outsiders.push(host);
         }
         let now = self.net.now_of(host);
-        let joined = self.net.at(client).join_group(now, Secrets::group());
+        let joined = self.net.at(client).join_group(now, GroupKeys::group());
         self.nodes[node].group = joined.ok();
     }
 
-    /// A station that has just been started.
-    pub(super) fn began_station(&mut self, station: usize) {
+    /// Records that a station has started.
+    pub(super) fn record_station_start(&mut self, station: usize) {
         let host = self.net.station_host(station);
         let state = &mut self.stations[station];
         state.up = true;
         state.runs += 1;
-        state.run = self.truth.runs.len();
-        self.truth.current[host] = state.run;
-        self.truth.runs.push(Run {
+        state.run = self.oracle.runs.len();
+        self.oracle.current[host] = state.run;
+        self.oracle.runs.push(StationRun {
             station,
-            ..Run::default()
+            ..StationRun::default()
         });
-        let now = self.net.truth();
+        let now = self.net.true_time();
         self.trace
             .line(now, Name::Station(station), format_args!("starts"));
     }
 
-    /// The way between these two is as the plan has it; in the calm it does not make anybody wait.
+    /// Restores the planned network conditions between a node and a station.
     pub(super) fn heal(&mut self, node: usize, station: usize) {
         let state = &self.nodes[node];
         let plan = self.plan.ways[state.plan][station];
-        let way = Way {
+        let model = LinkModel {
             delay: plan.delay,
             jitter: plan.jitter,
-            ..Way::default()
+            ..LinkModel::default()
         };
-        self.net.set_way(state.client, station, way);
+        self.net.set_model(state.client, station, model);
     }
 }

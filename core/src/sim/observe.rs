@@ -1,69 +1,70 @@
-//! What is seen and what is read: the truth learns of the one, the streams are kept of the other.
-//!
-//! Decides: when streams are read. Leaves to others: what follows from it. Believes: the true time. Bounded by: the run.
+//! Passes network observations to the oracle, and reads and records the streams.
 
 use alloc::vec::Vec;
 
 use super::Habit;
-use super::cable::CLIENT;
+use super::connection::CLIENT;
+use super::frame_log::number_of;
+use super::group_keys::GroupKeys;
 use super::hash::Hash;
 use super::keys::Keys;
-use super::net::{Kind, Seen};
-use super::plan::Wanted;
-use super::said::Moment;
-use super::secrets::Secrets;
-use super::tap::number_of;
+use super::net::{Kind, Observation};
+use super::plan::SubscriptionPlan;
+use super::run::{End, Run, StreamItem, Sub};
+use super::timing_bounds::Moment;
 use super::trace::Name;
-use super::world::{End, Sub, Told, World};
 use crate::code::EndReason;
 use crate::notice::{Item, Notice};
 use crate::{Instant, Subscribe};
 
-impl World {
-    /// Looks at everything that was seen since the last look, and reads what may be read.
+impl Run {
+    /// Processes new observations and reads the streams that are ready.
     pub(super) fn observe(&mut self) {
         let seen = core::mem::take(&mut self.net.seen);
-        let now = self.net.truth();
+        let now = self.net.true_time();
         self.trace_answers();
         for seen in &seen {
-            self.trace_seen(now, seen);
+            self.trace_observation(now, seen);
             match *seen {
-                Seen::Up { cable } => {
-                    let hosts = self.net.cables[cable].hosts;
+                Observation::Up { conn } => {
+                    let hosts = self.net.connections[conn].hosts;
                     let here = self.net.now_of(hosts[CLIENT]);
-                    self.truth.up(Moment::new(now, here), cable, hosts);
+                    self.oracle.up(Moment::new(now, here), conn, hosts);
                 }
-                Seen::Settled {
+                Observation::Settled {
                     host,
                     ticket,
                     outcome,
                 } => {
-                    let life = self.truth.current[host];
-                    let mut made = self.truth.made.iter_mut().rev();
-                    let found = made.find(|made| made.life == life && made.ticket == ticket);
+                    let client_run = self.oracle.current[host];
+                    let mut made = self.oracle.publications.iter_mut().rev();
+                    let found =
+                        made.find(|made| made.client_run == client_run && made.ticket == ticket);
                     match found {
                         Some(made) => made.settled.push((now, outcome)),
                         None => {
-                            self.wrong("tickets", alloc::format!("{ticket:?} was never handed out"))
+                            self.violation("tickets", alloc::format!("{ticket:?} was never issued"))
                         }
                     }
                     self.tally.outcome(outcome);
                 }
-                Seen::Readable { host, subscription } => {
+                Observation::Readable { host, subscription } => {
                     if let Some(sub) = self.by_stream.get(&(host, subscription)).copied() {
                         self.subs[sub].unread = true;
                         self.read(sub);
                     }
                 }
-                Seen::Took { cable, side, .. }
-                | Seen::ReadsAgain { cable, side, .. }
-                | Seen::Wrote { cable, side, .. }
-                | Seen::Ended { cable, side, .. }
-                | Seen::Fault { cable, side, .. } => {
-                    let host = self.net.cables[cable].hosts[side];
-                    self.truth.see(now, self.net.now_of(host), *seen);
+                Observation::Received { conn, side, .. }
+                | Observation::ReadResumed { conn, side, .. }
+                | Observation::Wrote { conn, side, .. }
+                | Observation::Ended { conn, side, .. }
+                | Observation::Fault { conn, side, .. } => {
+                    let host = self.net.connections[conn].hosts[side];
+                    self.oracle.record(now, self.net.now_of(host), *seen);
                 }
-                Seen::Away { host, .. } => self.truth.see(now, self.net.now_of(host), *seen),
+                Observation::Suspended { host, .. } => {
+                    self.oracle.record(now, self.net.now_of(host), *seen)
+                }
             }
         }
         let mut seen = seen;
@@ -76,7 +77,7 @@ impl World {
         }
     }
 
-    /// Reads every stream now and then, told or not.
+    /// Polls every stream periodically, ready or not.
     pub(super) fn read_lazily(&mut self) {
         self.steps += 1;
         let Habit::Small { every, .. } = self.options.habit else {
@@ -92,22 +93,22 @@ impl World {
 
     pub(super) fn read(&mut self, sub: usize) {
         let plan = &self.plan.nodes[self.nodes[self.node_of(sub)].plan];
-        // Where a stream may fill, it matters when it is read.
+        // If a queue can fill, the time of reading affects the result.
         let fills = self.subs[sub].wanted.capacity < 64 || plan.held_bytes < 1 << 20;
         if self.options.habit == Habit::Prompt || fills || self.commits(sub) {
             self.read_now(sub);
         }
     }
 
-    /// Reads a stream to its end, if its reader does not sleep.
+    /// Drains a stream, unless its reader is stalled or suspended.
     pub(super) fn read_now(&mut self, index: usize) {
-        let now = self.net.truth();
+        let now = self.net.true_time();
         let sub = &self.subs[index];
         if now < sub.stalled_until || matches!(sub.ended, Some((_, End::Crash))) {
             return;
         }
-        let host = self.truth.lives[sub.life].host;
-        if self.net.hosts[host].clock.is_asleep() || self.truth.current[host] != sub.life {
+        let host = self.oracle.client_runs[sub.client_run].host;
+        if self.net.hosts[host].clock.is_asleep() || self.oracle.current[host] != sub.client_run {
             return;
         }
         let id = sub.id;
@@ -131,21 +132,21 @@ impl World {
                 self.subs[index].superseded = superseded;
             }
             for item in self.net.saboteur.item(index, item).into_iter().flatten() {
-                self.told(now, index, item);
+                self.record_item(now, index, item);
             }
         }
         self.subs[index].unread = false;
     }
 
-    pub(super) fn told(&mut self, now: Instant, index: usize, item: Item) {
+    pub(super) fn record_item(&mut self, now: Instant, index: usize, item: Item) {
         let told = match item {
             Item::Fact(fact) => {
                 let Some(number) = number_of(fact.payload()) else {
-                    return self.wrong("once", "a payload nobody made".into());
+                    return self.violation("once", "a payload was never published".into());
                 };
-                self.opened_in_time(now, index, number, &fact);
-                self.admitted_in_time(now, index, number);
-                Told::Fact {
+                self.check_key_expiry(now, index, number, &fact);
+                self.check_verdict(now, index, number);
+                StreamItem::Fact {
                     number,
                     late: fact.late(),
                 }
@@ -156,56 +157,64 @@ impl World {
                     && reason == EndReason::LaggedOut
                 {
                     self.subs[index].ended.get_or_insert((now, End::Lagged));
-                    if let Some(wire) = self.wanted_by_nobody(index) {
-                        self.truth.ended_itself(now, wire);
+                    if let Some(upstream) = self.unused_upstream(index) {
+                        self.oracle.lagged_out(now, upstream);
                     }
                 }
-                Told::Notice(*notice)
+                StreamItem::Notice(*notice)
             }
         };
-        self.hash_told(index, &told);
-        self.trace_told(now, index, &told);
-        self.subs[index].told.push((now, told));
+        self.hash_item(index, &told);
+        self.trace_item(now, index, &told);
+        self.subs[index].items.push((now, told));
     }
 
-    /// Nothing is opened past its bound: it is not over by its node's wall when it is read, or, where that may be later than it was opened, when it
-    /// came.
-    fn opened_in_time(&mut self, now: Instant, index: usize, number: u32, fact: &crate::Delivery) {
+    /// Checks that a fact was opened before its key expired. For a delayed reader, the arrival time
+    /// counts instead of the reading time.
+    fn check_key_expiry(
+        &mut self,
+        now: Instant,
+        index: usize,
+        number: u32,
+        fact: &crate::Delivery,
+    ) {
         let Some(id) = fact.seal_key_id() else {
-            if self.net.secrets.on {
-                self.wrong("sealed", alloc::format!("#{number} went out in the clear"));
+            if self.net.group_keys.on {
+                self.violation("sealed", alloc::format!("#{number} was sent unsealed"));
             }
             return;
         };
-        let life = &self.truth.lives[self.subs[index].life];
-        let until = self.net.secrets.opens_until(id);
+        let client_run = &self.oracle.client_runs[self.subs[index].client_run];
+        let until = self.net.group_keys.opens_until(id);
         let until = self.net.saboteur.opens_until(until);
-        let clock = &self.net.hosts[life.host].clock;
-        let came = life.arrivals.get(&number).copied().unwrap_or(now);
+        let clock = &self.net.hosts[client_run.host].clock;
+        let came = client_run.arrivals.get(&number).copied().unwrap_or(now);
         let reads_late = self.options.habit != Habit::Prompt || self.subs[index].was_stalled;
         if clock.wall(now) > until && !(reads_late && clock.wall(came) <= until) {
-            self.wrong(
+            self.violation(
                 "sealed",
-                alloc::format!("#{number} was opened past its bound"),
+                alloc::format!("#{number} was opened with an expired key"),
             );
         }
     }
 
-    /// What stations know of a subscription that has ended, where no other of its node is of the same filter.
-    fn wanted_by_nobody(&self, index: usize) -> Option<usize> {
+    /// Returns the upstream subscription of an ended stream, if no other stream uses it.
+    fn unused_upstream(&self, index: usize) -> Option<usize> {
         let sub = &self.subs[index];
-        let (wire, life) = (sub.wire, sub.life);
-        let held = |sub: &Sub| sub.life == life && sub.wire == wire && sub.ended.is_none();
-        (!self.subs.iter().any(held)).then_some(wire)
+        let (upstream, client_run) = (sub.upstream, sub.client_run);
+        let held = |sub: &Sub| {
+            sub.client_run == client_run && sub.upstream == upstream && sub.ended.is_none()
+        };
+        (!self.subs.iter().any(held)).then_some(upstream)
     }
 
-    pub(super) fn subscribe(&mut self, slot: usize, wanted: Wanted) {
+    pub(super) fn subscribe(&mut self, slot: usize, wanted: SubscriptionPlan) {
         let node = wanted.node;
         let state = &self.nodes[node];
         if !state.up {
             return;
         }
-        let (client, life) = (state.client, state.life);
+        let (client, client_run) = (state.client, state.client_run);
         let host = self.net.client_host(client);
         if self.net.hosts[host].clock.is_asleep() {
             return;
@@ -218,22 +227,22 @@ impl World {
             .on_full(wanted.on_full)
             .queue_capacity(wanted.capacity);
         let request = match self.nodes[node].group {
-            Some(group) if Secrets::covers(filter) => request.group(group),
+            Some(group) if GroupKeys::covers(filter) => request.group(group),
             _ => request,
         };
-        let (request, after) = self.goes_on(slot, request);
+        let (request, after) = self.resume_request(slot, request);
         let now = self.net.now_of(host);
         let Ok(id) = self.net.at(client).subscribe(now, request) else {
             return;
         };
-        let born = self.net.truth();
-        let wire = self.truth.want(life, wanted.filter);
-        self.truth.wires[wire].after = after.map(|of| self.subs[of.sub].wire);
+        let created = self.net.true_time();
+        let upstream = self.oracle.upstream_for(client_run, wanted.filter);
+        self.oracle.upstreams[upstream].after = after.map(|of| self.subs[of.sub].upstream);
         let index = self.subs.len();
         self.by_stream.insert((host, id), index);
         self.slots[slot] = Some(index);
         self.trace.line(
-            born,
+            created,
             Name::Sub(index),
             format_args!(
                 "{} subscribes to {} ({:?}, {:?}, {})",
@@ -246,16 +255,16 @@ impl World {
         );
         self.subs.push(Sub {
             wanted,
-            life,
-            wire,
+            client_run,
+            upstream,
             id,
-            born,
-            order: (self.truth.order, u64::MAX),
+            created,
+            order: (self.oracle.order, u64::MAX),
             hash: Hash::default(),
             ended: None,
             stalled_until: Instant::ORIGIN,
             was_stalled: false,
-            told: Vec::new(),
+            items: Vec::new(),
             superseded: 0,
             looked_up,
             unread: false,
@@ -280,13 +289,13 @@ impl World {
         if self.net.at(client).unsubscribe(now, id).is_err() {
             return;
         }
-        let now = self.net.truth();
+        let now = self.net.true_time();
         self.subs[index].ended = Some((now, End::Unsubscribed));
-        self.subs[index].order.1 = self.truth.order;
+        self.subs[index].order.1 = self.oracle.order;
         self.trace
             .line(now, Name::Sub(index), format_args!("unsubscribes"));
-        if let Some(wire) = self.wanted_by_nobody(index) {
-            self.truth.unwant(now, wire);
+        if let Some(upstream) = self.unused_upstream(index) {
+            self.oracle.end_upstream(now, upstream);
         }
     }
 }

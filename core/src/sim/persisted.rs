@@ -1,39 +1,36 @@
-//! What outlives a run of a node: positions an application committed, epochs a driver wrote down; and the handles it publishes by.
-//!
-//! Decides: when something is kept. Leaves to others: whether the next run holds to it (the checks). Believes: the true time. Bounded by: one
-//! commit per slot, one handle per burst and node.
+//! Simulates the application's side of commits, persisted epochs and publisher handles.
 
 use alloc::vec::Vec;
 
 use super::net::Kind;
 use super::plan::Fault;
-use super::world::{Earlier, Told, World};
+use super::run::{Commit, Run, StreamItem};
 use crate::error::{Refusal, Refused};
 use crate::notice::Notice;
 use crate::{Now, Publish, PublisherId, Subscribe, Ticket};
 
-/// More epochs than the one that was asked for are written down, as far as it is ahead: so many microseconds.
+/// How far beyond the requested epoch the driver reserves, in microseconds.
 const AHEAD: u64 = 50_000;
 
-impl World {
+impl Run {
     /// Whether that subscription commits.
     pub(super) fn commits(&self, sub: usize) -> bool {
-        let mut slots = self.more.commits.iter();
+        let mut slots = self.extra.commits.iter();
         slots.any(|slot| self.slots[*slot] == Some(sub))
     }
 
-    /// An application writes down up to where it has read.
+    /// Commits a stream's position and stores the result.
     pub(super) fn commit(&mut self, slot: usize) {
         let Some(sub) = self.slots[slot].filter(|sub| self.subs[*sub].ended.is_none()) else {
             return;
         };
         self.read_now(sub);
-        let place = self.subs[sub].told.len();
+        let place = self.subs[sub].items.len();
         let mut kept = self.commit_now(sub);
         if kept.is_none() && self.net.saboteur.commits_untold() {
             self.read_now(sub);
-            let mut late = self.subs[sub].told[place..].iter();
-            if late.all(|(_, told)| matches!(told, Told::Notice(Notice::Dropped { .. }))) {
+            let mut late = self.subs[sub].items[place..].iter();
+            if late.all(|(_, told)| matches!(told, StreamItem::Notice(Notice::Dropped { .. }))) {
                 kept = self.commit_now(sub);
             }
         }
@@ -41,17 +38,17 @@ impl World {
             return;
         };
         self.count(Fault::Commit);
-        let at = self.net.truth();
-        let here = Earlier { sub, place, at };
+        let at = self.net.true_time();
+        let here = Commit { sub, place, at };
         let before = self.kept[slot].take();
         self.kept[slot] = Some(self.net.saboteur.committed(before, (here, bytes)));
     }
 
-    /// What is to be kept of a stream now.
+    /// Returns a stream's encoded position, if it can commit now.
     fn commit_now(&mut self, sub: usize) -> Option<Vec<u8>> {
-        let (life, id) = (self.subs[sub].life, self.subs[sub].id);
-        let host = self.truth.lives[life].host;
-        if self.net.hosts[host].clock.is_asleep() || self.truth.current[host] != life {
+        let (client_run, id) = (self.subs[sub].client_run, self.subs[sub].id);
+        let host = self.oracle.client_runs[client_run].host;
+        if self.net.hosts[host].clock.is_asleep() || self.oracle.current[host] != client_run {
             return None;
         }
         let (Some(Kind::Client(client)), Some(last)) =
@@ -62,20 +59,20 @@ impl World {
         client.commit(id, last).ok()
     }
 
-    /// A request that goes on from what its slot committed in an earlier run.
-    pub(super) fn goes_on(
+    /// Makes a request resume from its slot's last commit, if there is one.
+    pub(super) fn resume_request(
         &mut self,
         slot: usize,
         request: Subscribe,
-    ) -> (Subscribe, Option<Earlier>) {
-        if !self.more.commits.contains(&slot) {
+    ) -> (Subscribe, Option<Commit>) {
+        if !self.extra.commits.contains(&slot) {
             return (request, None);
         }
         let request = request.committing();
-        let crashed = |earlier: &Earlier| {
+        let crashed = |earlier: &Commit| {
             matches!(
                 self.subs[earlier.sub].ended,
-                Some((_, super::world::End::Crash))
+                Some((_, super::run::End::Crash))
             )
         };
         let Some((earlier, bytes)) = self.kept[slot].take_if(|(earlier, _)| crashed(earlier))
@@ -90,16 +87,16 @@ impl World {
                 (request, Some(earlier))
             }
             Err(fault) => {
-                self.wrong(
+                self.violation(
                     "commits",
-                    alloc::format!("what was committed cannot be read: {fault:?}"),
+                    alloc::format!("cannot decode the commit: {fault:?}"),
                 );
                 (request, None)
             }
         }
     }
 
-    /// Publishes as a driver does: the epoch that is to be used is written down first.
+    /// Publishes, persisting the epoch first if the client requires it.
     pub(super) fn publish_kept(
         &mut self,
         node: usize,
@@ -123,37 +120,38 @@ impl World {
         client.publish(now, refused.request)
     }
 
-    /// Who publishes that burst at that node.
+    /// Returns the publisher handle for a burst, opening it if needed.
     pub(super) fn publisher_of(
         &mut self,
         burst: usize,
         node: usize,
         one: bool,
     ) -> Option<PublisherId> {
-        if !self.more.publishers || one {
+        if !self.extra.publishers || one {
             return None;
         }
-        let (client, life) = (self.nodes[node].client, self.nodes[node].life);
+        let (client, client_run) = (self.nodes[node].client, self.nodes[node].client_run);
         if let Some((of, by, _)) = self.publishers.get(&(burst, node))
-            && *of == life
+            && *of == client_run
         {
             return Some(*by);
         }
         let by = self.net.at(client).open_publisher(true).ok()?;
         self.count(Fault::Announced);
         let made = alloc::vec::Vec::new();
-        self.publishers.insert((burst, node), (life, by, made));
+        self.publishers
+            .insert((burst, node), (client_run, by, made));
         Some(by)
     }
 
-    /// A burst is over: every third publisher gives up what is not settled.
+    /// Closes a burst's publisher. Every third one cancels its unsettled publications.
     pub(super) fn end_publisher(&mut self, burst: usize, node: usize) {
-        let Some((life, by, made)) = self.publishers.remove(&(burst, node)) else {
+        let Some((client_run, by, made)) = self.publishers.remove(&(burst, node)) else {
             return;
         };
         let state = &self.nodes[node];
         let host = self.net.client_host(state.client);
-        if !state.up || state.life != life || self.net.hosts[host].clock.is_asleep() {
+        if !state.up || state.client_run != client_run || self.net.hosts[host].clock.is_asleep() {
             return;
         }
         let (client, now) = (state.client, self.net.now_of(host));
@@ -163,12 +161,12 @@ impl World {
             _ => client.end_publisher(now, by),
         };
         if done.is_err() {
-            return self.wrong("tickets", "a publisher was over before its end".into());
+            return self.violation("tickets", "a publisher handle closed early".into());
         }
         if burst.is_multiple_of(3) {
             self.count(Fault::CancelPublisher);
             for number in made {
-                self.truth.made[number].cancelled = true;
+                self.oracle.publications[number].cancelled = true;
             }
         }
     }

@@ -1,27 +1,26 @@
-//! Interruptions and gaps: each has its cause and its window, and no interruption is without a word or without an end.
+//! Checks the cause and time window of each interruption and gap. Every outage must be reported,
+//! and every interruption must end.
 //!
-//! Decides: which outage or which acceptance a notice speaks of. Leaves to others: what was missed (the ledger). Believes: the true time, and
-//! what a node's wall times mean in it. Bounded by: the outages and links of the run.
-//!
-//! Every station here is a mesh of its own. So an interruption is over with the first station that cannot go on from where it was read, or
-//! when each that carried before went on; and a station that cannot go on has a window of its own, whoever else carried.
+//! Each simulated station is a separate mesh. An interruption therefore ends when one station fails
+//! to resume, or when all previous carriers have resumed. A station that fails to resume causes its
+//! own gap, even if another station carried the subscription meanwhile.
 
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::{Findings, Sorted};
+use super::{Findings, StreamSummary};
 use crate::code::GapReason;
 use crate::inbound::stream::OnFull;
 use crate::notice::Notice;
-use crate::sim::hold::Hold;
-use crate::sim::said::Said;
-use crate::sim::trace::words;
-use crate::sim::truth::Outage;
-use crate::sim::world::{End, Told, World};
+use crate::sim::held_subscription::HeldSubscription;
+use crate::sim::oracle::Outage;
+use crate::sim::run::{End, Run, StreamItem};
+use crate::sim::timing_bounds::TimeBounds;
+use crate::sim::trace::describe_notice;
 use crate::{Duration, Instant, WallMs};
 
-impl Sorted<'_> {
-    /// When an interruption was first said to be over; the end of time when it never was.
+impl StreamSummary<'_> {
+    /// Returns when the first interruption ended, or the latest instant if none did.
     fn first_end(&self) -> Instant {
         let ends = |notice: &Notice| match notice {
             Notice::Resumed { .. } => true,
@@ -35,27 +34,32 @@ impl Sorted<'_> {
     }
 }
 
-/// Milliseconds lost by counting in whole ones.
+/// The tolerance for rounding errors, in milliseconds.
 const ROUNDING: i64 = 3;
-/// How long a mesh is waited for that has not come back.
-pub(super) const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a client waits for a mesh to return.
+pub(super) const MESH_TIMEOUT: Duration = Duration::from_secs(120);
 
-impl World {
-    pub(super) fn check_windows(&self, sub: usize, sorted: &Sorted<'_>, found: &mut Findings) {
+impl Run {
+    pub(super) fn check_windows(
+        &self,
+        sub: usize,
+        sorted: &StreamSummary<'_>,
+        found: &mut Findings,
+    ) {
         let this = &self.subs[sub];
-        let wire = &self.truth.wires[this.wire];
-        // What was swallowed, or not read to its end, is not compared one by one.
+        let upstream = &self.oracle.upstreams[this.upstream];
+        // A stream that lost notices or was not fully read cannot be compared item by item.
         let lagged = |(.., notice): &(usize, Instant, &Notice)| {
             this.wanted.on_full == OnFull::Disconnect && matches!(notice, Notice::Lagged { .. })
         };
-        // One that was too slow may be left by its reader before that reads so.
-        let partly = sorted.swallowed > 0
+        // A reader may unsubscribe before it reads that its stream lagged out.
+        let partly = sorted.lost_notices > 0
             || matches!(this.ended, Some((_, End::Lagged | End::Crash)))
             || sorted.notices.iter().any(lagged);
-        self.count_told(sub, sorted, partly, found);
-        let (born, ended) = this.order;
-        let lives = |outage: &&Outage| outage.order.0 > born && outage.order.0 <= ended;
-        let mut outages = wire.outages.iter().filter(lives);
+        self.check_station_notices(sub, sorted, partly, found);
+        let (created, ended) = this.order;
+        let is_active = |outage: &&Outage| outage.order.0 > created && outage.order.0 <= ended;
+        let mut outages = upstream.outages.iter().filter(is_active);
         let mut open = None;
         let mut interruptions = 0;
         for (_, at, notice) in &sorted.notices {
@@ -73,11 +77,11 @@ impl World {
                         .any(|hold| hold.resumed && hold.left.is_some_and(|left| left <= *at))
                         && self.begins(sub, (*at, *from), *at);
                     if before.is_some() && !partly {
-                        Some("the one before is not over")
+                        Some("the previous interruption is still open")
                     } else if outages.any(|outage| same(&outage)) || broke || partly {
                         None
                     } else {
-                        Some("nobody ended then, so, or it begins at another time")
+                        Some("no outage matches its time and reason")
                     }
                 }
                 Notice::Resumed { .. } => {
@@ -87,7 +91,7 @@ impl World {
                     let was_open = open.take().is_some() || self.joined_open(sub) || partly;
                     match (resumed, was_open) {
                         (true, true) => None,
-                        (false, _) => Some("no station went on"),
+                        (false, _) => Some("no station resumed"),
                         (_, false) => Some("it was not interrupted"),
                     }
                 }
@@ -103,80 +107,84 @@ impl World {
                 _ => None,
             };
             if let Some(why) = why {
-                let outages = &wire.outages;
+                let outages = &upstream.outages;
                 found.add("windows", || {
-                    format!("q{sub}: {}: {why}; {outages:?}", words(notice))
+                    format!("q{sub}: {}: {why}; {outages:?}", describe_notice(notice))
                 });
             }
         }
         if partly {
             return;
         }
-        // One that was over after its subscription had joined it is told by its end alone, with all that ended in it.
+        // A subscription created during an interruption sees only its end. That notice also covers
+        // further outages within the interruption.
         let joined = self.joined_open(sub).then(|| sorted.first_end());
         let after = |outage: &Outage| joined.is_none_or(|end| outage.began > end);
-        let mut outages = wire.outages.iter().filter(lives);
+        let mut outages = upstream.outages.iter().filter(is_active);
         if interruptions == 0 && outages.any(after) {
             found.add("windows", || {
-                format!("q{sub} was not told of {:?}", wire.outages)
+                format!("q{sub} did not report {:?}", upstream.outages)
             });
         }
         let waits =
-            self.holds_of(sub).any(|hold| hold.accepted.is_none()) || !wire.refusals.is_empty();
+            self.holds_of(sub).any(|hold| hold.accepted.is_none()) || !upstream.refusals.is_empty();
         if this.ended.is_none() && open.is_some() && !waits {
             found.add("windows", || {
                 format!(
-                    "q{sub}: its last interruption is never over; {:?}",
-                    wire.outages
+                    "q{sub}: the last interruption never ends; {:?}",
+                    upstream.outages
                 )
             });
         }
     }
 
-    fn holds_of(&self, sub: usize) -> impl Iterator<Item = &Hold> {
-        let wire = self.subs[sub].wire;
-        self.truth
+    fn holds_of(&self, sub: usize) -> impl Iterator<Item = &HeldSubscription> {
+        let upstream = self.subs[sub].upstream;
+        self.oracle
             .holds
             .iter()
-            .filter(move |hold| hold.wire == wire)
+            .filter(move |hold| hold.upstream == upstream)
     }
 
-    /// Whether it was made while nobody carried, or while an interruption was not over.
+    /// Whether the subscription was created during an outage or an open interruption.
     fn joined_open(&self, sub: usize) -> bool {
         let this = &self.subs[sub];
-        let wire = &self.truth.wires[this.wire];
-        // Its first acceptance is told as after an interruption.
-        let goes_on = this.after.is_some();
-        let mut outages = wire.outages.iter();
-        goes_on || outages.any(|outage| outage.order.0 <= this.order.0)
+        let upstream = &self.oracle.upstreams[this.upstream];
+        // A subscription that resumes from a commit starts as if interrupted.
+        let resumes = this.after.is_some();
+        let mut outages = upstream.outages.iter();
+        resumes || outages.any(|outage| outage.order.0 <= this.order.0)
     }
 
-    /// Whether a window may begin there that was told at `at`: up to where one of those was read that had ended by `before`, as far as its
-    /// client could know, or where a window ended that was told before.
+    /// Whether `from` is a valid start for a window reported at `at`.
+    ///
+    /// A window starts at the read position of a carrier lost by `before`, or at the end of an
+    /// earlier window.
     fn begins(&self, sub: usize, (at, from): (Instant, WallMs), before: Instant) -> bool {
         let gone = self
             .holds_of(sub)
             .filter(|hold| hold.accepted.is_some() && hold.left.is_some_and(|left| left <= before));
-        // The window was the wire's, whichever of its subscriptions lived to be told.
-        let wire = self.subs[sub].wire;
-        let of_wire = self.subs.iter().filter(|one| one.wire == wire);
-        let told = of_wire.flat_map(|one| &one.told).filter(|(told, what)| {
+        // Windows belong to the upstream subscription, whichever local stream reported them.
+        let upstream = self.subs[sub].upstream;
+        let of_wire = self.subs.iter().filter(|one| one.upstream == upstream);
+        let told = of_wire.flat_map(|one| &one.items).filter(|(told, what)| {
             *told < at
                 && matches!(
                     what,
-                    Told::Notice(Notice::Gap {
+                    StreamItem::Notice(Notice::Gap {
                         reason: GapReason::Lost,
                         ..
                     })
                 )
         });
-        let told = told.map(|(told, _)| Said::at(*told));
+        let told = told.map(|(told, _)| TimeBounds::at(*told));
         let known = gone.map(|hold| hold.known).chain(told);
-        let known: Vec<Said> = known.chain(self.committed(sub)).collect();
+        let known: Vec<TimeBounds> = known.chain(self.committed(sub)).collect();
         let Some(first) = known.iter().map(|known| known.low).min() else {
             return false;
         };
-        // Runs have the wall alone in common: where it was stepped, a window may begin before anything was there, and never late.
+        // Client runs share only the wall clock. After a clock step, a window may start arbitrarily
+        // early, but never late.
         if self.subs[sub].after.is_some() && self.is_stepped(sub) {
             let last = known.iter().map(|known| known.high.min(before)).max();
             return last.is_some_and(|last| self.means(sub, at, from, None, last));
@@ -188,20 +196,21 @@ impl World {
                 && self.means(sub, at, from, Some(self.behind(sub, first)), before))
     }
 
-    /// A wall that was set forward looks like a sleep: a moment may be taken for one that lies so far back.
+    /// Moves `moment` back by all forward clock steps, which a client mistakes for suspends.
     fn behind(&self, sub: usize, moment: Instant) -> Instant {
-        let host = self.truth.lives[self.subs[sub].life].host;
-        let forward = self.net.hosts[host].clock.stepped_on();
+        let host = self.oracle.client_runs[self.subs[sub].client_run].host;
+        let forward = self.net.hosts[host].clock.forward_steps();
         let micros = u64::try_from(forward.as_micros()).unwrap_or(u64::MAX);
         Instant::from_micros(moment.as_micros().saturating_sub(micros))
     }
 
     pub(super) fn is_stepped(&self, sub: usize) -> bool {
-        let host = self.truth.lives[self.subs[sub].life].host;
+        let host = self.oracle.client_runs[self.subs[sub].client_run].host;
         self.net.hosts[host].clock.was_stepped()
     }
 
-    /// A gap ends when a station that cannot go on accepts, or when one is given up that did not come back.
+    /// Checks a gap's window. It ends when a station accepts without resuming, or when the client
+    /// stops waiting for a station.
     fn gap(&self, sub: usize, at: Instant, (from, to): (WallMs, WallMs)) -> Option<&'static str> {
         let accepted = self
             .holds_of(sub)
@@ -209,25 +218,25 @@ impl World {
             .filter_map(|hold| hold.accepted);
         let mut ends =
             accepted.filter(|end| *end <= at && self.means(sub, at, to, Some(*end), *end));
-        let earlier = self.subs[sub].after.map(|_| self.subs[sub].born);
+        let earlier = self.subs[sub].after.map(|_| self.subs[sub].created);
         let gone = self.holds_of(sub).filter_map(|hold| hold.left);
         let mut gone = gone.chain(earlier);
-        // A reader that was slow reads later of it.
+        // A stalled reader sees the notice later.
         let late = self.subs[sub].was_stalled;
         let given_up = gone.any(|left| {
-            let end = left.saturating_add(PATIENCE);
+            let end = left.saturating_add(MESH_TIMEOUT);
             let first = if late { end } else { at };
             end <= at && self.means(sub, at, to, Some(first), at)
         });
         let is_end = ends.next().is_some() || given_up;
         if !is_end {
-            return Some("it ends at another time");
+            return Some("the end time is wrong");
         }
         let begins = self.begins(sub, (at, from), at);
-        (!begins).then_some("it begins at another time")
+        (!begins).then_some("the start time is wrong")
     }
 
-    /// Whether a wall time of a stream may mean a true time between these two; without the first, any up to the second.
+    /// Whether a reported wall time can mean a true time in `low..=high`. `None` is no lower bound.
     fn means(
         &self,
         sub: usize,
@@ -236,18 +245,24 @@ impl World {
         low: Option<Instant>,
         high: Instant,
     ) -> bool {
-        let host = self.truth.lives[self.subs[sub].life].host;
-        let (from, to) = self.net.hosts[host].clock.meant(wall, at);
+        let host = self.oracle.client_runs[self.subs[sub].client_run].host;
+        let (from, to) = self.net.hosts[host].clock.true_range(wall, at);
         let millis = |at: Instant| (at.as_micros() / 1000) as i64;
         from <= millis(high) + ROUNDING && low.is_none_or(|low| to >= millis(low) - ROUNDING)
     }
 
-    /// What stations said of themselves is told as often as they said it; a refusal that one repeats is told once.
-    fn count_told(&self, sub: usize, sorted: &Sorted<'_>, partly: bool, found: &mut Findings) {
+    /// Checks that each skip and refusal by a station is reported. Repeated refusals may be merged.
+    fn check_station_notices(
+        &self,
+        sub: usize,
+        sorted: &StreamSummary<'_>,
+        partly: bool,
+        found: &mut Findings,
+    ) {
         let this = &self.subs[sub];
-        let wire = &self.truth.wires[this.wire];
-        let (born, ended) = this.order;
-        let lives = |order: &u64| *order > born && *order <= ended;
+        let upstream = &self.oracle.upstreams[this.upstream];
+        let (created, ended) = this.order;
+        let is_active = |order: &u64| *order > created && *order <= ended;
         let count = |which: fn(&Notice) -> bool| {
             sorted
                 .notices
@@ -268,18 +283,23 @@ impl World {
             }),
         ];
         let due = [
-            wire.refusals
+            upstream
+                .refusals
                 .iter()
-                .filter(|(order, _)| lives(order))
+                .filter(|(order, _)| is_active(order))
                 .count(),
-            wire.skips.iter().filter(|(order, _)| lives(order)).count(),
+            upstream
+                .skips
+                .iter()
+                .filter(|(order, _)| is_active(order))
+                .count(),
         ];
         let least = [usize::from(due[0] > 0), due[1]];
         let counts = told.into_iter().zip(due).zip(least);
         for (((told, due), least), what) in counts.zip(["refusals", "skips"]) {
             if told > due || (!partly && told < least) {
                 found.add("windows", || {
-                    format!("q{sub} tells {told} {what} of its stations, of {due}")
+                    format!("q{sub} reports {told} {what}, but stations sent {due}")
                 });
             }
         }

@@ -1,30 +1,28 @@
-//! A run: the hosts of a plan, its acts in their time, and what every stream said.
-//!
-//! Decides: the order of acts at one moment (that of the plan), when the calm is over. Leaves to others: what an act does (`acts`), what
-//! really happened (`truth`), whether the streams say so (`check`). Believes: the true time. Bounded by: the plan, and three minutes of calm.
+//! The state and main loop of a run. A run executes its acts, ends all faults, and waits up to
+//! three minutes for the system to recover.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::afar::Afar;
+use super::clock_skew::ClockSkew;
+use super::extra_faults::ExtraFaults;
+use super::group_keys::GroupKeys;
 use super::hash::Hash;
 use super::keys::Keys;
 use super::lookups::Lookups;
-use super::more::More;
 use super::net::{Kind, Net};
-use super::plan::{Fault, Op, Plan, Wanted};
+use super::oracle::Oracle;
+use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
-use super::secrets::Secrets;
 use super::trace::{Name, Trace};
-use super::truth::Truth;
 use super::{Habit, Options};
 use crate::notice::Notice;
 use crate::{Delivery, Duration, Instant, LinkState, NodeId, PublisherId, SubscriptionId};
 
-/// What a stream said, and when it was read.
+/// An item read from a stream.
 #[derive(Clone, Debug)]
-pub(super) enum Told {
+pub(super) enum StreamItem {
     Fact { number: u32, late: bool },
     Notice(Notice),
 }
@@ -32,34 +30,34 @@ pub(super) enum Told {
 /// One subscription of one run of a client.
 #[derive(Debug)]
 pub(super) struct Sub {
-    pub(super) wanted: Wanted,
-    pub(super) life: usize,
-    pub(super) wire: usize,
+    pub(super) wanted: SubscriptionPlan,
+    pub(super) client_run: usize,
+    pub(super) upstream: usize,
     pub(super) id: SubscriptionId,
-    pub(super) born: Instant,
-    /// Its place among all that happened, and that of its end.
+    pub(super) created: Instant,
+    /// The oracle's event numbers at the subscription's start and end.
     pub(super) order: (u64, u64),
     pub(super) hash: Hash,
-    /// When it ended, and whether its stream could be read to its end.
+    /// When and how the subscription ended.
     pub(super) ended: Option<(Instant, End)>,
     pub(super) stalled_until: Instant,
     pub(super) was_stalled: bool,
-    pub(super) told: Vec<(Instant, Told)>,
+    pub(super) items: Vec<(Instant, StreamItem)>,
     pub(super) superseded: u64,
-    /// What its publishers are looked up by, if they are.
+    /// The source in which publishers are looked up, if any.
     pub(super) looked_up: Option<crate::Source>,
     pub(super) unread: bool,
-    /// The last fact it was given, where it commits.
+    /// The last delivered fact, if the subscription commits.
     pub(super) last: Option<Delivery>,
-    /// What it goes on from.
-    pub(super) after: Option<Earlier>,
+    /// The commit that the subscription resumes from.
+    pub(super) after: Option<Commit>,
 }
 
-/// What a subscription committed.
+/// A commit made by a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Earlier {
+pub(super) struct Commit {
     pub(super) sub: usize,
-    /// Everything before that place in its stream counts as done.
+    /// The number of stream items that the commit covers.
     pub(super) place: usize,
     pub(super) at: Instant,
 }
@@ -67,15 +65,15 @@ pub(super) struct Earlier {
 /// How a subscription ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Its client was killed.
+    /// The client was killed.
     Crash,
-    /// It was asked for.
+    /// The application unsubscribed.
     Unsubscribed,
-    /// It was too slow.
+    /// The reader was too slow.
     Lagged,
 }
 
-/// Something a run does later: an act of the plan, its undoing, the next publication of a burst.
+/// Scheduled work: an act, the end of a fault, or the next publication of a burst.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Job {
     Act(usize),
@@ -95,23 +93,23 @@ pub(super) enum Job {
     Read(usize),
 }
 
-/// A node while the run lasts.
+/// The current state of a node.
 #[derive(Debug)]
 pub(super) struct NodeState {
     pub(super) client: usize,
-    pub(super) life: usize,
+    pub(super) client_run: usize,
     pub(super) runs: u8,
     pub(super) up: bool,
     /// The last epoch, as a driver persists it.
     pub(super) last_epoch: u64,
-    /// The plan's node whose key it has.
+    /// The node's index in the plan. Two processes with one key share it.
     pub(super) plan: usize,
     pub(super) last_ticket: Option<crate::Ticket>,
-    /// The group it has joined in this run, where there is one.
+    /// The group that the node has joined, if any.
     pub(super) group: Option<crate::GroupId>,
 }
 
-/// A station while the run lasts.
+/// The current state of a station.
 #[derive(Debug)]
 pub(super) struct StationState {
     pub(super) run: usize,
@@ -119,58 +117,58 @@ pub(super) struct StationState {
     pub(super) up: bool,
 }
 
-/// A run.
+/// One simulated scenario in progress.
 #[derive(Debug)]
-pub(super) struct World {
+pub(super) struct Run {
     pub(super) plan: Plan,
-    pub(super) more: More,
+    pub(super) extra: ExtraFaults,
     pub(super) options: Options,
     pub(super) keys: Keys,
     pub(super) net: Net,
-    pub(super) truth: Truth,
+    pub(super) oracle: Oracle,
     pub(super) nodes: Vec<NodeState>,
     pub(super) stations: Vec<StationState>,
     pub(super) subs: Vec<Sub>,
     /// The current subscription of each slot.
     pub(super) slots: Vec<Option<usize>>,
-    /// What each slot committed last, as an application keeps it.
-    pub(super) kept: Vec<Option<(Earlier, Vec<u8>)>>,
-    /// Who publishes a burst at a node, in which of its runs, and what was made of it.
+    /// The last commit of each slot.
+    pub(super) kept: Vec<Option<(Commit, Vec<u8>)>>,
+    /// By burst and node: the client run, the publisher handle and its publications.
     pub(super) publishers: BTreeMap<(usize, usize), (usize, PublisherId, Vec<usize>)>,
     pub(super) by_stream: BTreeMap<(usize, SubscriptionId), usize>,
     jobs: alloc::collections::BinaryHeap<Reverse<(Instant, u32, usize)>>,
     job_list: Vec<Job>,
     pub(super) bursts: Vec<super::plan::Burst>,
     pub(super) calm: bool,
-    /// Nobody publishes any more.
+    /// Whether publishing has stopped.
     resting: bool,
     pub(super) tally: Tally,
     pub(super) trace: Trace,
     pub(super) hash: Hash,
-    /// The facts that were not live for somebody whom they reached: in which run of a client, and which.
+    /// Each client run and publication that was out of date on arrival.
     pub(super) stale: BTreeSet<(usize, u32)>,
-    /// When faults were at work.
-    pub(super) troubles: Vec<(Instant, Instant)>,
-    /// What was found wrong while it ran.
-    pub(super) wrong: Vec<(&'static str, alloc::string::String)>,
+    /// The periods in which faults were active.
+    pub(super) fault_periods: Vec<(Instant, Instant)>,
+    /// Violations found during the run.
+    pub(super) violations: Vec<(&'static str, alloc::string::String)>,
     pub(super) steps: u32,
 }
 
-impl World {
+impl Run {
     pub(super) fn new(mut plan: Plan, options: Options) -> Self {
-        let more = More::draw(&plan);
-        plan.acts.extend_from_slice(&more.acts);
-        plan.calm = plan.calm.max(more.calm);
+        let extra = ExtraFaults::draw(&plan);
+        plan.acts.extend_from_slice(&extra.acts);
+        plan.calm = plan.calm.max(extra.calm);
         let mut net = Net::seeded(plan.seed.to_be_bytes());
-        net.secrets = Secrets::draw(&plan);
+        net.group_keys = GroupKeys::draw(&plan);
         net.lookups = Lookups::draw(&plan);
-        let afar = Afar::draw(&plan, net.secrets.on, net.lookups.on, &more.commits);
-        plan.acts.extend_from_slice(&afar.acts);
-        plan.calm = plan.calm.max(afar.calm);
-        if let Some((node, by)) = afar.skew {
+        let skew = ClockSkew::draw(&plan, net.group_keys.on, net.lookups.on, &extra.commits);
+        plan.acts.extend_from_slice(&skew.acts);
+        plan.calm = plan.calm.max(skew.calm);
+        if let Some((node, by)) = skew.skew {
             plan.nodes.iter_mut().for_each(|plan| plan.skew = 0);
             plan.nodes[node].skew = by;
-            net.secrets.allow_for_skew();
+            net.group_keys.allow_for_skew();
             net.lookups.allow_for_skew();
         }
         let keys = Keys::new(options.real_keys, plan.nodes.len(), plan.stations.len());
@@ -180,8 +178,8 @@ impl World {
         if let Habit::Small { cut, .. } = options.habit {
             net.cut_reads(cut);
         }
-        let mut world = Self {
-            truth: Truth::default(),
+        let mut run = Self {
+            oracle: Oracle::default(),
             net,
             nodes: Vec::new(),
             stations: Vec::new(),
@@ -189,7 +187,7 @@ impl World {
             slots: alloc::vec![None; plan.slots],
             kept: alloc::vec![None; plan.slots],
             publishers: BTreeMap::new(),
-            more,
+            extra,
             by_stream: BTreeMap::new(),
             jobs: alloc::collections::BinaryHeap::new(),
             job_list: Vec::new(),
@@ -200,53 +198,53 @@ impl World {
             trace: Trace::new(options.trace),
             hash: Hash::default(),
             stale: BTreeSet::new(),
-            troubles: Vec::new(),
-            wrong: Vec::new(),
+            fault_periods: Vec::new(),
+            violations: Vec::new(),
             steps: 0,
             keys,
             options,
             plan,
         };
-        world.populate();
-        world
+        run.populate();
+        run
     }
 
     pub(super) fn node_of(&self, sub: usize) -> usize {
-        self.truth.lives[self.subs[sub].life].node
+        self.oracle.client_runs[self.subs[sub].client_run].node
     }
 
     pub(super) fn count(&mut self, fault: Fault) {
         self.tally.fault(fault, 1);
-        let now = self.net.truth();
-        self.troubles.push((now, now));
+        let now = self.net.true_time();
+        self.fault_periods.push((now, now));
     }
 
-    pub(super) fn later(&mut self, at: Instant, job: Job) {
+    pub(super) fn schedule_at(&mut self, at: Instant, job: Job) {
         let number = self.job_list.len();
         self.job_list.push(job);
         self.jobs.push(Reverse((at, number as u32, number)));
     }
 
-    pub(super) fn in_time(&mut self, time: Duration, job: Job) {
-        if let Some((_, until)) = self.troubles.last_mut()
+    pub(super) fn schedule_in(&mut self, time: Duration, job: Job) {
+        if let Some((_, until)) = self.fault_periods.last_mut()
             && !matches!(job, Job::Publish { .. })
         {
-            *until = (*until).max(self.net.truth().saturating_add(time));
+            *until = (*until).max(self.net.true_time().saturating_add(time));
         }
-        self.later(self.net.truth().saturating_add(time), job);
+        self.schedule_at(self.net.true_time().saturating_add(time), job);
     }
 
-    /// Runs it to its end.
+    /// Runs the scenario to its end.
     pub(super) fn run(&mut self) {
         let calm = self.plan.calm;
         self.run_until(calm);
         self.inspect(false);
-        self.begin_calm();
+        self.end_faults();
         let second = Duration::from_secs(1);
         let patience = calm.saturating_add(Duration::from_secs(150));
-        while !self.is_whole() && self.is_running() {
-            if self.net.truth() >= patience {
-                self.wrong(
+        while !self.all_links_up() && self.is_running() {
+            if self.net.true_time() >= patience {
+                self.violation(
                     "liveness",
                     alloc::format!(
                         "not every link came back after the faults ended: {}",
@@ -255,24 +253,24 @@ impl World {
                 );
                 break;
             }
-            self.run_until(self.net.truth().saturating_add(second));
+            self.run_until(self.net.true_time().saturating_add(second));
         }
-        self.run_until(self.net.truth().saturating_add(second * 3));
+        self.run_until(self.net.true_time().saturating_add(second * 3));
         if self.plan.last_words {
-            self.last_words();
+            self.publish_final_round();
         }
         self.resting = true;
-        self.run_until(self.net.truth().saturating_add(second * 14));
+        self.run_until(self.net.true_time().saturating_add(second * 14));
         self.finish();
         self.inspect(true);
     }
 
     fn is_running(&self) -> bool {
-        self.net.stuck.is_none() && self.wrong.is_empty()
+        self.net.stuck.is_none() && self.violations.is_empty()
     }
 
-    pub(super) fn wrong(&mut self, rule: &'static str, how: alloc::string::String) {
-        self.wrong.push((rule, how));
+    pub(super) fn violation(&mut self, rule: &'static str, how: alloc::string::String) {
+        self.violations.push((rule, how));
     }
 
     fn run_until(&mut self, end: Instant) {
@@ -293,7 +291,7 @@ impl World {
             }
         }
         if let Some((host, how)) = self.net.stuck {
-            self.wrong(
+            self.violation(
                 "deadlines",
                 alloc::format!("{}: {how}", Name::host(host, self.stations.len())),
             );
@@ -301,7 +299,7 @@ impl World {
     }
 
     /// Whether every link of every node is up.
-    fn is_whole(&mut self) -> bool {
+    fn all_links_up(&mut self) -> bool {
         self.missing() == ""
     }
 
@@ -315,21 +313,21 @@ impl World {
             if let Some(link) = status.links.iter().find(|link| link.state != LinkState::Up) {
                 return alloc::format!("{}: {link:?}", Name::Node(node));
             }
-            if self.net.is_deceived(host) {
-                return alloc::format!("{}: a link that is no more", Name::Node(node));
+            if self.net.has_dead_connection(host) {
+                return alloc::format!("{}: an unnoticed dead link", Name::Node(node));
             }
         }
         alloc::string::String::new()
     }
 
-    /// Keeps what only a status knows.
+    /// Drains every stream and records the counts that only its status shows.
     fn finish(&mut self) {
         for index in 0..self.subs.len() {
             self.subs[index].stalled_until = Instant::ORIGIN;
             self.read_now(index);
             let sub = &self.subs[index];
-            let host = self.truth.lives[sub.life].host;
-            if self.truth.current[host] != sub.life {
+            let host = self.oracle.client_runs[sub.client_run].host;
+            if self.oracle.current[host] != sub.client_run {
                 continue;
             }
             if let Some(Kind::Client(client)) = &self.net.hosts[host].kind
@@ -340,7 +338,7 @@ impl World {
         }
     }
 
-    /// Whose id that is.
+    /// Returns the key index of a node id.
     pub(super) fn key_of(&self, id: &NodeId) -> Option<u8> {
         self.keys.key_of(id)
     }

@@ -1,0 +1,627 @@
+//! Reconstructs a run from the frames on the wire: admissions, subscriptions, arrivals and outages.
+//! The checkers compare the streams with this record.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::connection::{CLIENT, STATION};
+use super::frame_log::{Fact, FrameSummary};
+use super::held_subscription::HeldSubscription;
+use super::net::Observation;
+use super::timing_bounds::{Moment, TimeBounds, TransitBounds};
+use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
+use crate::wire::ResumeOutcome;
+use crate::{Instant, LinkError, Now, Outcome, Ticket, WallMs};
+
+/// A publication that a client accepted.
+#[derive(Clone, Debug)]
+pub(super) struct PublicationRecord {
+    pub(super) key: u8,
+    /// The client run that published it.
+    pub(super) client_run: usize,
+    pub(super) topic: u8,
+    pub(super) one: bool,
+    pub(super) at: Instant,
+    pub(super) ticket: Ticket,
+    /// The wire fields, once the publication was written to a link.
+    pub(super) fact: Option<Fact>,
+    pub(super) settled: Vec<(Instant, Outcome)>,
+    pub(super) cancelled: bool,
+}
+
+/// One run of a client, from start to crash.
+#[derive(Clone, Debug)]
+pub(super) struct ClientRun {
+    pub(super) node: usize,
+    pub(super) host: usize,
+    pub(super) ended: Option<Instant>,
+    /// When each publication first arrived on an accepted subscription.
+    pub(super) arrivals: BTreeMap<u32, Instant>,
+    /// Publications that may have arrived earlier, for a stream that lagged out.
+    pub(super) unsure: BTreeSet<u32>,
+    /// The largest unavoidable overestimate of a frame's send time, in microseconds.
+    pub(super) transit: u64,
+    /// The greatest epoch persisted before this run.
+    pub(super) floor: u64,
+}
+
+/// One run of a station.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StationRun {
+    pub(super) station: usize,
+    /// The admitted publications, in order.
+    pub(super) admitted: Vec<(u32, Instant)>,
+    pub(super) known: Vec<bool>,
+    pub(super) draining: bool,
+}
+
+/// A client's subscription to one filter, across all its stations.
+#[derive(Clone, Debug)]
+pub(super) struct Upstream {
+    pub(super) client_run: usize,
+    pub(super) filter: u8,
+    pub(super) ended: Option<Instant>,
+    /// The held subscriptions that the client counts as carriers.
+    pub(super) carriers: Vec<usize>,
+    pub(super) outages: Vec<Outage>,
+    /// Refusals and withdrawals by stations, with their event numbers.
+    pub(super) refusals: Vec<(u64, SubscribeRefusal)>,
+    /// The event number and count of each `skipped` frame.
+    pub(super) skips: Vec<(u64, u64)>,
+    purged: bool,
+    /// The upstream subscription of the earlier run whose commit this one resumes from.
+    pub(super) after: Option<usize>,
+}
+
+/// A period in which no station carried a subscription.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outage {
+    pub(super) began: Instant,
+    pub(super) ended: Option<Instant>,
+    /// The event numbers of the start and the end.
+    pub(super) order: (u64, Option<u64>),
+    pub(super) reason: CloseReason,
+}
+
+/// The answer that a station must give to a publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expected {
+    Admitted,
+    OutOfDate,
+    /// The publication was admitted but has expired, so the station may have forgotten it.
+    Expired,
+    Draining,
+}
+
+/// The oracle's state for one connection.
+#[derive(Clone, Debug, Default)]
+struct ConnectionRecord {
+    client_run: usize,
+    run: usize,
+    transit: TransitBounds,
+    /// When the client received the last handshake frame.
+    established: Instant,
+    ended: [bool; 2],
+    asked: BTreeMap<u64, usize>,
+    published: BTreeMap<u64, (u32, Expected)>,
+}
+
+/// The record of a run.
+#[derive(Debug, Default)]
+pub(super) struct Oracle {
+    pub(super) publications: Vec<PublicationRecord>,
+    pub(super) client_runs: Vec<ClientRun>,
+    pub(super) runs: Vec<StationRun>,
+    pub(super) upstreams: Vec<Upstream>,
+    pub(super) holds: Vec<HeldSubscription>,
+    lines: Vec<ConnectionRecord>,
+    /// The index of each host's current client run or station run.
+    pub(super) current: Vec<usize>,
+    /// The number of the latest event.
+    pub(super) order: u64,
+    /// Protocol violations seen on the wire.
+    pub(super) broken: Vec<alloc::string::String>,
+    pub(super) copies: u64,
+    pub(super) reordered: u64,
+    /// When clients left held subscriptions. Later arrivals found no subscriber.
+    pub(super) ends: Vec<(usize, Instant)>,
+}
+
+impl Oracle {
+    /// Returns a client's upstream subscription for a filter, creating it if needed.
+    pub(super) fn upstream_for(&mut self, client_run: usize, filter: u8) -> usize {
+        let wanted = |upstream: &Upstream| {
+            upstream.client_run == client_run
+                && upstream.filter == filter
+                && upstream.ended.is_none()
+        };
+        if let Some(upstream) = self.upstreams.iter().rposition(wanted) {
+            return upstream;
+        }
+        self.upstreams.push(Upstream {
+            client_run,
+            filter,
+            ended: None,
+            carriers: Vec::new(),
+            outages: Vec::new(),
+            refusals: Vec::new(),
+            skips: Vec::new(),
+            purged: false,
+            after: None,
+        });
+        self.upstreams.len() - 1
+    }
+
+    /// Finds an upstream subscription that ended while its `subscribe` frame was blocked.
+    fn ended_while_blocked(&self, conn: usize, since: Instant, filter: u8) -> Option<usize> {
+        let line = &self.lines[conn];
+        let since = since.max(line.established);
+        let mut upstreams = self.upstreams.iter().enumerate();
+        let late = upstreams.find(|(index, upstream)| {
+            let mut holds = line.asked.values().map(|hold| self.holds[*hold].upstream);
+            let meant = (upstream.client_run, upstream.filter) == (line.client_run, filter);
+            meant
+                && upstream.ended.is_some_and(|ended| ended > since)
+                && !holds.any(|of| of == *index)
+        });
+        late.map(|(index, _)| index)
+    }
+
+    /// Finds the replaced upstream subscription to which a delayed `unsubscribe` frame belongs.
+    fn replaced(&self, conn: usize, since: Instant, hold: usize) -> Option<usize> {
+        let since = since.max(self.lines[conn].established);
+        let hold = &self.holds[hold];
+        let now = &self.upstreams[hold.upstream];
+        let before = self.upstreams.iter().rposition(|upstream| {
+            let same = (upstream.client_run, upstream.filter) == (now.client_run, now.filter);
+            same && upstream.ended.is_some_and(|ended| ended > since)
+        });
+        before.filter(|_| now.ended.is_none() && hold.accepted.is_none())
+    }
+
+    /// Ends an upstream subscription that no local stream uses any more.
+    pub(super) fn end_upstream(&mut self, now: Instant, upstream: usize) {
+        self.upstreams[upstream].ended.get_or_insert(now);
+        for hold in core::mem::take(&mut self.upstreams[upstream].carriers) {
+            self.holds[hold].left.get_or_insert(now);
+        }
+    }
+
+    /// Ends an upstream subscription whose last stream lagged out at this instant.
+    pub(super) fn lagged_out(&mut self, now: Instant, upstream: usize) {
+        if self.upstreams[upstream].ended.is_none() {
+            let carriers = self.upstreams[upstream].carriers.iter();
+            self.ends.extend(carriers.map(|hold| (*hold, now)));
+        }
+        self.end_upstream(now, upstream);
+    }
+
+    /// A connection is up between two hosts.
+    pub(super) fn up(&mut self, now: Moment, conn: usize, hosts: [usize; 2]) {
+        if self.lines.len() <= conn {
+            self.lines.resize(conn + 1, ConnectionRecord::default());
+        }
+        self.lines[conn] = ConnectionRecord {
+            client_run: self.current[hosts[CLIENT]],
+            run: self.current[hosts[STATION]],
+            transit: TransitBounds::up(now),
+            ..ConnectionRecord::default()
+        };
+    }
+
+    /// A station ended the subscriptions of these clients.
+    pub(super) fn purged(&mut self, now: Instant, run: usize, client_runs: &[usize]) {
+        for hold in self.holds.iter_mut().filter(|hold| hold.run == run) {
+            let upstream = &mut self.upstreams[hold.upstream];
+            if hold.from.is_some()
+                && hold.to.is_none()
+                && client_runs.contains(&upstream.client_run)
+            {
+                hold.to = Some((now, self.runs[run].admitted.len()));
+                upstream.purged = true;
+            }
+        }
+    }
+
+    /// Returns how often stations refused a subscription at the per-link limit.
+    pub(super) fn quota_met(&self) -> u64 {
+        let all = self
+            .upstreams
+            .iter()
+            .flat_map(|upstream| &upstream.refusals);
+        all.filter(|(_, reason)| *reason == SubscribeRefusal::TooManySubscriptions)
+            .count() as u64
+    }
+
+    /// Returns the active upstream subscriptions that a station has purged.
+    pub(super) fn purged_upstreams(&self) -> Vec<usize> {
+        let all = self.upstreams.iter().enumerate();
+        let purged = all.filter(|(_, upstream)| upstream.purged && upstream.ended.is_none());
+        purged.map(|(index, _)| index).collect()
+    }
+
+    /// Records an observation. `now` is the true time, and `here` is the affected host's time.
+    pub(super) fn record(&mut self, now: Instant, here: Now, seen: Observation) {
+        self.order += 1;
+        let moment = Moment::new(now, here);
+        match seen {
+            Observation::Wrote {
+                conn,
+                side: CLIENT,
+                since,
+                note: FrameSummary::Ping(nonce),
+            } => self.lines[conn].transit.on_ping(moment, since, nonce),
+            Observation::Wrote {
+                conn,
+                side,
+                since,
+                note,
+            } => self.wrote((since, now), conn, side, note),
+            Observation::Received { conn, side, .. } if self.lines[conn].ended[side] => {}
+            Observation::Received {
+                conn,
+                side,
+                written,
+                note,
+            } => match side {
+                CLIENT => self.client_received(moment, conn, written, note),
+                _ => self.station_received(now, here.wall, conn, note),
+            },
+            Observation::Ended { conn, side, reason } => self.ended(now, conn, side, reason),
+            Observation::ReadResumed {
+                conn,
+                side: CLIENT,
+                since,
+            } => self.lines[conn].transit.on_pause(since, moment),
+            Observation::Suspended { host, most, sure } => {
+                let client_run = self.current[host];
+                let lines = self
+                    .lines
+                    .iter_mut()
+                    .filter(|line| line.client_run == client_run);
+                lines.for_each(|line| line.transit.on_suspend(now, most, sure));
+            }
+            Observation::ReadResumed { .. } => {}
+            Observation::Up { .. } | Observation::Settled { .. } | Observation::Readable { .. } => {
+            }
+            // A suspended host causes this. It is not a protocol violation.
+            Observation::Fault {
+                error: LinkError::HandshakeTimeout,
+                ..
+            } => {}
+            Observation::Fault { conn, side, error } => {
+                let told = alloc::format!(
+                    "side {side} of connection {conn} rejected input from an honest peer: {error}"
+                );
+                self.broken.push(told);
+            }
+        }
+    }
+
+    fn wrote(
+        &mut self,
+        (since, now): (Instant, Instant),
+        conn: usize,
+        side: usize,
+        note: FrameSummary,
+    ) {
+        if side == STATION {
+            if let FrameSummary::Progress {
+                id,
+                offset,
+                behind_ms: 0,
+            } = note
+                && let Some(hold) = self.lines[conn].asked.get(&id).copied()
+            {
+                let admitted = self.runs[self.holds[hold].run].admitted.len();
+                self.holds[hold].marks.push((offset, admitted));
+            }
+            return;
+        }
+        match note {
+            FrameSummary::Publish { fact, .. } => {
+                if let Some(made) = self.publications.get_mut(fact.number as usize) {
+                    made.fact = Some(fact);
+                }
+            }
+            FrameSummary::Subscribe { id, filter, .. } => {
+                let ConnectionRecord {
+                    client_run, run, ..
+                } = self.lines[conn];
+                let late = self.ended_while_blocked(conn, since, filter);
+                let upstream = late.unwrap_or_else(|| self.upstream_for(client_run, filter));
+                self.lines[conn].asked.insert(id, self.holds.len());
+                self.holds.push(HeldSubscription {
+                    upstream,
+                    run,
+                    from: None,
+                    to: None,
+                    accepted: None,
+                    left: None,
+                    known: TimeBounds::at(now),
+                    until: 0,
+                    arrived: Vec::new(),
+                    skipped: 0,
+                    resumed: false,
+                    marks: Vec::new(),
+                    read: 0,
+                });
+            }
+            FrameSummary::Unsubscribe { id } => {
+                let Some(hold) = self.lines[conn].asked.get(&id).copied() else {
+                    return;
+                };
+                match self.replaced(conn, since, hold) {
+                    Some(before) => self.holds[hold].upstream = before,
+                    // The client unsubscribes by itself when a stream lags out.
+                    None => self.lagged_out(now, self.holds[hold].upstream),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn station_received(&mut self, now: Instant, wall: WallMs, conn: usize, note: FrameSummary) {
+        match note {
+            FrameSummary::Publish { id, fact } => {
+                let expected = self.publish(now, wall, self.lines[conn].run, fact);
+                self.lines[conn]
+                    .published
+                    .insert(id, (fact.number, expected));
+            }
+            FrameSummary::Subscribe { id, .. } => {
+                if let Some(hold) = self.lines[conn].asked.get(&id).copied() {
+                    let run = self.holds[hold].run;
+                    self.holds[hold].from = Some((now, self.runs[run].admitted.len()));
+                }
+            }
+            FrameSummary::Unsubscribe { id } => {
+                if let Some(hold) = self.lines[conn].asked.get(&id).copied() {
+                    self.dropped(now, hold);
+                }
+            }
+            FrameSummary::Goodbye(_) => self.ended(now, conn, STATION, CloseReason::Normal),
+            _ => {}
+        }
+    }
+
+    fn publish(&mut self, now: Instant, wall: WallMs, run: usize, fact: Fact) -> Expected {
+        let number = fact.number as usize;
+        let run = &mut self.runs[run];
+        if run.draining {
+            return Expected::Draining;
+        }
+        if run.known.len() <= number {
+            run.known.resize(number + 1, false);
+        }
+        let live = crate::wire::freshness(fact.published_at, fact.expires_at, wall).is_ok();
+        match (run.known[number], live) {
+            (true, true) => return Expected::Admitted,
+            (true, false) => return Expected::Expired,
+            (false, false) => return Expected::OutOfDate,
+            (false, true) => {}
+        }
+        run.known[number] = true;
+        run.admitted.push((fact.number, now));
+        Expected::Admitted
+    }
+
+    fn client_received(
+        &mut self,
+        moment: Moment,
+        conn: usize,
+        written: Instant,
+        note: FrameSummary,
+    ) {
+        let now = moment.true_time;
+        let line = &mut self.lines[conn];
+        let client_run = line.client_run;
+        line.transit.on_frame(moment);
+        let said = line.transit.send_time(moment, written);
+        if let FrameSummary::Progress { .. }
+        | FrameSummary::Skipped { .. }
+        | FrameSummary::Subscribed { .. } = note
+        {
+            let late = said.high.saturating_since(written).as_micros() as u64;
+            let latest = &mut self.client_runs[client_run].transit;
+            *latest = late.max(*latest);
+        }
+        let hold = |id| line.asked.get(&id).copied();
+        match note {
+            FrameSummary::Handshake => {
+                line.established = now;
+                line.transit.on_handshake(moment);
+            }
+            FrameSummary::Pong(nonce) => line.transit.on_pong(moment, nonce),
+            FrameSummary::Published { id, reason, .. } => self.answered(conn, id, reason),
+            FrameSummary::Goodbye(reason) => self.ended(now, conn, CLIENT, reason),
+            FrameSummary::Subscribed { id, resume, offset } => {
+                if let Some(hold) = hold(id) {
+                    if matches!(resume, ResumeOutcome::Resumed { .. }) {
+                        self.resumed(hold, offset);
+                    }
+                    self.accepted(now, said, hold);
+                }
+            }
+            FrameSummary::Refused { id, reason } => {
+                if let Some(hold) = hold(id) {
+                    self.refused(now, hold, reason);
+                }
+            }
+            FrameSummary::Event { id, fact, .. } => {
+                if let Some(hold) = hold(id) {
+                    self.event(now, client_run, hold, fact);
+                }
+            }
+            FrameSummary::Progress {
+                id,
+                behind_ms,
+                offset,
+            } => {
+                if let Some(hold) = hold(id).map(|hold| &mut self.holds[hold])
+                    && hold.is_carrier()
+                {
+                    let marks = hold.marks.iter().filter(|(of, _)| *of <= offset);
+                    let read = marks.map(|(_, read)| *read).max();
+                    hold.read = hold.read.max(read.unwrap_or(0));
+                    hold.reads(said.before(behind_ms), offset >= hold.until);
+                }
+            }
+            FrameSummary::Skipped { id, count, .. } => {
+                // The oracle sees a stream end before the remaining frames of the same instant.
+                if let Some(hold) = hold(id).map(|hold| &mut self.holds[hold])
+                    && hold.accepted.is_some()
+                    && hold.left.is_none_or(|left| left == now)
+                {
+                    hold.skipped += count;
+                    self.upstreams[hold.upstream]
+                        .skips
+                        .push((self.order, count));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn answered(&mut self, conn: usize, id: u64, reason: Option<PublishRefusal>) {
+        let Some((number, expected)) = self.lines[conn].published.get(&id).copied() else {
+            return;
+        };
+        let right = match reason {
+            None => matches!(expected, Expected::Admitted | Expected::Expired),
+            Some(PublishRefusal::Expired | PublishRefusal::NotYetValid) => {
+                matches!(expected, Expected::OutOfDate | Expected::Expired)
+            }
+            Some(PublishRefusal::Draining) => expected == Expected::Draining,
+            Some(_) => false,
+        };
+        if !right {
+            let told =
+                alloc::format!("publication {number} was answered {reason:?}, not {expected:?}");
+            self.broken.push(told);
+        }
+    }
+
+    /// Extends a resumed subscription back to the position that its client had reached.
+    fn resumed(&mut self, index: usize, until: u64) {
+        let (upstream, run) = (self.holds[index].upstream, self.holds[index].run);
+        let admitted = &self.runs[run].admitted;
+        let earlier = self.holds[..index].iter();
+        let earlier = earlier.filter(|hold| (hold.upstream, hold.run) == (upstream, run));
+        let (mut start, mut known) = (None, None);
+        for hold in earlier.filter(|hold| hold.accepted.is_some()) {
+            known = Some(hold.known);
+            let arrived = hold.arrived.iter().filter_map(|(number, _)| {
+                let place = admitted.iter().position(|(of, _)| of == number);
+                place.map(|place| place + 1)
+            });
+            let from = hold.from.map_or(0, |(_, from)| from);
+            let read = arrived.max().unwrap_or(0).max(hold.read).max(from);
+            start = start.max(Some(read));
+        }
+        // A commit can date from any time in the earlier run.
+        let committed = self.earlier_holds(upstream).filter(|hold| hold.run == run);
+        let committed = committed.filter_map(|hold| hold.from.map(|(_, from)| from));
+        let start = start.or_else(|| committed.min());
+        let hold = &mut self.holds[index];
+        (hold.resumed, hold.until) = (true, until);
+        hold.known = known.unwrap_or(hold.known);
+        if let (Some(start), Some((_, from))) = (start, &mut hold.from) {
+            *from = (*from).min(start);
+        }
+    }
+
+    fn accepted(&mut self, now: Instant, said: TimeBounds, index: usize) {
+        let hold = &mut self.holds[index];
+        let upstream = &mut self.upstreams[hold.upstream];
+        if upstream.ended.is_some() || hold.accepted.is_some() || hold.left.is_some() {
+            return;
+        }
+        hold.accepted = Some(now);
+        let resumed = hold.resumed;
+        hold.reads(said, !resumed);
+        upstream.carriers.push(index);
+        if let Some(outage) = upstream.outages.last_mut()
+            && outage.ended.is_none()
+        {
+            outage.ended = Some(now);
+            outage.order.1 = Some(self.order);
+        }
+    }
+
+    fn refused(&mut self, now: Instant, index: usize, reason: SubscribeRefusal) {
+        self.dropped(now, index);
+        let hold = &mut self.holds[index];
+        if hold.accepted.is_none() {
+            hold.from = None;
+        }
+        let upstream = &mut self.upstreams[hold.upstream];
+        if upstream.ended.is_none() && hold.left.is_none() {
+            upstream.refusals.push((self.order, reason));
+        }
+        self.left(now, index, CloseReason::Refused);
+    }
+
+    /// Records that the station removed a subscription.
+    fn dropped(&mut self, now: Instant, index: usize) {
+        let hold = &mut self.holds[index];
+        let admitted = self.runs[hold.run].admitted.len();
+        hold.to.get_or_insert((now, admitted));
+    }
+
+    /// Records that the client no longer counts a station as a carrier.
+    fn left(&mut self, now: Instant, index: usize, reason: CloseReason) {
+        let hold = &mut self.holds[index];
+        if hold.left.is_some() {
+            return;
+        }
+        hold.left = Some(now);
+        let upstream = &mut self.upstreams[hold.upstream];
+        let before = upstream.carriers.len();
+        upstream.carriers.retain(|other| *other != index);
+        if upstream.carriers.len() == before {
+            return;
+        }
+        if upstream.carriers.is_empty() {
+            upstream.outages.push(Outage {
+                began: now,
+                ended: None,
+                order: (self.order, None),
+                reason,
+            });
+        }
+    }
+
+    fn event(&mut self, now: Instant, client_run: usize, index: usize, fact: Fact) {
+        let hold = &mut self.holds[index];
+        if !hold.is_carrier() {
+            return;
+        }
+        hold.arrived.push((fact.number, now));
+        let arrivals = &mut self.client_runs[client_run].arrivals;
+        if arrivals.contains_key(&fact.number) {
+            self.copies += 1;
+            return;
+        }
+        if let Some((last, _)) = arrivals.last_key_value()
+            && *last > fact.number
+        {
+            self.reordered += 1;
+        }
+        arrivals.insert(fact.number, now);
+    }
+
+    fn ended(&mut self, now: Instant, conn: usize, side: usize, reason: CloseReason) {
+        if self.lines.get(conn).is_none_or(|line| line.ended[side]) {
+            return;
+        }
+        self.lines[conn].ended[side] = true;
+        let holds: Vec<usize> = self.lines[conn].asked.values().copied().collect();
+        for hold in holds {
+            match side {
+                CLIENT => self.left(now, hold, reason),
+                _ => self.dropped(now, hold),
+            }
+        }
+    }
+}
