@@ -32,6 +32,7 @@ mod plan;
 mod report;
 mod run;
 mod sabotage;
+mod scripted;
 mod shrink;
 mod spawn;
 mod timing_bounds;
@@ -45,6 +46,7 @@ pub use self::net::{Net, START, entropy};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
 pub use self::sabotage::Sabotage;
+pub use self::scripted::{FrameKind, Script, ScriptedStation};
 pub use self::shrink::{Shrunk, shrink};
 use crate::crypto::{Profile, SignError, Signer};
 

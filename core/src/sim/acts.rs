@@ -534,7 +534,7 @@ impl Run {
             let report = match &self.net.hosts[index].kind {
                 Some(Kind::Client(client)) => client.memory(),
                 Some(Kind::Station(station)) => station.memory(),
-                None => continue,
+                Some(Kind::Scripted(_)) | None => continue,
             };
             let report = self.net.saboteur.report(report);
             self.check_memory(index, &report, at_rest);

@@ -20,6 +20,7 @@ use super::hash::Hash;
 use super::lookups::Lookups;
 use super::plan::Topics;
 use super::sabotage::Saboteur;
+use super::scripted::ScriptedStation;
 use super::timing_bounds::Moment;
 use crate::code::CloseReason;
 use crate::crypto::Profile;
@@ -216,12 +217,23 @@ impl Net {
     /// # Panics
     /// If the configuration is invalid.
     pub fn station(&mut self, config: StationConfig) -> usize {
-        let index = self.stations.len();
-        let host = self.hosts.len();
-        self.hosts.push(Host::new(Vec::new()));
-        self.stations.push(host);
+        let index = self.add_station_host(None);
         self.start_station(index, config, 0);
         index
+    }
+
+    /// Adds a scripted station and returns its index among all stations.
+    pub fn scripted_station(&mut self, station: ScriptedStation) -> usize {
+        self.add_station_host(Some(Kind::Scripted(Box::new(station))))
+    }
+
+    fn add_station_host(&mut self, kind: Option<Kind>) -> usize {
+        self.stations.push(self.hosts.len());
+        self.hosts.push(Host {
+            kind,
+            ..Host::new(Vec::new())
+        });
+        self.stations.len() - 1
     }
 
     /// Starts a station that is not running.
@@ -331,10 +343,7 @@ impl Net {
     /// # Panics
     /// If the client is not running.
     pub fn at(&mut self, client: usize) -> &mut Client {
-        let host = &mut self.hosts[self.clients[client]];
-        host.dirty = true;
-        host.inputs += 1;
-        match &mut host.kind {
+        match self.call(self.clients[client]) {
             Some(Kind::Client(client)) => client,
             _ => panic!("the client is not running"),
         }
@@ -345,13 +354,30 @@ impl Net {
     /// # Panics
     /// If the station was killed.
     pub fn at_station(&mut self, station: usize) -> &mut Station {
-        let host = &mut self.hosts[self.stations[station]];
-        host.dirty = true;
-        host.inputs += 1;
-        match &mut host.kind {
+        match self.call(self.stations[station]) {
+            Some(Kind::Scripted(scripted)) => scripted.station(),
             Some(Kind::Station(station)) => station,
             _ => panic!("the station is not running"),
         }
+    }
+
+    /// Returns a scripted station, to change its script or restart it.
+    ///
+    /// # Panics
+    /// If the station was killed or is not scripted.
+    pub fn at_scripted(&mut self, station: usize) -> &mut ScriptedStation {
+        match self.call(self.stations[station]) {
+            Some(Kind::Scripted(scripted)) => scripted,
+            _ => panic!("the station is not a running scripted station"),
+        }
+    }
+
+    /// Returns a host's machine for a call that may queue actions.
+    fn call(&mut self, host: usize) -> Option<&mut Kind> {
+        let host = &mut self.hosts[host];
+        host.dirty = true;
+        host.inputs += 1;
+        host.kind.as_mut()
     }
 
     /// Kills a station without sending `goodbye`.

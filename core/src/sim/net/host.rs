@@ -8,6 +8,7 @@ use core::cmp::Reverse;
 use super::{EventKind, Net, Observation};
 use crate::link::connection::PROMPT;
 use crate::pump::Machine;
+use crate::sim::ScriptedStation;
 use crate::sim::clock::Clock;
 use crate::sim::connection::STATION;
 use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};
@@ -17,6 +18,7 @@ use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJo
 pub(in crate::sim) enum Kind {
     Client(Box<Client>),
     Station(Box<Station>),
+    Scripted(Box<ScriptedStation>),
 }
 
 /// A machine with its clocks and pending signature checks.
@@ -68,6 +70,7 @@ impl Host {
         match self.kind.as_mut()? {
             Kind::Client(client) => Some(&mut **client),
             Kind::Station(station) => Some(&mut **station),
+            Kind::Scripted(station) => Some(&mut **station),
         }
     }
 
@@ -75,6 +78,7 @@ impl Host {
         let mono = match self.kind.as_ref()? {
             Kind::Client(client) => client.poll_timeout(),
             Kind::Station(station) => station.poll_timeout(),
+            Kind::Scripted(station) => station.poll_timeout(),
         };
         Some(self.clock.true_time(mono?))
     }

@@ -161,10 +161,8 @@ impl Net {
         }
         let (here, there) = (self.now_of(hosts[CLIENT]), self.now_of(hosts[STATION]));
         let open = awake[STATION] && !model.partitioned && !model.refuses;
-        let accepted = match (&mut self.hosts[hosts[STATION]].kind, open) {
-            (Some(Kind::Station(station)), true) => station.handle_link(there, up(None)).ok(),
-            _ => None,
-        };
+        let listener = self.hosts[hosts[STATION]].machine().filter(|_| open);
+        let accepted = listener.and_then(|station| station.handle_link(there, up(None)).ok());
         let dialler = &mut self.hosts[hosts[CLIENT]];
         dialler.dirty = true;
         dialler.inputs += 1;

@@ -1,8 +1,6 @@
 //! Seeds that cover rare cases, each with the fingerprint of its scenario. If a fingerprint
 //! changes, replace the row with a seed that covers the same case.
 
-#![cfg(feature = "sim")]
-
 use tidings::sim::{Options, drawn, run};
 
 const SEEDS: &[(u64, u64, &str)] = &[

@@ -1,6 +1,10 @@
 //! Tests of the simulator. Each checker detects an injected bug, runs are deterministic, and a
 //! range of seeds passes.
 
+mod regressions;
+mod rig;
+mod scripted;
+
 use tidings::sim::{Habit, Options, Outcomes, Sabotage, run, shrink};
 
 /// An injected bug must be detected within this many seeds.
