@@ -16,8 +16,8 @@ use crate::code::{
 };
 use crate::crypto::{Profile, PublicKey};
 use crate::diagnostic::Diagnostic;
-use crate::inbound::sources::SourceAnswer;
-use crate::keyring::{AnswerReader, KeyPeriod, KeysFault, MOST_PERIODS, Which};
+use crate::inbound::verdicts::SourceAnswer;
+use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
 use crate::request::Token;
 use crate::time::Instant;
 use crate::wire::{Object, object::PUBLICATION_LABEL};
@@ -165,7 +165,7 @@ pub struct KeyQuestion {
     /// The group's prefix; its second segment names the organisation that gives the keys out.
     pub prefix: String,
     /// Which key period.
-    pub which: Which,
+    pub which: KeySelector,
     /// What this node was given to be let in with.
     pub token: Option<Token>,
 }

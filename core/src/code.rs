@@ -3,9 +3,12 @@
 //! Decides: number, text, meaning and advice of each code. Leaves to others: when each is said. Believes: no clock. Bounded by: the
 //! tables themselves. A test holds them against `vectors/codes.json`, which is made from WIRE.md.
 
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use crate::deprecated::Explained;
+
 /// One line of a table: what `tidings explain` shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Explained {
+pub struct CodeInfo {
     /// Which set it belongs to, as the Rust type is called.
     pub set: &'static str,
     /// Its number, never reused.
@@ -47,8 +50,8 @@ macro_rules! closed_set {
             }
 
             /// Number, text, meaning and advice.
-            pub const fn explain(self) -> Explained {
-                match self { $(Self::$variant => Explained {
+            pub const fn explain(self) -> CodeInfo {
+                match self { $(Self::$variant => CodeInfo {
                     set: stringify!($name), number: $number, text: $text, means: $means, advice: $advice,
                 },)+ }
             }
@@ -293,7 +296,7 @@ closed_set! {
 }
 
 /// Every code of every set: what `tidings explain CODE` searches.
-pub fn all() -> impl Iterator<Item = Explained> {
+pub fn all() -> impl Iterator<Item = CodeInfo> {
     core::iter::empty()
         .chain(CloseReason::ALL.iter().map(|code| code.explain()))
         .chain(HandshakeRefusal::ALL.iter().map(|code| code.explain()))

@@ -7,16 +7,22 @@ mod keys;
 mod profile;
 mod seal;
 #[cfg(feature = "aes-gcm")]
-mod seal1;
+mod seal_aes_gcm;
 mod subkeys;
 mod verify;
 
 pub use keys::{KeyError, PublicKey, SecretKey, SignError, Signer};
 pub use profile::Profile;
-pub use seal::{OpenError, PeriodKey, Place, SEAL_SCHEME, SEAL_TAG, Seal, SealError, Subkey};
+pub use seal::{OpenError, PeriodKey, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey};
 #[cfg(feature = "aes-gcm")]
-pub use seal1::{SEAL_SCHEME_1, Subkey1};
+pub use seal_aes_gcm::{AesSubkey, SEAL_SCHEME_1};
 pub use subkeys::{SubkeyCache, SubkeySlot};
+
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use crate::deprecated::Place;
+#[cfg(feature = "aes-gcm")]
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use crate::deprecated::Subkey1;
 
 /// What separates a label from what follows it.
 pub(crate) const SEPARATOR: &[u8] = &[0];

@@ -106,3 +106,21 @@ pub(crate) mod table {
     #[deprecated(note = "renamed to `collections::HashIndex`")]
     pub type Numbers = crate::collections::HashIndex;
 }
+
+#[cfg(feature = "alloc")]
+#[deprecated(note = "renamed to `SequenceId`")]
+pub type Numbering = crate::SequenceId;
+#[deprecated(note = "renamed to `CodeInfo`")]
+pub type Explained = crate::code::CodeInfo;
+#[deprecated(note = "renamed to `TopicName`")]
+pub type Name<'a> = crate::topic::TopicName<'a>;
+#[deprecated(note = "renamed to `SealContext`")]
+pub type Place<'a> = crate::crypto::SealContext<'a>;
+#[cfg(feature = "aes-gcm")]
+#[deprecated(note = "renamed to `AesSubkey`")]
+pub type Subkey1 = crate::crypto::AesSubkey;
+#[deprecated(note = "renamed to `RequestSlot`")]
+pub type PullSlot = crate::keyring::RequestSlot;
+
+pub use crate::keyring::{KeyLookup as Lookup, KeySelector as Which};
+pub use crate::wire::FrameSplit as Split;

@@ -20,7 +20,21 @@ macro_rules! bytes_id {
                 Self(bytes)
             }
 
-            /// Its bytes.
+            /// Parses hex digits in either case. Use this for ids that people type.
+            ///
+            /// [`FromStr`] accepts only the canonical lower-case form (WIRE.md section 4).
+            ///
+            /// # Errors
+            /// `text` has the wrong length or contains a character that is not a hex digit.
+            pub fn from_hex(text: &str) -> Result<Self, BadHex> {
+                let mut bytes = [0; $len];
+                match base16ct::mixed::decode(text, &mut bytes) {
+                    Ok(decoded) if decoded.len() == $len => Ok(Self(bytes)),
+                    _ => Err(BadHex),
+                }
+            }
+
+            /// Returns the bytes of the id.
             pub const fn as_bytes(&self) -> &[u8; $len] {
                 &self.0
             }
@@ -28,7 +42,7 @@ macro_rules! bytes_id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                write!(f, "{:x}", base16ct::HexDisplay(&self.0))
             }
         }
 
@@ -42,9 +56,10 @@ macro_rules! bytes_id {
             type Err = BadHex;
 
             fn from_str(text: &str) -> Result<Self, BadHex> {
-                let mut bytes = [0; $len];
-                read_hex(text, &mut bytes)?;
-                Ok(Self(bytes))
+                if text.bytes().any(|digit| digit.is_ascii_uppercase()) {
+                    return Err(BadHex);
+                }
+                Self::from_hex(text)
             }
         }
     };
@@ -68,22 +83,6 @@ impl fmt::Display for BadHex {
 
 impl core::error::Error for BadHex {}
 
-fn read_hex(text: &str, out: &mut [u8]) -> Result<(), BadHex> {
-    let digits = text.as_bytes();
-    if digits.len() != out.len() * 2 {
-        return Err(BadHex);
-    }
-    let value = |digit: u8| match digit {
-        b'0'..=b'9' => Ok(digit - b'0'),
-        b'a'..=b'f' => Ok(digit - b'a' + 10),
-        _ => Err(BadHex),
-    };
-    for (byte, pair) in out.iter_mut().zip(digits.chunks_exact(2)) {
-        *byte = value(pair[0])? * 16 + value(pair[1])?;
-    }
-    Ok(())
-}
-
 impl RealmId {
     /// Whether a realm may be called so: 1 to 255 bytes.
     pub const fn is_name(name: &str) -> bool {
@@ -94,6 +93,14 @@ impl RealmId {
     /// other, and nobody to share it with.
     pub fn of_name(name: &str) -> Self {
         Self(Sha256::digest(name.as_bytes()).into())
+    }
+
+    /// Returns the realm named by the first segment of a topic or filter.
+    ///
+    /// Returns `None` if that segment is empty, exceeds 255 bytes or contains a wildcard.
+    pub fn of_topic(topic: &str) -> Option<Self> {
+        let name = topic.split('/').next()?;
+        (Self::is_name(name) && !crate::topic::has_wildcard(name)).then(|| Self::of_name(name))
     }
 }
 
@@ -200,5 +207,34 @@ impl AskId {
         };
         let index = self.index & ((1 << Self::KIND) - 1);
         (kind, index, self.generation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn from_hex_accepts_either_case_and_from_str_only_lower_case() {
+        let id = RunId::new([0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef]);
+        assert_eq!("0123456789abcdef".parse(), Ok(id));
+        for text in ["0123456789ABCDEF", "0123456789aBcDeF"] {
+            assert_eq!(RunId::from_hex(text), Ok(id));
+            assert_eq!(text.parse::<RunId>(), Err(BadHex));
+        }
+        for end in ["", "e", "eg", "é", "ef00"] {
+            let text = ["0123456789abcd", end].concat();
+            assert_eq!(RunId::from_hex(&text), Err(BadHex), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_first_segment_names_the_realm() {
+        for topic in ["demo", "demo/a/b", "demo/**"] {
+            assert_eq!(RealmId::of_topic(topic), Some(RealmId::of_name("demo")));
+        }
+        for topic in ["", "/a", "*/a", "**", &"a".repeat(256)] {
+            assert_eq!(RealmId::of_topic(topic), None, "{topic}");
+        }
     }
 }

@@ -8,26 +8,30 @@
 //! stays.
 
 mod answer;
-mod payload;
+mod codec;
 mod periods;
-mod pulls;
-mod times;
+mod requests;
+mod schedule;
 
 use core::fmt;
 
 pub use self::answer::{
-    ACCEPT_MS, KeyPeriod, KeysFault, MAX_ROTATION_MS, MIN_ROTATION_MS, MOST_PERIODS, Which,
+    ACCEPT_MS, KeyPeriod, KeySelector, KeysFault, MAX_ROTATION_MS, MIN_ROTATION_MS, MOST_PERIODS,
     check_keys,
 };
-pub use self::payload::{AnswerReader, read_question, write_answer, write_question};
+pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
 use self::periods::{Found, Merged, Periods};
-use self::pulls::{Known, Pulls};
-pub use self::pulls::{PULLS_PER_PUBLISHER, PullSlot, REMEMBERED};
-pub use self::times::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
+use self::requests::{KeyRequests, Known};
+pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
+pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
 use crate::NodeId;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey, SubkeyCache, SubkeySlot};
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use crate::deprecated::PullSlot;
+#[doc(hidden)]
+pub use crate::deprecated::{Lookup, Which};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs, soonest};
 
@@ -37,13 +41,13 @@ const DEFAULT_ROTATION_MS: u64 = 900_000;
 /// A keyring on the heap.
 #[cfg(feature = "alloc")]
 pub type HeapKeyring =
-    Keyring<alloc::vec::Vec<PeriodSlot>, alloc::vec::Vec<PullSlot>, alloc::vec::Vec<SubkeySlot>>;
+    Keyring<alloc::vec::Vec<PeriodSlot>, alloc::vec::Vec<RequestSlot>, alloc::vec::Vec<SubkeySlot>>;
 
 /// A question to whoever gives the keys of a group out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyAsk {
     /// Which key period.
-    pub which: Which,
+    pub which: KeySelector,
     /// When it is given up.
     pub deadline: Instant,
 }
@@ -52,7 +56,7 @@ pub struct KeyAsk {
 #[derive(Debug)]
 #[must_use]
 #[non_exhaustive]
-pub enum Lookup<'k> {
+pub enum KeyLookup<'k> {
     /// Under this key: its publisher's subkey, and the period's own, for what is sealed otherwise.
     Held {
         /// The publisher's subkey in that period.
@@ -104,27 +108,27 @@ pub struct KeyringStats {
 /// ```
 /// use tidings::code::SealPolicy;
 /// use tidings::crypto::SubkeySlot;
-/// use tidings::keyring::{KeyPeriod, Keyring, Lookup, PeriodSlot, PullSlot, Which};
+/// use tidings::keyring::{KeyPeriod, Keyring, KeyLookup, PeriodSlot, RequestSlot, KeySelector};
 /// use tidings::{Instant, NodeId, Now, Seed, WallMs};
 ///
 /// let periods = [const { PeriodSlot::EMPTY }; 8];
-/// let pulls = [PullSlot::EMPTY; 8];
+/// let pulls = [RequestSlot::EMPTY; 8];
 /// let subkeys = [const { SubkeySlot::EMPTY }; 16];
 /// let mut keyring = Keyring::new(periods, pulls, subkeys, Seed::new([7; 32]).fork("keyring"));
 /// let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
 /// keyring.join(now);
 /// let ask = keyring.poll_ask().unwrap();
-/// assert_eq!(ask.which, Which::Current);
+/// assert_eq!(ask.which, KeySelector::Current);
 /// let until = now.wall.as_millis() + 900_000;
 /// let period = KeyPeriod::new(*b"period 1", [3; 32], now.wall, WallMs::new(until));
 /// keyring.handle_keys(now, ask.which, SealPolicy::Required, &[period]).unwrap();
 /// let publisher = NodeId::new([1; 32]);
-/// assert!(matches!(keyring.lookup(now, b"period 1", &publisher), Lookup::Held { .. }));
+/// assert!(matches!(keyring.lookup(now, b"period 1", &publisher), KeyLookup::Held { .. }));
 /// assert!(keyring.sealing(now, &publisher).is_ok());
 /// ```
 pub struct Keyring<P, U, K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> {
     periods: Periods<P>,
-    pulls: Pulls<U>,
+    pulls: KeyRequests<U>,
     subkeys: SubkeyCache<K>,
     rng: Rng,
     joined: bool,
@@ -150,7 +154,7 @@ pub struct Keyring<P, U, K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> {
 impl<P, U, K> Keyring<P, U, K>
 where
     P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>,
-    U: AsRef<[PullSlot]> + AsMut<[PullSlot]>,
+    U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>,
     K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>,
 {
     /// A group that was not joined. A slot for each period that may be held: with the shortest rotation 72 of them are accepted at once, with
@@ -158,7 +162,7 @@ where
     pub fn new(periods: P, pulls: U, subkeys: K, mut rng: Rng) -> Self {
         Self {
             periods: Periods::new(periods),
-            pulls: Pulls::new(pulls),
+            pulls: KeyRequests::new(pulls),
             subkeys: SubkeyCache::new(subkeys, &mut rng),
             rng,
             joined: false,
@@ -230,29 +234,29 @@ where
 
     /// What a fact of this publisher, sealed under this period, is opened with.
     #[inline]
-    pub fn lookup(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> Lookup<'_> {
+    pub fn lookup(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
         let now = self.advance(now);
         // What is kept ends with its period, so that it alone has to be found.
         if let Some(at) = self.subkeys.find(id, publisher) {
             let (subkey, period) = self.subkeys.used(at);
             let period = self.periods.key(period);
-            return Lookup::Held { subkey, period };
+            return KeyLookup::Held { subkey, period };
         }
         self.lookup_period(now, id, publisher)
     }
 
     #[inline(never)]
-    fn lookup_period(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> Lookup<'_> {
+    fn lookup_period(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
         match self.periods.find(id) {
             Found::Held(at) => {
                 let period = self.periods.key(at);
                 let subkey = self.subkeys.subkey_in(period, at, publisher);
-                Lookup::Held { subkey, period }
+                KeyLookup::Held { subkey, period }
             }
-            Found::Over => Lookup::Unopened(UnopenedReason::PeriodExpired),
+            Found::Over => KeyLookup::Unopened(UnopenedReason::PeriodExpired),
             Found::Nothing => match self.absent(now.mono, id, publisher) {
-                Some(reason) => Lookup::Unopened(reason),
-                None => Lookup::Waiting,
+                Some(reason) => KeyLookup::Unopened(reason),
+                None => KeyLookup::Waiting,
             },
         }
     }
@@ -328,7 +332,7 @@ where
     pub fn handle_keys(
         &mut self,
         now: Now,
-        which: Which,
+        which: KeySelector,
         policy: SealPolicy,
         periods: &[KeyPeriod],
     ) -> Result<(), KeysFault> {
@@ -357,7 +361,7 @@ where
         }
         self.policy = self.policy.max(Some(policy));
         match which {
-            Which::Current => {
+            KeySelector::Current => {
                 self.rotation_ms = periods
                     .first()
                     .map_or(DEFAULT_ROTATION_MS, KeyPeriod::rotation_ms);
@@ -365,7 +369,7 @@ where
                 (self.failures, self.failed) = (0, None);
                 self.schedule(now);
             }
-            Which::One(id) => {
+            KeySelector::One(id) => {
                 self.pulls.give(&id);
             }
         }
@@ -380,7 +384,7 @@ where
     pub fn handle_refusal(
         &mut self,
         now: Now,
-        which: Which,
+        which: KeySelector,
         reason: UnopenedReason,
     ) -> Result<(), KeysFault> {
         let now = self.advance(now);
@@ -407,13 +411,13 @@ where
         if let (true, Some(deadline)) = (self.unasked, self.current) {
             self.unasked = false;
             return Some(KeyAsk {
-                which: Which::Current,
+                which: KeySelector::Current,
                 deadline,
             });
         }
         let (id, deadline) = self.pulls.poll()?;
         Some(KeyAsk {
-            which: Which::One(id),
+            which: KeySelector::One(id),
             deadline,
         })
     }
@@ -463,10 +467,10 @@ where
         self.periods.memory() + self.pulls.memory() + self.subkeys.memory()
     }
 
-    fn is_asked(&self, which: Which) -> bool {
+    fn is_asked(&self, which: KeySelector) -> bool {
         match which {
-            Which::Current => self.current.is_some(),
-            Which::One(id) => self.pulls.is_asked(&id),
+            KeySelector::Current => self.current.is_some(),
+            KeySelector::One(id) => self.pulls.is_asked(&id),
         }
     }
 
@@ -479,11 +483,11 @@ where
     }
 
     /// A question brought no key.
-    fn fail(&mut self, now: Instant, which: Which, reason: UnopenedReason) {
+    fn fail(&mut self, now: Instant, which: KeySelector, reason: UnopenedReason) {
         self.stats.failures += 1;
         match which {
-            Which::Current => self.fail_current(now, reason),
-            Which::One(id) => {
+            KeySelector::Current => self.fail_current(now, reason),
+            KeySelector::One(id) => {
                 self.pulls.fail(now, &id, reason);
             }
         }
@@ -502,7 +506,7 @@ where
         self.not_before = now.mono.saturating_add(wait);
         let draw = self.rng.next_u64();
         let at = self.periods.newest().map(|(issued_at, publish_until)| {
-            let at = times::repull_between(issued_at, publish_until, draw);
+            let at = schedule::repull_between(issued_at, publish_until, draw);
             u64::try_from(at.since(now.wall)).unwrap_or(0)
         });
         let at = now.mono.saturating_add_millis(at.unwrap_or(0));

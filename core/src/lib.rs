@@ -217,6 +217,9 @@ pub use collections::ring;
 #[cfg(feature = "alloc")]
 pub use delivery::Delivery;
 #[cfg(feature = "alloc")]
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use deprecated::Numbering;
+#[cfg(feature = "alloc")]
 pub use diagnostic::FaultCounts;
 pub use error::LinkError;
 #[cfg(feature = "alloc")]
@@ -231,7 +234,7 @@ pub use inbound::queue::OnFull;
 pub use limits::{ClientLimits, MemoryLine, MemoryReport, StationLimits};
 pub use link::Binding;
 #[cfg(feature = "alloc")]
-pub use notice::{Item, Notice, Numbering};
+pub use notice::{Item, Notice, SequenceId};
 #[cfg(feature = "alloc")]
 pub use request::{Group, Publish, Sources, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};

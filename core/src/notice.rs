@@ -5,6 +5,7 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
+use core::fmt;
 
 use crate::code::{
     CloseReason, DropReason, EndReason, GapReason, NoticeCode, SubscribeRefusal, UnopenedReason,
@@ -12,6 +13,9 @@ use crate::code::{
 use crate::delivery::Delivery;
 use crate::time::WallMs;
 use crate::{NodeId, action::StationRef};
+
+// Temporary, until the client and the simulator use the new name.
+pub(crate) use SequenceId as Numbering;
 
 /// The next thing in a stream.
 #[derive(Debug)]
@@ -27,7 +31,7 @@ const _: () = assert!(size_of::<Item>() <= 128);
 
 /// One publisher's numbering on one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Numbering {
+pub struct SequenceId {
     /// Who signed.
     pub publisher: NodeId,
     /// On which topic.
@@ -43,7 +47,7 @@ pub enum Notice {
     /// Another publication under a number that was taken; the second is not delivered.
     Conflict {
         /// Whose.
-        of: Numbering,
+        of: SequenceId,
         /// The lowest number of the episode.
         first: u64,
         /// The highest.
@@ -97,7 +101,7 @@ pub enum Notice {
         /// Notices given up.
         notices: u64,
         /// The first fact given up.
-        first: Option<Box<(Numbering, u64)>>,
+        first: Option<Box<(SequenceId, u64)>>,
         /// The earliest time of what was given up.
         from: WallMs,
         /// The latest.
@@ -106,7 +110,7 @@ pub enum Notice {
     /// That publisher began a new numbering, or one not heard before was heard.
     Restarted {
         /// The one that is new here.
-        of: Numbering,
+        of: SequenceId,
         /// Whether it is later than the one before.
         greater: bool,
     },
@@ -120,12 +124,12 @@ pub enum Notice {
     /// be missing.
     Resynced {
         /// Which.
-        of: Numbering,
+        of: SequenceId,
     },
     /// These numbers did not arrive in time. One that still comes is delivered late.
     Skipped {
         /// Whose.
-        of: Numbering,
+        of: SequenceId,
         /// The first missing number.
         first: u64,
         /// The last.
@@ -141,12 +145,12 @@ pub enum Notice {
     /// Two processes publish with one key.
     TwoCounters {
         /// The greater of the two numberings.
-        of: Numbering,
+        of: SequenceId,
     },
     /// A sealed fact that could not be opened. Said once for each.
     Unopened {
         /// Whose.
-        of: Numbering,
+        of: SequenceId,
         /// Its number.
         seq: u64,
         /// The key it is sealed under.
@@ -185,7 +189,7 @@ impl Notice {
     }
 
     /// Whose numbering it speaks of, if it speaks of one.
-    pub fn numbering(&self) -> Option<&Numbering> {
+    pub fn numbering(&self) -> Option<&SequenceId> {
         match self {
             Self::Conflict { of, .. }
             | Self::Restarted { of, .. }
@@ -207,5 +211,131 @@ impl Notice {
             Self::Interrupted { from, .. } => (*from, *from),
             _ => (WallMs::new(u64::MAX), WallMs::new(0)),
         }
+    }
+}
+
+/// Quotes and escapes the topic, which a peer chose.
+impl fmt::Display for SequenceId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "publisher {}, topic {:?}, epoch {}",
+            self.publisher, self.topic, self.epoch
+        )
+    }
+}
+
+/// One line for a log, starting with the notice's code. Text from peers is escaped.
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.code())?;
+        match self {
+            Self::Conflict {
+                first, last, count, ..
+            } => {
+                write!(
+                    f,
+                    "{count} not delivered, numbers reused in {first}..={last}"
+                )
+            }
+            Self::Dropped {
+                reason,
+                count,
+                publishers,
+                ..
+            } => {
+                write!(f, "{count} from {publishers} publisher(s) ({reason})")
+            }
+            Self::Ended { reason } => write!(f, "no more items follow ({reason})"),
+            Self::Gap { reason, count, .. } => match count {
+                Some(count) => write!(f, "up to {count} may be missing ({reason})"),
+                None => write!(f, "publications may be missing ({reason})"),
+            },
+            Self::Interrupted { reason, .. } => {
+                write!(f, "no station carries the subscription ({reason})")
+            }
+            Self::Lagged {
+                missed, notices, ..
+            } => {
+                write!(
+                    f,
+                    "the reader missed {missed} fact(s) and {notices} notice(s)"
+                )
+            }
+            Self::Restarted { greater: true, .. } => f.write_str("a new epoch began"),
+            Self::Restarted { greater: false, .. } => f.write_str("an older epoch appeared"),
+            Self::Resumed { recovered } => write!(f, "{recovered} recovered"),
+            Self::Resynced { .. } => f.write_str("earlier numbers may be missing"),
+            Self::Skipped { first, last, .. } => {
+                write!(f, "numbers {first}..={last} did not arrive in time")
+            }
+            Self::SubscriptionRefused { station, reason } => {
+                write!(f, "by station {} ({reason})", station.0)
+            }
+            Self::TwoCounters { .. } => f.write_str("two processes publish with one key"),
+            Self::Unopened { seq, reason, .. } => {
+                write!(f, "cannot decrypt number {seq} ({reason})")
+            }
+            Self::Warning { table, fill } => write!(f, "{table} is {fill} % full"),
+        }?;
+        if let Some(sequence) = self.numbering() {
+            write!(f, "; {sequence}")?;
+        }
+        let (from, to) = self.window();
+        match (from.as_millis(), to.as_millis()) {
+            (from, to) if from < to => write!(f, "; from {from} to {to} (Unix ms)"),
+            (from, to) if from == to => write!(f, "; at {from} (Unix ms)"),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::string::ToString;
+
+    use super::*;
+
+    #[test]
+    fn display_escapes_the_topic() {
+        let of = SequenceId {
+            publisher: NodeId::new([0xab; 32]),
+            topic: "é/\n\u{1b}[2J\u{202e}\"".into(),
+            epoch: 7,
+        };
+        let (id, topic) = ("ab".repeat(32), r#""é/\n\u{1b}[2J\u{202e}\"""#);
+        assert_eq!(
+            Notice::Skipped {
+                of,
+                first: 3,
+                last: 5
+            }
+            .to_string(),
+            format!(
+                "skipped: numbers 3..=5 did not arrive in time; \
+                 publisher {id}, topic {topic}, epoch 7"
+            )
+        );
+    }
+
+    #[test]
+    fn display_includes_the_reason_and_the_window() {
+        let (from, to) = (WallMs::new(10), WallMs::new(20));
+        let gap = Notice::Gap {
+            from,
+            to,
+            reason: GapReason::Expired,
+            count: Some(4),
+        };
+        assert_eq!(
+            gap.to_string(),
+            "gap: up to 4 may be missing (expired); from 10 to 20 (Unix ms)"
+        );
+        let reason = CloseReason::Io;
+        assert_eq!(
+            Notice::Interrupted { from, reason }.to_string(),
+            "interrupted: no station carries the subscription (io); at 10 (Unix ms)"
+        );
     }
 }

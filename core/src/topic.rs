@@ -8,6 +8,9 @@ pub(crate) mod filter_trie;
 
 use core::fmt;
 
+#[allow(deprecated, reason = "keeps the old path working")]
+pub use crate::deprecated::Name;
+
 /// The longest topic or filter in bytes.
 pub const MAX_TOPIC_BYTES: usize = 512;
 
@@ -191,7 +194,7 @@ pub fn has_wildcard(filter: &str) -> bool {
     filter.contains('*')
 }
 
-/// One of the five segments of a [`Name`].
+/// One of the five segments of a [`TopicName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Segment {
@@ -275,7 +278,7 @@ impl fmt::Display for NameFault {
 
 impl core::error::Error for NameFault {}
 
-/// Who a [`Name`] belongs to.
+/// Who a [`TopicName`] belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Tier {
@@ -292,7 +295,7 @@ const ORG: &str = "_org";
 
 /// A topic of five segments, built or parsed; its `Display` is the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Name<'a> {
+pub struct TopicName<'a> {
     realm: &'a str,
     org: &'a str,
     app: &'a str,
@@ -301,7 +304,7 @@ pub struct Name<'a> {
     version: u32,
 }
 
-impl<'a> Name<'a> {
+impl<'a> TopicName<'a> {
     /// A fact of the whole realm.
     ///
     /// # Errors
@@ -520,7 +523,7 @@ impl<'a> Name<'a> {
     }
 }
 
-impl fmt::Display for Name<'_> {
+impl fmt::Display for TopicName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             realm,

@@ -7,8 +7,8 @@
 
 pub mod cbor;
 mod fields;
-mod frame;
 mod frames;
+mod framing;
 pub mod object;
 #[cfg(feature = "alloc")]
 mod payload;
@@ -16,14 +16,6 @@ mod payload;
 mod positions;
 mod publication;
 
-pub use frame::{
-    DEFAULT_MAX_FRAME, FrameFault, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME, PREFIX,
-    Split, next_frame,
-};
-#[cfg(feature = "alloc")]
-pub(crate) use frame::{EVENT_REST, EventStart, event_rest, whole_frame};
-#[cfg(feature = "alloc")]
-pub use frame::{begin_frame, end_frame, event_head, publish_head};
 #[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{
@@ -31,6 +23,14 @@ pub use frames::{
     MAX_DETAIL, Opener, Phase, Position, Progress, Publish, Published, Refused, ResumeOutcome,
     Role, Route, Skipped, Subscribe, Subscribed, VERSION, Via,
 };
+pub use framing::{
+    DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,
+    MIN_MAX_FRAME, PREFIX, next_frame,
+};
+#[cfg(feature = "alloc")]
+pub(crate) use framing::{EVENT_REST, EventStart, event_rest, whole_frame};
+#[cfg(feature = "alloc")]
+pub use framing::{begin_frame, end_frame, event_head, publish_head};
 pub use object::Object;
 #[cfg(feature = "alloc")]
 pub use payload::{
@@ -43,3 +43,6 @@ pub(crate) use publication::freshness;
 pub use publication::{
     Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Publication, SKEW_MS, Sealed,
 };
+
+#[doc(hidden)]
+pub use crate::deprecated::Split;

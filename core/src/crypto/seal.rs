@@ -113,7 +113,7 @@ impl fmt::Debug for PeriodKey {
 
 /// Where a sealed payload belongs: all that its ciphertext is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct SealContext<'a> {
     /// In which realm.
     pub realm: RealmId,
     /// On which topic, at most 512 bytes.
@@ -130,7 +130,7 @@ pub struct Place<'a> {
     pub key_id: [u8; 8],
 }
 
-impl Place<'_> {
+impl SealContext<'_> {
     /// Appends the associated data.
     pub fn encode_aad<S: Sink + ?Sized>(&self, out: &mut S) {
         let w = &mut Writer::new(out);
@@ -214,7 +214,7 @@ impl Subkey {
     /// [`SealError::TooLong`]; `text` is as it was.
     pub fn seal(
         &self,
-        place: &Place<'_>,
+        place: &SealContext<'_>,
         entropy: &[u8; 32],
         text: &mut [u8],
     ) -> Result<([u8; 12], [u8; SEAL_TAG]), SealError> {
@@ -238,7 +238,7 @@ impl Subkey {
     /// [`OpenError::TagInvalid`] unless exactly these bytes were sealed under this subkey for this place; `ct` is as it was.
     pub fn open<'t>(
         &self,
-        place: &Place<'_>,
+        place: &SealContext<'_>,
         nonce: &[u8; 12],
         ct: &'t mut [u8],
     ) -> Result<&'t mut [u8], OpenError> {
@@ -366,7 +366,7 @@ pub(super) fn open_detached<'t>(
 }
 
 /// The associated data of a place whose topic is not too long.
-fn aad<'b>(place: &Place<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
+fn aad<'b>(place: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
     if place.topic.len() > MAX_TOPIC_BYTES {
         return None;
     }

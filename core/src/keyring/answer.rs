@@ -21,7 +21,7 @@ pub const MOST_PERIODS: usize = 2;
 /// Which key period is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Which {
+pub enum KeySelector {
     /// What is sealed under now, and the next one if it is there already.
     Current,
     /// The one of this id.
@@ -128,10 +128,14 @@ impl core::error::Error for KeysFault {}
 ///
 /// # Errors
 /// The first rule that it breaks.
-pub fn check_keys(which: Which, periods: &[KeyPeriod], wall: WallMs) -> Result<(), KeysFault> {
+pub fn check_keys(
+    which: KeySelector,
+    periods: &[KeyPeriod],
+    wall: WallMs,
+) -> Result<(), KeysFault> {
     let most = match which {
-        Which::Current => MOST_PERIODS,
-        Which::One(_) => 1,
+        KeySelector::Current => MOST_PERIODS,
+        KeySelector::One(_) => 1,
     };
     let [first, next @ ..] = periods else {
         return Err(KeysFault::Count);
@@ -147,10 +151,10 @@ pub fn check_keys(which: Which, periods: &[KeyPeriod], wall: WallMs) -> Result<(
     }
     let latest = wall.saturating_add(SKEW_MS);
     let covers = match which {
-        Which::Current => {
+        KeySelector::Current => {
             first.issued_at <= latest && wall < first.publish_until.saturating_add(SKEW_MS)
         }
-        Which::One(id) => {
+        KeySelector::One(id) => {
             if *first.key.id() != id {
                 return Err(KeysFault::NotAsked);
             }

@@ -12,12 +12,12 @@ mod property;
 const R: u64 = DEFAULT_ROTATION_MS;
 const START: u64 = 1_790_000_000_000;
 
-type Small = Keyring<Vec<PeriodSlot>, Vec<PullSlot>, Vec<SubkeySlot>>;
+type Small = Keyring<Vec<PeriodSlot>, Vec<RequestSlot>, Vec<SubkeySlot>>;
 
 fn keyring(periods: usize, pulls: usize) -> Small {
     let periods = (0..periods).map(|_| PeriodSlot::EMPTY).collect();
     let subkeys = (0..8).map(|_| SubkeySlot::EMPTY).collect();
-    let pulls = vec![PullSlot::EMPTY; pulls];
+    let pulls = vec![RequestSlot::EMPTY; pulls];
     Keyring::new(periods, pulls, subkeys, Seed::new([5; 32]).fork("keyring"))
 }
 
@@ -41,7 +41,7 @@ fn period(n: u64) -> KeyPeriod {
     KeyPeriod::new(id(n), [n as u8 + 1; 32], WallMs::new(from), until)
 }
 
-fn asks(keyring: &mut Small) -> Vec<Which> {
+fn asks(keyring: &mut Small) -> Vec<KeySelector> {
     core::iter::from_fn(|| keyring.poll_ask())
         .map(|ask| ask.which)
         .collect()
@@ -51,22 +51,22 @@ fn asks(keyring: &mut Small) -> Vec<Which> {
 fn joined() -> Small {
     let mut keyring = keyring(16, 32);
     keyring.join(at(0));
-    assert_eq!(asks(&mut keyring), [Which::Current]);
+    assert_eq!(asks(&mut keyring), [KeySelector::Current]);
     give(&mut keyring, at(0), &[period(0)]);
     keyring
 }
 
 fn give(keyring: &mut Small, now: Now, periods: &[KeyPeriod]) {
     keyring
-        .handle_keys(now, Which::Current, SealPolicy::Preferred, periods)
+        .handle_keys(now, KeySelector::Current, SealPolicy::Preferred, periods)
         .expect("well formed");
 }
 
 fn opens(keyring: &mut Small, now: Now, n: u64) -> Result<(), Option<UnopenedReason>> {
     match keyring.lookup(now, &id(n), &who(1)) {
-        Lookup::Held { .. } => Ok(()),
-        Lookup::Waiting => Err(None),
-        Lookup::Unopened(reason) => Err(Some(reason)),
+        KeyLookup::Held { .. } => Ok(()),
+        KeyLookup::Waiting => Err(None),
+        KeyLookup::Unopened(reason) => Err(Some(reason)),
     }
 }
 
@@ -145,7 +145,7 @@ fn the_next_period_is_asked_for_in_the_last_third_at_an_instant_of_its_own() {
     keyring.handle_timeout(at(due - 1));
     assert_eq!(asks(&mut keyring), []);
     keyring.handle_timeout(at(due));
-    assert_eq!(asks(&mut keyring), [Which::Current]);
+    assert_eq!(asks(&mut keyring), [KeySelector::Current]);
     give(&mut keyring, at(due + 5), &[period(0), period(1)]);
     assert_eq!(seals(&mut keyring, at(R)), Ok(id(1)));
     assert_eq!(keyring.stats().pulls, 2, "event or no event");
@@ -177,8 +177,9 @@ fn br_60_a_question_that_fails_is_asked_again_later_and_later_and_nothing_is_sea
     let mut now = 0;
     let mut waits = Vec::new();
     for _ in 0..12 {
-        assert_eq!(asks(&mut keyring), [Which::Current]);
-        let refused = keyring.handle_refusal(at(now), Which::Current, UnopenedReason::NotAMember);
+        assert_eq!(asks(&mut keyring), [KeySelector::Current]);
+        let refused =
+            keyring.handle_refusal(at(now), KeySelector::Current, UnopenedReason::NotAMember);
         assert_eq!(refused, Ok(()));
         let failed = Err(NoKey::Failed(UnopenedReason::NotAMember));
         assert_eq!(
@@ -218,10 +219,10 @@ fn one_question_for_each_id_that_is_missed() {
     for publisher in 1..4 {
         keyring.want(at(1), &id(7), &who(publisher));
     }
-    assert_eq!(asks(&mut keyring), [Which::One(id(7))]);
+    assert_eq!(asks(&mut keyring), [KeySelector::One(id(7))]);
     assert_eq!(opens(&mut keyring, at(1), 7), Err(None));
     let missed = KeyPeriod::new(id(7), [7; 32], WallMs::new(START - R), WallMs::new(START));
-    let given = keyring.handle_keys(at(2), Which::One(id(7)), SealPolicy::Off, &[missed]);
+    let given = keyring.handle_keys(at(2), KeySelector::One(id(7)), SealPolicy::Off, &[missed]);
     assert_eq!(given, Ok(()));
     assert_eq!(opens(&mut keyring, at(2), 7), Ok(()));
 }
@@ -231,7 +232,10 @@ fn a_held_period_opens_and_seals_while_a_question_is_under_way() {
     let mut keyring = joined();
     keyring.want(at(R - 2), &id(7), &who(1));
     keyring.handle_timeout(at(R - 1));
-    assert_eq!(asks(&mut keyring), [Which::Current, Which::One(id(7))]);
+    assert_eq!(
+        asks(&mut keyring),
+        [KeySelector::Current, KeySelector::One(id(7))]
+    );
     assert_eq!(opens(&mut keyring, at(R - 1), 0), Ok(()));
     assert_eq!(seals(&mut keyring, at(R - 1)), Ok(id(0)));
 }
@@ -243,17 +247,17 @@ fn what_is_unknown_is_remembered_for_every_publisher_for_65_minutes() {
     keyring.want(at(1), &id(7), &who(1));
     asks(&mut keyring);
     keyring
-        .handle_refusal(at(2), Which::One(id(7)), unknown)
+        .handle_refusal(at(2), KeySelector::One(id(7)), unknown)
         .unwrap();
     let last = 2 + 65 * 60_000 - 1;
     for (now, publisher) in [(3, 1), (4, 2), (last, 3)] {
         keyring.want(at(now), &id(7), &who(publisher));
         let asked = asks(&mut keyring);
-        assert!(!asked.contains(&Which::One(id(7))), "{now}");
+        assert!(!asked.contains(&KeySelector::One(id(7))), "{now}");
         assert_eq!(opens(&mut keyring, at(now), 7), Err(Some(unknown)));
     }
     keyring.want(at(last + 1), &id(7), &who(2));
-    assert!(asks(&mut keyring).contains(&Which::One(id(7))));
+    assert!(asks(&mut keyring).contains(&KeySelector::One(id(7))));
 }
 
 #[test]
@@ -261,10 +265,10 @@ fn other_failures_are_not_remembered_but_count() {
     let mut keyring = joined();
     for _ in 0..3 {
         keyring.want(at(1), &id(7), &who(1));
-        assert_eq!(asks(&mut keyring), [Which::One(id(7))]);
+        assert_eq!(asks(&mut keyring), [KeySelector::One(id(7))]);
         let reason = UnopenedReason::MembershipUnknown;
         keyring
-            .handle_refusal(at(1), Which::One(id(7)), reason)
+            .handle_refusal(at(1), KeySelector::One(id(7)), reason)
             .unwrap();
         assert_eq!(opens(&mut keyring, at(1), 7), Err(Some(reason)));
     }
@@ -286,7 +290,7 @@ fn a_publisher_has_three_unknown_ids_asked_for_in_a_rotation() {
     keyring.want(at(20), &id(20), &who(2));
     assert_eq!(
         asks(&mut keyring),
-        [Which::One(id(20))],
+        [KeySelector::One(id(20))],
         "another has its own"
     );
     keyring.handle_timeout(at(10 + R));
@@ -294,7 +298,7 @@ fn a_publisher_has_three_unknown_ids_asked_for_in_a_rotation() {
     keyring.want(at(10 + R), &id(30), &who(1));
     assert_eq!(
         asks(&mut keyring),
-        [Which::One(id(30))],
+        [KeySelector::One(id(30))],
         "a later rotation allows it"
     );
 }
@@ -313,7 +317,7 @@ fn weak_point_1_what_is_remembered_of_unknown_ids_is_bounded() {
     // Once they were answered and their rotation is over there is room again.
     keyring.handle_timeout(at(PULL_PATIENCE.as_millis() as u64 + 2));
     keyring.want(at(R + 2), &id(5), &who(1));
-    assert!(asks(&mut keyring).contains(&Which::One(id(5))));
+    assert!(asks(&mut keyring).contains(&KeySelector::One(id(5))));
 }
 
 #[test]
@@ -323,10 +327,10 @@ fn weak_point_3_another_token_is_tried_at_once() {
     asks(&mut keyring);
     let refused = UnopenedReason::NotAuthorized;
     keyring
-        .handle_refusal(at(0), Which::Current, refused)
+        .handle_refusal(at(0), KeySelector::Current, refused)
         .unwrap();
     keyring.renew(at(1));
-    assert_eq!(asks(&mut keyring), [Which::Current]);
+    assert_eq!(asks(&mut keyring), [KeySelector::Current]);
     give(&mut keyring, at(2), &[period(0)]);
     keyring.renew(at(3));
     assert_eq!(asks(&mut keyring), [], "what works is not asked again");
@@ -338,12 +342,17 @@ fn weak_point_5_an_answer_by_id_holds_exactly_that_one() {
     keyring.want(at(1), &id(1), &who(1));
     asks(&mut keyring);
     let both = [period(1), period(2)];
-    let given = keyring.handle_keys(at(1), Which::One(id(1)), SealPolicy::Off, &both);
+    let given = keyring.handle_keys(at(1), KeySelector::One(id(1)), SealPolicy::Off, &both);
     assert_eq!(given, Err(KeysFault::Count));
     let failed = Err(Some(UnopenedReason::NoDistributor));
     assert_eq!((opens(&mut keyring, at(1), 1), keyring.len()), (failed, 1));
     keyring.want(at(2), &id(1), &who(1));
-    let other = keyring.handle_keys(at(2), Which::One(id(1)), SealPolicy::Off, &[period(0)]);
+    let other = keyring.handle_keys(
+        at(2),
+        KeySelector::One(id(1)),
+        SealPolicy::Off,
+        &[period(0)],
+    );
     assert_eq!(other, Err(KeysFault::NotAsked));
 }
 
@@ -381,7 +390,7 @@ fn an_answer_that_breaks_a_rule_is_refused_whole() {
     for (n, (periods, fault)) in cases.iter().enumerate() {
         let mut keyring = keyring(4, 4);
         keyring.join(at(0));
-        let given = keyring.handle_keys(at(0), Which::Current, SealPolicy::Off, periods);
+        let given = keyring.handle_keys(at(0), KeySelector::Current, SealPolicy::Off, periods);
         assert_eq!(given, Err(*fault), "{n}");
         let failed = NoKey::Failed(UnopenedReason::NoDistributor);
         assert_eq!(seals(&mut keyring, at(0)), Err(failed), "{n}");
@@ -390,7 +399,8 @@ fn an_answer_that_breaks_a_rule_is_refused_whole() {
     for (now, good) in [(R + SKEW_MS - 1, true), (R + SKEW_MS, false)] {
         let mut keyring = keyring(4, 4);
         keyring.join(at(now));
-        let given = keyring.handle_keys(at(now), Which::Current, SealPolicy::Off, &[period(0)]);
+        let given =
+            keyring.handle_keys(at(now), KeySelector::Current, SealPolicy::Off, &[period(0)]);
         assert_eq!(given.is_ok(), good, "{now}");
     }
 }
@@ -408,7 +418,7 @@ fn what_is_held_stays_as_it_is_when_an_answer_contradicts_it() {
 
 fn subkey_bytes(keyring: &mut Small, now: Now, n: u64) -> &[u8; 32] {
     match keyring.lookup(now, &id(n), &who(1)) {
-        Lookup::Held { subkey, .. } => subkey.bytes(),
+        KeyLookup::Held { subkey, .. } => subkey.bytes(),
         other => panic!("{other:?}"),
     }
 }
@@ -427,7 +437,7 @@ fn the_policy_is_never_loosened() {
         keyring.handle_timeout(at(now));
         let n = now / R;
         keyring
-            .handle_keys(at(now), Which::Current, given, &[period(n)])
+            .handle_keys(at(now), KeySelector::Current, given, &[period(n)])
             .unwrap();
         assert_eq!(keyring.policy(), Some(wanted));
     }
@@ -438,19 +448,19 @@ fn while_the_first_answer_is_waited_for_an_id_waits_for_it_and_is_asked_for_afte
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     keyring.want(at(0), &id(0), &who(1));
-    assert_eq!(asks(&mut keyring), [Which::Current]);
+    assert_eq!(asks(&mut keyring), [KeySelector::Current]);
     assert_eq!(opens(&mut keyring, at(0), 0), Err(None));
     assert_eq!(opens(&mut keyring, at(0), 7), Err(None));
     give(&mut keyring, at(1), &[period(0)]);
     assert_eq!(opens(&mut keyring, at(1), 0), Ok(()));
     assert_eq!(opens(&mut keyring, at(1), 7), Err(None));
-    assert_eq!(asks(&mut keyring), [Which::One(id(7))]);
+    assert_eq!(asks(&mut keyring), [KeySelector::One(id(7))]);
     // A first answer that fails is the answer for all that wait.
     let mut keyring = self::keyring(4, 4);
     keyring.join(at(0));
     let refused = UnopenedReason::NotAMember;
     keyring
-        .handle_refusal(at(1), Which::Current, refused)
+        .handle_refusal(at(1), KeySelector::Current, refused)
         .unwrap();
     assert_eq!(opens(&mut keyring, at(1), 0), Err(Some(refused)));
 }
@@ -465,7 +475,12 @@ fn leaving_wipes_all_and_what_is_under_way_is_not_waited_for() {
     let no_group = UnopenedReason::NoGroup;
     assert_eq!(opens(&mut keyring, at(2), 0), Err(Some(no_group)));
     assert_eq!(seals(&mut keyring, at(2)), Err(NoKey::Failed(no_group)));
-    let late = keyring.handle_keys(at(2), Which::One(id(7)), SealPolicy::Off, &[period(0)]);
+    let late = keyring.handle_keys(
+        at(2),
+        KeySelector::One(id(7)),
+        SealPolicy::Off,
+        &[period(0)],
+    );
     assert_eq!(late, Err(KeysFault::NotAsked));
 }
 
@@ -483,7 +498,7 @@ fn where_all_slots_are_taken_the_period_that_is_over_first_makes_room() {
     // One that was over before all of them is not taken for them.
     keyring.want(now, &id(0), &who(1));
     keyring
-        .handle_keys(now, Which::One(id(0)), SealPolicy::Off, &[period(0)])
+        .handle_keys(now, KeySelector::One(id(0)), SealPolicy::Off, &[period(0)])
         .unwrap();
     assert_eq!(opens(&mut keyring, now, 2), Ok(()));
     // What is over is no period that has to make room.
@@ -511,7 +526,7 @@ fn what_is_found_is_of_its_publisher_and_its_period_the_first_time_and_again() {
     for _ in 0..3 {
         for (n, by) in [(0, 1), (1, 1), (0, 2), (1, 2)] {
             let wanted = Subkey::derive(&period(n).key, &who(by));
-            let Lookup::Held {
+            let KeyLookup::Held {
                 subkey,
                 period: found,
             } = keyring.lookup(at(1), &id(n), &who(by))
@@ -548,7 +563,7 @@ fn a_wall_that_ran_ahead_and_came_back_costs_one_question() {
     let _none = seals(&mut keyring, at(2));
     let now = at(shortest_wait(R).as_millis() as u64 + 1);
     let _none = seals(&mut keyring, now);
-    assert_eq!(asks(&mut keyring), [Which::Current]);
+    assert_eq!(asks(&mut keyring), [KeySelector::Current]);
     give(&mut keyring, now, &[period(0)]);
     assert_eq!(seals(&mut keyring, now), Ok(id(0)));
 }
@@ -575,7 +590,7 @@ fn fact_key_and_timer_of_one_moment_come_to_the_same_in_every_order() {
                 match step {
                     0 => keyring.want(now, &id(1), &who(2)),
                     1 => {
-                        let one = Which::One(id(1));
+                        let one = KeySelector::One(id(1));
                         let period = core::slice::from_ref(&ahead);
                         let _late = keyring.handle_keys(now, one, SealPolicy::Off, period);
                     }

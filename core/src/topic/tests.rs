@@ -100,15 +100,15 @@ proptest! {
         name in "[a-z0-9][a-z0-9._-]{0,8}(_v[0-9]{0,2})?", version in 1u32..,
     ) {
         let built = [
-            Name::realm_fact(&realm, &domain, &name, version).unwrap(),
-            Name::org_hope(&realm, &org, &domain, &name, version).unwrap(),
-            Name::app_fact(&realm, &org, &app, &domain, &name, version).unwrap(),
+            TopicName::realm_fact(&realm, &domain, &name, version).unwrap(),
+            TopicName::org_hope(&realm, &org, &domain, &name, version).unwrap(),
+            TopicName::app_fact(&realm, &org, &app, &domain, &name, version).unwrap(),
         ];
         for name in built {
             let text = name.to_string();
             prop_assert_eq!(text.len(), name.len());
             prop_assert_eq!(check_topic(&text), Ok(()));
-            prop_assert_eq!(Name::parse(&text), Ok(name));
+            prop_assert_eq!(TopicName::parse(&text), Ok(name));
         }
     }
 
@@ -116,7 +116,7 @@ proptest! {
     fn what_parses_is_written_back_as_it_was(
         text in "[a-z_]{0,3}/(_realm|_org|[a-zA-Z]{1,2})/(_realm|_org|[a-z]{0,2})/[a-z*]{1,2}/[a-z]{0,2}_?v?[0-9]{0,11}",
     ) {
-        if let Ok(name) = Name::parse(&text) {
+        if let Ok(name) = TopicName::parse(&text) {
             prop_assert_eq!(name.to_string(), text);
         }
     }
@@ -124,7 +124,7 @@ proptest! {
     #[test]
     fn any_text_is_judged_without_a_panic(text in ".{0,600}", other in ".{0,40}") {
         prop_assert!(check_topic(&text).is_err() || check_filter(&text).is_ok());
-        prop_assert!(Name::parse(&text).is_err() || check_topic(&text).is_ok());
+        prop_assert!(TopicName::parse(&text).is_err() || check_topic(&text).is_ok());
         // What has no wildcard matches itself and nothing else, topic or not.
         prop_assert!(has_wildcard(&text) || matches(&text, &other) == (text == other));
         prop_assert!(has_wildcard(&text) || matches(&text, &text));
@@ -133,7 +133,7 @@ proptest! {
 
 #[test]
 fn a_name_fault_names_its_segment() {
-    let parse = |text| Name::parse(text).unwrap_err();
+    let parse = |text| TopicName::parse(text).unwrap_err();
     assert_eq!(parse("a/b/c/d"), NameFault::Structure);
     assert_eq!(parse("a/b/c/d/e"), NameFault::Version);
     assert_eq!(parse("a/b/c/d/e_v0"), NameFault::Version);
@@ -145,15 +145,15 @@ fn a_name_fault_names_its_segment() {
     assert_eq!(parse("A/b/c/d/e_v1"), NameFault::Segment(Segment::Realm));
     assert_eq!(parse("a/b/c/D/e_v1"), NameFault::Segment(Segment::Domain));
     assert_eq!(parse("a/b/c/d/_v1"), NameFault::Segment(Segment::Name));
-    let built = Name::app_fact("a", "b", "_org", "d", "e", 1);
+    let built = TopicName::app_fact("a", "b", "_org", "d", "e", 1);
     assert_eq!(built, Err(NameFault::Segment(Segment::App)));
     assert_eq!(
-        Name::org_fact("a", "b", "d", "e\n", 1),
+        TopicName::org_fact("a", "b", "d", "e\n", 1),
         Err(NameFault::Segment(Segment::Name))
     );
     let long = "x".repeat(500);
     assert_eq!(
-        Name::realm_fact("a", "d", &long, 1),
+        TopicName::realm_fact("a", "d", &long, 1),
         Err(NameFault::TooLong)
     );
 }

@@ -3,8 +3,8 @@
 //! Decides: whether a value fits its key. Leaves to others: which keys there are. Believes: no clock. Bounded by: the value.
 
 use super::cbor::Value;
-use super::frame::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::frames::{Position, ResumeOutcome, Role, Route, Via};
+use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::publication::NUMBER_LIMIT;
 use crate::code::{
     CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, ResumeCode, SkipReason,

@@ -19,8 +19,8 @@ fn period(byte: u8) -> PeriodKey {
     PeriodKey::new([byte; 8], [byte; 32])
 }
 
-fn place(topic: &str) -> Place<'_> {
-    Place {
+fn place(topic: &str) -> SealContext<'_> {
+    SealContext {
         realm: RealmId::new([1; 32]),
         topic,
         publisher: NodeId::new([2; 32]),
@@ -32,7 +32,7 @@ fn place(topic: &str) -> Place<'_> {
 }
 
 /// Seals and answers nonce and ciphertext with its tag.
-fn sealed(subkey: &Subkey, place: &Place<'_>, text: &[u8]) -> ([u8; 12], Vec<u8>) {
+fn sealed(subkey: &Subkey, place: &SealContext<'_>, text: &[u8]) -> ([u8; 12], Vec<u8>) {
     let mut ct = text.to_vec();
     let (nonce, tag) = subkey.seal(place, &[7; 32], &mut ct).unwrap();
     ct.extend(tag);
@@ -72,7 +72,7 @@ fn a_subkey_is_the_one_worked_out_in_wire_md() {
 #[test]
 fn the_longest_place_fits_and_one_byte_more_is_refused_unchanged() {
     let longest = "a".repeat(MAX_TOPIC_BYTES);
-    let widest = Place {
+    let widest = SealContext {
         epoch: Some(u64::MAX),
         seq: u64::MAX,
         published_at: WallMs::new(u64::MAX),
@@ -89,7 +89,7 @@ fn the_longest_place_fits_and_one_byte_more_is_refused_unchanged() {
     );
 
     let over = "a".repeat(MAX_TOPIC_BYTES + 1);
-    let over = Place {
+    let over = SealContext {
         topic: &over,
         ..widest
     };
@@ -118,7 +118,7 @@ fn what_does_not_open_stays_as_it_was() {
     }
 }
 
-fn nonce_of(place: &Place<'_>, entropy: &[u8; 32]) -> [u8; 12] {
+fn nonce_of(place: &SealContext<'_>, entropy: &[u8; 32]) -> [u8; 12] {
     nonce(&place.nonce_blocks(entropy))
 }
 
@@ -143,19 +143,19 @@ fn the_nonce_is_the_beginning_of_the_hash_of_entropy_and_numbers() {
 fn the_same_entropy_twice_makes_two_nonces_for_two_numbers() {
     let first = nonce_of(&place("a"), &[7; 32]);
     for other in [
-        Place {
+        SealContext {
             epoch: Some(4),
             ..place("a")
         },
-        Place {
+        SealContext {
             epoch: None,
             ..place("a")
         },
-        Place {
+        SealContext {
             seq: 5,
             ..place("a")
         },
-        Place {
+        SealContext {
             published_at: WallMs::new(6),
             ..place("a")
         },
@@ -190,8 +190,8 @@ struct Owned {
 }
 
 impl Owned {
-    fn place(&self) -> Place<'_> {
-        Place {
+    fn place(&self) -> SealContext<'_> {
+        SealContext {
             realm: RealmId::new(self.realm),
             topic: &self.topic,
             publisher: NodeId::new(self.publisher),

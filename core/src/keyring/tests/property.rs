@@ -34,7 +34,7 @@ struct Model {
     not_before: u64,
     failures: u32,
     failed: Option<UnopenedReason>,
-    asks: Vec<Which>,
+    asks: Vec<KeySelector>,
 }
 
 /// Both clocks in ms: mono from its origin, the wall from 1970.
@@ -58,7 +58,7 @@ impl Model {
             not_before: 0,
             failures: 0,
             failed: None,
-            asks: vec![Which::Current],
+            asks: vec![KeySelector::Current],
         }
     }
 
@@ -99,12 +99,12 @@ impl Model {
         if self.current.is_none() {
             self.current = Some(mono + 15_000);
             self.next = None;
-            self.asks.push(Which::Current);
+            self.asks.push(KeySelector::Current);
         }
     }
 
     fn fail(&mut self, mono: u64, reason: UnopenedReason) {
-        self.asks.retain(|which| *which != Which::Current);
+        self.asks.retain(|which| *which != KeySelector::Current);
         (self.current, self.failed) = (None, Some(reason));
         let wait = 1000u64 << self.failures.min(30);
         self.failures += 1;
@@ -136,7 +136,7 @@ impl Model {
         let until = of_it.first().copied().unwrap_or(mono + self.rotation);
         self.pulls
             .push((id, publisher, until, Pull::Asked(mono + 15_000)));
-        self.asks.push(Which::One(super::id(id)));
+        self.asks.push(KeySelector::One(super::id(id)));
         true
     }
 
@@ -212,7 +212,7 @@ impl Model {
     fn give_current(&mut self, clocks: Clocks, first: u64, both: bool) {
         let (mono, wall) = clocks;
         let (from, until) = (START + first * R, START + (first + 1) * R);
-        self.asks.retain(|which| *which != Which::Current);
+        self.asks.retain(|which| *which != KeySelector::Current);
         if from > wall + SKEW_MS || wall >= until + SKEW_MS {
             return self.fail(mono, UnopenedReason::NoDistributor);
         }
@@ -247,7 +247,8 @@ impl Model {
     }
 
     fn settle(&mut self, n: u64, end: Pull) {
-        self.asks.retain(|which| *which != Which::One(super::id(n)));
+        self.asks
+            .retain(|which| *which != KeySelector::One(super::id(n)));
         let mut of_it = self.pulls.iter_mut().filter(|pull| pull.0 == n);
         if let Some(pull) = of_it.find(|pull| matches!(pull.3, Pull::Asked(_))) {
             pull.3 = end;
@@ -318,9 +319,9 @@ proptest! {
                 }
                 Step::Open(n, by) => {
                     let opened = match keyring.lookup(now, &id(n), &who(by)) {
-                        Lookup::Held { .. } => Ok(()),
-                        Lookup::Waiting => Err(None),
-                        Lookup::Unopened(reason) => Err(Some(reason)),
+                        KeyLookup::Held { .. } => Ok(()),
+                        KeyLookup::Waiting => Err(None),
+                        KeyLookup::Unopened(reason) => Err(Some(reason)),
                     };
                     prop_assert_eq!(opened, model.opens(n, by, mono));
                 }
@@ -331,7 +332,7 @@ proptest! {
                     let mut periods = vec![period(first)];
                     periods.extend(both.then(|| period(first + 1)));
                     let asked = model.current.is_some();
-                    let given = keyring.handle_keys(now, Which::Current, SealPolicy::Off, &periods);
+                    let given = keyring.handle_keys(now, KeySelector::Current, SealPolicy::Off, &periods);
                     prop_assert_eq!(given == Err(KeysFault::NotAsked), !asked);
                     if asked {
                         model.give_current(clocks, first, both);
@@ -339,7 +340,7 @@ proptest! {
                 }
                 Step::One(n) => {
                     let asked = model.is_asked(n);
-                    let one = Which::One(id(n));
+                    let one = KeySelector::One(id(n));
                     let given = keyring.handle_keys(now, one, SealPolicy::Off, &[period(n)]);
                     prop_assert_eq!(given == Err(KeysFault::NotAsked), !asked);
                     if asked {
@@ -349,15 +350,15 @@ proptest! {
                 Step::Refuse(which, why) => {
                     let reason = UnopenedReason::ALL[why];
                     let (asked, which) = match which {
-                        None => (model.current.is_some(), Which::Current),
-                        Some(n) => (model.is_asked(n), Which::One(id(n))),
+                        None => (model.current.is_some(), KeySelector::Current),
+                        Some(n) => (model.is_asked(n), KeySelector::One(id(n))),
                     };
                     let refused = keyring.handle_refusal(now, which, reason);
                     prop_assert_eq!(refused.is_ok(), asked);
                     match which {
                         _ if !asked => (),
-                        Which::Current => model.fail(mono, reason),
-                        Which::One(id) => {
+                        KeySelector::Current => model.fail(mono, reason),
+                        KeySelector::One(id) => {
                             let known = matches!(reason, UnopenedReason::UnknownPeriod | UnopenedReason::PeriodExpired);
                             let end = match known {
                                 true => Pull::Denied(reason, mono + 65 * 60_000),

@@ -121,9 +121,9 @@ impl Frame<'_> {
     /// Appends the frame: length and body.
     #[cfg(feature = "alloc")]
     pub fn encode_framed(&self, out: &mut Vec<u8>) {
-        let mark = crate::wire::frame::begin_frame(out);
+        let mark = crate::wire::framing::begin_frame(out);
         self.encode(out);
-        crate::wire::frame::end_frame(out, mark);
+        crate::wire::framing::end_frame(out, mark);
     }
 
     /// Hands the frame, length and body, to any sink.

@@ -9,7 +9,8 @@ use crate::LinkError;
 use crate::code::ResumeCode;
 use crate::wire::cbor::{self, Writer};
 use crate::wire::{
-    EVENT_REST, EventStart, NUMBER_LIMIT, Split, event_head, event_rest, next_frame, publish_head,
+    EVENT_REST, EventStart, FrameSplit, NUMBER_LIMIT, event_head, event_rest, next_frame,
+    publish_head,
 };
 
 /// A frame with everything it borrows.
@@ -263,7 +264,7 @@ proptest! {
             let mut framed = vec![0xee];
             frame.encode_framed(&mut framed);
             let split = next_frame(&framed[1..], u32::MAX);
-            prop_assert_eq!(split, Ok(Split::Frame { body: &body, taken: body.len() + 4 }));
+            prop_assert_eq!(split, Ok(FrameSplit::Frame { body: &body, taken: body.len() + 4 }));
             let mut slice = vec![0; body.len() + 4];
             prop_assert_eq!(frame.encode_framed_slice(&mut slice), Ok(body.len() + 4));
             prop_assert_eq!(&slice, &framed[1..]);
@@ -518,9 +519,9 @@ fn what_ties_keys_together_is_judged() {
 
 #[test]
 fn a_length_above_the_cap_is_refused_from_its_four_bytes() {
-    assert_eq!(next_frame(b"", 512), Ok(Split::More(4)));
-    assert_eq!(next_frame(b"\0\0\x02", 512), Ok(Split::More(1)));
-    assert_eq!(next_frame(b"\0\0\x02\0", 512), Ok(Split::More(512)));
+    assert_eq!(next_frame(b"", 512), Ok(FrameSplit::More(4)));
+    assert_eq!(next_frame(b"\0\0\x02", 512), Ok(FrameSplit::More(1)));
+    assert_eq!(next_frame(b"\0\0\x02\0", 512), Ok(FrameSplit::More(512)));
     assert_eq!(next_frame(b"\0\0\x02\x01", 512).unwrap_err().length, 513);
     assert_eq!(
         next_frame(b"\xff\xff\xff\xff", 0xff_ffff)
@@ -528,7 +529,7 @@ fn a_length_above_the_cap_is_refused_from_its_four_bytes() {
             .length,
         u32::MAX
     );
-    let empty = Split::Frame {
+    let empty = FrameSplit::Frame {
         body: b"",
         taken: 4,
     };

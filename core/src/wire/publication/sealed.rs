@@ -11,7 +11,7 @@ use super::{Body, Draft, Publication, Sealed, object_len};
 #[cfg(feature = "alloc")]
 use crate::crypto::Signer;
 use crate::crypto::{
-    OpenError, PeriodKey, Place, Profile, SEAL_SCHEME, SEAL_TAG, Seal, SealError, Subkey,
+    OpenError, PeriodKey, Profile, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey,
 };
 use crate::wire::cbor::{Counter, RoomSink, Strict, Writer};
 #[cfg(feature = "alloc")]
@@ -19,8 +19,8 @@ use crate::wire::object::PUBLICATION_LABEL;
 
 impl Draft<'_> {
     /// Where its payload belongs once it is sealed under the key of this id.
-    pub fn place(&self, key_id: [u8; 8]) -> Place<'_> {
-        Place {
+    pub fn place(&self, key_id: [u8; 8]) -> SealContext<'_> {
+        SealContext {
             realm: self.realm,
             topic: self.topic,
             publisher: self.publisher,
@@ -110,11 +110,11 @@ impl Draft<'_> {
 
 impl<'a> Publication<'a> {
     /// What is sealed and where it belongs; `None` for a body in the clear.
-    pub fn sealed(&self) -> Option<(Sealed<'a>, Place<'a>)> {
+    pub fn sealed(&self) -> Option<(Sealed<'a>, SealContext<'a>)> {
         let Body::Sealed(sealed) = self.body else {
             return None;
         };
-        let place = Place {
+        let place = SealContext {
             realm: self.realm,
             topic: self.topic,
             publisher: self.publisher,
@@ -158,7 +158,7 @@ impl<'a> Publication<'a> {
         if let Some((sealed, place)) = self.sealed()
             && sealed.scheme == crate::crypto::SEAL_SCHEME_1
         {
-            let subkey = crate::crypto::Subkey1::derive(period, &self.publisher);
+            let subkey = crate::crypto::AesSubkey::derive(period, &self.publisher);
             let plain = subkey.open(&place, sealed.nonce, copied(&sealed, text)?)?;
             return self.payload_of(plain);
         }

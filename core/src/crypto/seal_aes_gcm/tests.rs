@@ -10,10 +10,10 @@ use crate::{RealmId, WallMs};
 fn the_two_schemes_share_no_key_and_no_associated_data() {
     let period = PeriodKey::new([1; 8], [2; 32]);
     let publisher = NodeId::new([3; 32]);
-    let first = Subkey1::derive(&period, &publisher);
+    let first = AesSubkey::derive(&period, &publisher);
     let second = super::super::Subkey::derive(&period, &publisher);
     assert_ne!(first.bytes(), second.bytes());
-    let place = Place {
+    let place = SealContext {
         realm: RealmId::new([4; 32]),
         topic: "a/b",
         publisher,
@@ -23,7 +23,7 @@ fn the_two_schemes_share_no_key_and_no_associated_data() {
         key_id: *period.id(),
     };
     let (mut a, mut b) = (Vec::new(), Vec::new());
-    Subkey1::encode_aad(&place, &mut a);
+    AesSubkey::encode_aad(&place, &mut a);
     place.encode_aad(&mut b);
     assert_ne!(a, b);
     assert_eq!(cbor::check(&a, false), Ok(()));

@@ -13,7 +13,7 @@ use aes_gcm::{Aes256Gcm, KeyInit};
 use zeroize::Zeroize;
 
 use super::seal::{MAX_AAD, derive_under, open_detached};
-use super::{OpenError, PeriodKey, Place, SEAL_TAG, SealError};
+use super::{OpenError, PeriodKey, SEAL_TAG, SealContext, SealError};
 use crate::NodeId;
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
@@ -28,9 +28,9 @@ const KEY_LABEL: &str = "MACULA-E2E-EVENT-V1";
 const AAD_LABEL: &str = "MACULA-E2E-EVENT-AAD-V1";
 
 /// What one publisher's payloads are sealed under in one key period, in scheme 1. Wiped when dropped; shows only its name.
-pub struct Subkey1([u8; 32]);
+pub struct AesSubkey([u8; 32]);
 
-impl Subkey1 {
+impl AesSubkey {
     /// Derives it: one HKDF.
     pub fn derive(period: &PeriodKey, publisher: &NodeId) -> Self {
         let mut subkey = Self([0; 32]);
@@ -39,7 +39,7 @@ impl Subkey1 {
     }
 
     /// Appends what a ciphertext of this place is bound to.
-    pub fn encode_aad<S: Sink + ?Sized>(place: &Place<'_>, out: &mut S) {
+    pub fn encode_aad<S: Sink + ?Sized>(place: &SealContext<'_>, out: &mut S) {
         let w = &mut Writer::new(out);
         w.array(6).text(AAD_LABEL).bytes(place.realm.as_bytes());
         w.text(place.topic).bytes(place.publisher.as_bytes());
@@ -53,7 +53,7 @@ impl Subkey1 {
     /// [`SealError::TooLong`]; `text` is as it was.
     pub fn seal(
         &self,
-        place: &Place<'_>,
+        place: &SealContext<'_>,
         nonce: &[u8; 12],
         text: &mut [u8],
     ) -> Result<[u8; SEAL_TAG], SealError> {
@@ -71,7 +71,7 @@ impl Subkey1 {
     /// [`OpenError::TagInvalid`] unless exactly these bytes were sealed under this subkey for this place; `ct` is as it was.
     pub fn open<'t>(
         &self,
-        place: &Place<'_>,
+        place: &SealContext<'_>,
         nonce: &[u8; 12],
         ct: &'t mut [u8],
     ) -> Result<&'t mut [u8], OpenError> {
@@ -90,25 +90,25 @@ impl Subkey1 {
     }
 }
 
-impl Drop for Subkey1 {
+impl Drop for AesSubkey {
     fn drop(&mut self) {
         self.0.zeroize();
     }
 }
 
-impl fmt::Debug for Subkey1 {
+impl fmt::Debug for AesSubkey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Subkey1")
+        f.write_str("AesSubkey")
     }
 }
 
 /// The associated data of a place whose topic is not too long.
-fn aad<'b>(place: &Place<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
+fn aad<'b>(place: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
     if place.topic.len() > MAX_TOPIC_BYTES {
         return None;
     }
     let mut sink = SliceSink::new(buffer);
-    Subkey1::encode_aad(place, &mut sink);
+    AesSubkey::encode_aad(place, &mut sink);
     let len = sink.finish().ok()?;
     buffer.get(..len)
 }

@@ -7,7 +7,7 @@ use core::fmt;
 
 use crate::NodeId;
 use crate::code::UnopenedReason;
-use crate::table::TableKey;
+use crate::collections::TableKey;
 use crate::time::{Duration, Instant, soonest};
 
 /// Ids that are asked for on behalf of one publisher in one rotation.
@@ -34,7 +34,7 @@ enum State {
 
 /// One place of the storage for periods asked for by id.
 #[derive(Clone, Copy)]
-pub struct PullSlot {
+pub struct RequestSlot {
     id: [u8; 8],
     publisher: [u64; 2],
     /// Until when it counts against its publisher.
@@ -42,7 +42,7 @@ pub struct PullSlot {
     state: State,
 }
 
-impl PullSlot {
+impl RequestSlot {
     /// A slot that holds nothing.
     pub const EMPTY: Self = Self {
         id: [0; 8],
@@ -71,15 +71,15 @@ impl PullSlot {
     }
 }
 
-impl Default for PullSlot {
+impl Default for RequestSlot {
     fn default() -> Self {
         Self::EMPTY
     }
 }
 
-impl fmt::Debug for PullSlot {
+impl fmt::Debug for RequestSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PullSlot")
+        f.debug_struct("RequestSlot")
             .field("state", &self.state)
             .finish()
     }
@@ -95,15 +95,15 @@ pub(super) enum Known {
 }
 
 #[derive(Debug)]
-pub(super) struct Pulls<U> {
+pub(super) struct KeyRequests<U> {
     slots: U,
     /// Some question was not handed out.
     unasked: bool,
 }
 
-impl<U: AsRef<[PullSlot]> + AsMut<[PullSlot]>> Pulls<U> {
+impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     pub(super) fn new(mut slots: U) -> Self {
-        slots.as_mut().fill(PullSlot::EMPTY);
+        slots.as_mut().fill(RequestSlot::EMPTY);
         Self {
             slots,
             unasked: false,
@@ -149,7 +149,7 @@ impl<U: AsRef<[PullSlot]> + AsMut<[PullSlot]>> Pulls<U> {
         let (Some(place), true) = (place, used < PULLS_PER_PUBLISHER) else {
             return false;
         };
-        self.slots.as_mut()[place] = PullSlot {
+        self.slots.as_mut()[place] = RequestSlot {
             id,
             publisher,
             counts_until: window.unwrap_or_else(|| now.saturating_add(rotation)),
@@ -234,7 +234,7 @@ impl<U: AsRef<[PullSlot]> + AsMut<[PullSlot]>> Pulls<U> {
     }
 
     pub(super) fn clear(&mut self) {
-        self.slots.as_mut().fill(PullSlot::EMPTY);
+        self.slots.as_mut().fill(RequestSlot::EMPTY);
     }
 
     /// When the first of the questions under way is given up.

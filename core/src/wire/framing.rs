@@ -38,7 +38,7 @@ pub(crate) const EVENT_REST: usize = 65;
     clippy::exhaustive_enums,
     reason = "a reader handles whole and not whole, and there is no third"
 )]
-pub enum Split<'a> {
+pub enum FrameSplit<'a> {
     /// A whole frame: its body, and how many bytes of the buffer it takes, its length included.
     Frame {
         /// The body.
@@ -69,9 +69,9 @@ impl core::error::Error for FrameFault {}
 ///
 /// # Errors
 /// When the declared length is above `cap`, from its four bytes.
-pub fn next_frame(buffered: &[u8], cap: u32) -> Result<Split<'_>, FrameFault> {
+pub fn next_frame(buffered: &[u8], cap: u32) -> Result<FrameSplit<'_>, FrameFault> {
     let Some((prefix, after)) = buffered.split_first_chunk::<PREFIX>() else {
-        return Ok(Split::More(PREFIX - buffered.len()));
+        return Ok(FrameSplit::More(PREFIX - buffered.len()));
     };
     let length = u32::from_be_bytes(*prefix);
     if length > cap {
@@ -79,11 +79,11 @@ pub fn next_frame(buffered: &[u8], cap: u32) -> Result<Split<'_>, FrameFault> {
     }
     let length = length as usize;
     Ok(match after.get(..length) {
-        Some(body) => Split::Frame {
+        Some(body) => FrameSplit::Frame {
             body,
             taken: PREFIX + length,
         },
-        None => Split::More(length - after.len()),
+        None => FrameSplit::More(length - after.len()),
     })
 }
 

@@ -3,19 +3,19 @@
 //! Decides: their one encoding, and whether bytes are such an answer. Leaves to others: what an answer must hold (`answer`), sealing and
 //! carrying them. Believes: no clock. Bounded by: the bytes handed in; three periods are looked at, as two are the most that may stand there.
 
-use super::{KeyPeriod, KeysFault, MOST_PERIODS, Which};
+use super::{KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
 use crate::code::SealPolicy;
 use crate::time::WallMs;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{self, Reader, Sink, Value, Writer};
 
 /// Appends the question for the keys of a group with this prefix.
-pub fn write_question<S: Sink + ?Sized>(which: Which, prefix: &str, out: &mut S) {
+pub fn write_question<S: Sink + ?Sized>(which: KeySelector, prefix: &str, out: &mut S) {
     let w = &mut Writer::new(out);
     w.map(2).text("epoch");
     match which {
-        Which::Current => w.text("current"),
-        Which::One(id) => w.bytes(&id),
+        KeySelector::Current => w.text("current"),
+        KeySelector::One(id) => w.bytes(&id),
     };
     w.text("prefix").text(prefix);
 }
@@ -24,15 +24,15 @@ pub fn write_question<S: Sink + ?Sized>(which: Which, prefix: &str, out: &mut S)
 ///
 /// # Errors
 /// [`KeysFault::Malformed`].
-pub fn read_question(bytes: &[u8]) -> Result<(Which, &str), KeysFault> {
+pub fn read_question(bytes: &[u8]) -> Result<(KeySelector, &str), KeysFault> {
     let question = || {
         cbor::check(bytes, false).ok()?;
         let mut entries = Reader::new(bytes).entries()?;
         let (mut which, mut prefix) = (None, None);
         while let Some(entry) = entries.next_entry() {
             match entry? {
-                (b"epoch", Value::Text("current")) => which = Some(Which::Current),
-                (b"epoch", value) => which = Some(Which::One(*value.array_of()?)),
+                (b"epoch", Value::Text("current")) => which = Some(KeySelector::Current),
+                (b"epoch", value) => which = Some(KeySelector::One(*value.array_of()?)),
                 (b"prefix", value) => prefix = Some(value.text()?),
                 _ => return None,
             }
