@@ -1,8 +1,7 @@
-//! What a machine asks of its driver, apart from data.
+//! Requests from a client or station to its driver, and the driver's answers.
 //!
-//! Decides: nothing. Leaves to others: doing it. Believes: deadlines are monotonic. Bounded by: at most one outstanding `Ready` per
-//! link and per stream, one `Settle` per ticket, one `Dial` per station, one `Report` per name and 10 s, `Limits::pending_verifications` questions
-//! about signatures, `Limits::sources.max_publishers` about publishers, and `Limits::group_pulls` and one about the keys of each group.
+//! The action queue holds at most one `Ready` per link and subscription, one `Settle` per ticket
+//! and one `Dial` per station. Reports are rate-limited. `ClientLimits` bounds the open questions.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -23,94 +22,94 @@ use crate::time::Instant;
 use crate::wire::{Object, object::PUBLICATION_LABEL};
 use crate::{AskId, GroupId, LinkId, NodeId, RealmId, SubscriptionId, Ticket};
 
-/// Which of a configuration's stations: its place in the list.
+/// The index of a station in the client's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StationRef(pub u16);
 
-/// Something for the driver to do. Handed out by `poll_action` in the order it was decided.
+/// A task for the driver. `poll_action` returns actions in the order they were queued.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Action {
-    /// Find out what the core cannot know and call `answer` with it before the deadline.
+    /// Resolve the question and pass the result to `answer` before the deadline.
     Ask {
-        /// Which question.
+        /// The id to pass to `answer`.
         ask: AskId,
-        /// What is asked.
+        /// The question to resolve.
         question: Question,
-        /// When it is given up.
+        /// The time at which the question expires.
         deadline: Instant,
     },
-    /// Write what `poll_transmit` still has for this link (a moment at most), close the transport, then report `LinkEvent::Down`.
+    /// Flush the link's remaining output for up to a second, close the transport, then report
+    /// `LinkEvent::Down`.
     Close {
-        /// Which link.
+        /// The link to close.
         link: LinkId,
-        /// Why.
+        /// The reason to report with `LinkEvent::Down`.
         reason: CloseReason,
     },
     /// Connect to that station, then report `LinkEvent::Up` or call `handle_dial_failed`.
     Dial {
-        /// Which of the configured stations.
+        /// The station to connect to.
         station: StationRef,
     },
-    /// How joining a group went, and each time that changes: its keys are there, under this policy at least, or why they are not. What failed is
-    /// asked again by itself.
+    /// A joined group's keys became available or unavailable. The client retries failed requests.
     Keys {
-        /// Which group.
+        /// The group that changed.
         group: GroupId,
-        /// Whether its keys are there.
+        /// The strictest policy seen so far, or the reason why no keys are available.
         ready: Result<SealPolicy, UnopenedReason>,
     },
-    /// A publication's bytes were taken by this many transports so far.
+    /// A publication was written to one more transport.
     Progress {
-        /// Which publication.
+        /// The publication's ticket.
         ticket: Ticket,
-        /// How many links took it.
+        /// The number of links it was written to so far.
         links: u8,
     },
-    /// There is something to send or to read. Raised once, and again only after it was drained.
+    /// A link or subscription has output. Repeats only after that output was drained.
     Ready(Ready),
-    /// Something worth a line in a log, by name. The first of a name at once, then a count per 10 s.
+    /// A diagnostic to log. Repeats of a code are merged into one report per 10 s.
     Report(Diagnostic),
-    /// What became of a publication. Said once.
+    /// The final outcome of a publication, reported once.
     Settle {
-        /// Which publication.
+        /// The publication's ticket.
         ticket: Ticket,
-        /// What became of it.
+        /// The outcome.
         outcome: Outcome,
     },
 }
 
-/// What has something to hand out.
+/// A link or subscription that has output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Ready {
-    /// Call `poll_transmit` for it until it answers `None`, or that nothing follows.
+    /// Call `poll_transmit` until it returns `None` or [`Transmit::more`] is false.
     Link(LinkId),
-    /// Call `poll_item` for it, as far as its reader has room.
+    /// Call `poll_item` while the reader has room.
     Subscription(SubscriptionId),
 }
 
-/// What became of a publication.
+/// The final outcome of a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// Cancelled by this side. It may have been routed.
+    /// The application cancelled the publication. It may still have been routed.
     Cancelled,
-    /// Every asked station verified it and nobody there subscribes to it.
+    /// Every station that received the publication verified it and had no subscriber for it.
     NoSubscriber,
-    /// A station refused it and none took it.
+    /// A station refused the publication, and no other station accepted it.
     Refused(PublishRefusal),
-    /// A station admitted it, with this many interests there.
+    /// A station accepted the publication for its subscribers.
     Routed {
-        /// Interests it reached at the station that reached most.
+        /// The highest number of matching subscriptions at any one station.
         subscribers: u64,
     },
-    /// No answer in time. It may have been routed.
+    /// No station answered in time. The publication may still have been routed.
     Unknown,
 }
 
 impl Outcome {
-    /// Its code in table 10.5.
+    /// Returns the code from WIRE.md table 10.5.
     pub const fn code(self) -> OutcomeCode {
         match self {
             Self::Cancelled => OutcomeCode::Cancelled,
@@ -122,70 +121,72 @@ impl Outcome {
     }
 }
 
-/// What the core cannot know or would rather have worked out elsewhere.
+/// A lookup or computation that the client delegates to its driver.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Question {
-    /// What are the keys of this group?
+    /// Fetch a group's keys and reply with [`Answer::KeyPeriods`].
     KeyPeriods(Box<KeyQuestion>),
-    /// Does this source admit this publisher, whose signature on a fact was verified? Answered with [`Answer::Source`].
+    /// Decide whether a source admits a verified publisher and reply with [`Answer::Source`].
     Source(Box<SourceQuestion>),
-    /// Does this signature verify? `VerifyJob::run` answers it on any core, `VerifyJob::run_all` several.
+    /// Run the job on any thread and reply with [`Answer::Verified`].
     Verify(VerifyJob),
 }
 
-/// Whether a source admits a publisher.
+/// Asks whether a source admits a publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SourceQuestion {
     /// The realm the fact was published in.
     pub realm: RealmId,
-    /// Which source.
+    /// The source to consult.
     pub source: Source,
-    /// Who published it.
+    /// The publisher to look up.
     pub publisher: NodeId,
 }
 
-/// A source whose publishers are looked up.
+/// A set of publishers whose membership needs a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Source {
-    /// The members of the realm themselves, never their delegates.
+    /// The realm's members, excluding their delegates.
     Members,
-    /// The nodes that the organisation of this name delegates.
+    /// The delegates of the named organisation.
     Org(String),
 }
 
-/// Which keys of a group are asked for.
+/// A request for a group's keys.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct KeyQuestion {
     /// The group's realm.
     pub realm: RealmId,
-    /// The group's prefix; its second segment names the organisation that gives the keys out.
+    /// The group's prefix. Its second segment names the organisation that distributes the keys.
     pub prefix: String,
-    /// Which key period.
+    /// The requested key period.
     pub which: KeySelector,
-    /// What this node was given to be let in with.
+    /// The credential to present to the key distributor.
     pub token: Option<Token>,
 }
 
-/// The keys of a group that were given out: those asked for, oldest first, and what the group asks of facts under its prefix. Wiped when
-/// dropped; make the list as long as it will be, since one that grows leaves copies behind.
+/// A group's keys and its seal policy.
+///
+/// The keys are wiped on drop. Allocate `periods` at its final size, because a growing `Vec` leaves
+/// copies in freed memory.
 #[derive(Debug)]
-#[expect(clippy::exhaustive_structs, reason = "it is made by whoever answers")]
+#[expect(clippy::exhaustive_structs, reason = "drivers construct it")]
 pub struct KeyPeriods {
-    /// What is asked of facts under the prefix.
+    /// The policy for publications under the group's prefix.
     pub policy: SealPolicy,
-    /// The current period, with the next if it is there; or the one asked for by its id.
+    /// The current period and optionally the next, or the one period requested by id.
     pub periods: Vec<KeyPeriod>,
 }
 
 impl KeyPeriods {
-    /// From the bytes of an answer about a group with this prefix (WIRE.md section 6.2).
+    /// Decodes a distributor's answer for the group with this prefix (WIRE.md section 6.2).
     ///
     /// # Errors
-    /// [`KeysFault`]; that it suits the question is judged when it is answered.
+    /// The answer is malformed. `Client::answer` checks later that it matches the request.
     pub fn read(bytes: &[u8], prefix: &str) -> Result<Self, KeysFault> {
         let mut answer = AnswerReader::new(bytes, prefix)?;
         let mut periods = Vec::with_capacity(MOST_PERIODS);
@@ -199,10 +200,10 @@ impl KeyPeriods {
     }
 }
 
-/// A signature to be checked elsewhere: another core, or hardware.
+/// A signature check that can run on another thread or in hardware.
 #[derive(Clone, Debug)]
 pub struct VerifyJob {
-    /// The publication's object, whole, shape already checked.
+    /// The complete, well-formed publication.
     object: Arc<[u8]>,
     profile: Profile,
 }
@@ -217,20 +218,22 @@ impl VerifyJob {
         &self.object
     }
 
-    /// Checks the key's form and the signature, strictly. Costs one key decoding and one verification.
+    /// Decodes the key and strictly verifies the signature.
     pub fn run(&self) -> bool {
         self.run_with(&mut Vec::new()).is_ok()
     }
 
-    /// The answers to several, in their order. Costs one verification each and one decoding for each key among them; meant for some
-    /// dozens, as keys are looked up one after the other.
+    /// Runs several jobs and returns their results in order.
+    ///
+    /// Each distinct key is decoded once. The key search is linear, so pass a few dozen jobs at
+    /// most.
     pub fn run_all<'a>(jobs: impl IntoIterator<Item = &'a Self>) -> Vec<bool> {
         let mut keys = Vec::new();
         let jobs = jobs.into_iter();
         jobs.map(|job| job.run_with(&mut keys).is_ok()).collect()
     }
 
-    /// With the keys decoded so far.
+    /// Verifies the signature, using `keys` as a cache of decoded keys.
     fn run_with(&self, keys: &mut Vec<PublicKey>) -> Result<(), ObjectFault> {
         let object = Object::parse(&self.object)?;
         let is_it = |key: &PublicKey| key.as_bytes() == object.key && key.profile() == self.profile;
@@ -249,80 +252,81 @@ impl VerifyJob {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Answer {
-    /// The keys that were asked for, or why they are not given out.
+    /// The requested keys, or the reason they are unavailable.
     KeyPeriods(Result<KeyPeriods, UnopenedReason>),
-    /// Whether the source admits the publisher, or that it could not be found out.
+    /// The result of a publisher lookup.
     Source(SourceAnswer),
-    /// The signature verifies, or not.
+    /// Whether the signature is valid.
     Verified(bool),
 }
 
-/// Whether a link may be read on.
+/// Tells the driver whether to keep reading a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use = "a paused link that is read on loses its place"]
+#[must_use = "the driver must stop reading a paused link"]
 #[non_exhaustive]
 pub enum Intake {
-    /// Read on.
+    /// Keep reading.
     Open,
-    /// A budget is spent: stop reading this link; what is in the buffer stays there. Call again with the same buffer after the deadline
-    /// `poll_timeout` reports now.
+    /// A budget is exhausted. Stop reading this link and keep its buffer. Pass the buffer in again
+    /// after the deadline that `poll_timeout` now returns.
     Later,
-    /// Stop reading this link; what is in the buffer stays there. Draining the stream or the link named by an earlier `Ready` cures it,
-    /// then call again with the same buffer.
+    /// A queue is full. Stop reading this link and keep its buffer. Pass the buffer in again after
+    /// draining a subscription or link named by an earlier `Ready`.
     Paused,
 }
 
-/// Whether a timeout was worked off.
+/// Whether `handle_timeout` finished the work that was due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "`More` means: call again at once"]
 #[non_exhaustive]
 pub enum Turn {
-    /// All of it.
+    /// All due work is done.
     Done,
-    /// The work budget of one call is spent: call again.
+    /// The call reached its work limit. Call again.
     More,
 }
 
-/// A body up to this long is copied next to its head: cheaper than one more owner of it, and than a slice of its own in a write.
+/// Bodies up to this many bytes are copied after their frame head. A short copy costs less than a
+/// reference count and an extra I/O slice.
 pub(crate) const COPIED_BODY: usize = 1024;
 
-/// Something to write to one link.
+/// Output for one link.
 #[derive(Debug)]
 pub struct Transmit {
-    /// Bytes appended to `out`; `body` comes after them.
+    /// The number of bytes appended to `out`. Write them before `body`.
     pub head: usize,
-    /// Shared by every link of a fan-out; `None` where there is none, or where it is short and was appended with the head.
+    /// A body shared with other links. `None` if all output was appended to `out`.
     pub body: Option<Bytes>,
-    /// More may follow: call again. Else this was all, and a `Ready` tells when there is more.
+    /// Whether to poll again. If false, a `Ready` announces the next output.
     pub more: bool,
 }
 
 impl Transmit {
-    /// The bytes that come after those appended.
+    /// Returns the shared body, or an empty slice.
     pub fn body(&self) -> &[u8] {
         self.body.as_deref().unwrap_or_default()
     }
 
-    /// All its bytes.
+    /// Returns the length of head and body in bytes.
     pub fn len(&self) -> usize {
         self.head + self.body().len()
     }
 
-    /// Whether there is nothing in it.
+    /// Returns whether there are no bytes to write.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// What happened to a transport.
+/// A change in a transport's state.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum LinkEvent {
     /// The transport ended.
     Down {
-        /// Which link.
+        /// The link that used the transport.
         link: LinkId,
-        /// `Io` when the transport ended by itself; the reason of `Close` when this side closed it.
+        /// The reason from `Action::Close`, or `Io` if the transport ended first.
         reason: CloseReason,
     },
     /// A transport is up; the handshake begins.
@@ -361,12 +365,12 @@ mod tests {
     }
 
     #[test]
-    fn several_answers_are_in_order_what_each_is_alone() {
+    fn run_all_matches_individual_runs() {
         let good = [object(1, 1), object(2, 1), object(1, 2), object(2, 2)];
         let mut forged = object(1, 3);
         let last = forged.len() - 1;
         forged[last] ^= 1;
-        // The key of another publisher, decoded by then, does not fit this signature.
+        // Swap in another publisher's key, which is already cached when this job runs.
         let mut stolen = object(2, 3);
         let (of_one, of_two) = (7..39, good[0].get(7..39).map(<[u8]>::to_vec));
         stolen[of_one].copy_from_slice(&of_two.expect("it is longer"));

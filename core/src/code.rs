@@ -1,23 +1,22 @@
-//! Every closed set of the wire and of the streams, in one place (WIRE.md section 10).
+//! Reason codes, with their meaning and the recommended action (WIRE.md section 10).
 //!
-//! Decides: number, text, meaning and advice of each code. Leaves to others: when each is said. Believes: no clock. Bounded by: the
-//! tables themselves. A test holds them against `vectors/codes.json`, which is made from WIRE.md.
+//! A test compares these tables with `vectors/codes.json`, which is generated from WIRE.md.
 
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::Explained;
 
-/// One line of a table: what `tidings explain` shows.
+/// The description of one code, as `tidings explain` prints it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CodeInfo {
-    /// Which set it belongs to, as the Rust type is called.
+    /// The name of the code's Rust enum.
     pub set: &'static str,
-    /// Its number, never reused.
+    /// The code's number, which is never reused.
     pub number: u16,
-    /// Its text, as on the wire and in `--json`.
+    /// The code's name on the wire and in `--json` output.
     pub text: &'static str,
-    /// What it means.
+    /// The meaning.
     pub means: &'static str,
-    /// What to do about it.
+    /// The recommended action.
     pub advice: &'static str,
 }
 
@@ -34,22 +33,22 @@ macro_rules! closed_set {
             /// Every code of the set, in the order of its table.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// Its number.
+            /// Returns the code's number.
             pub const fn number(self) -> u16 {
                 match self { $(Self::$variant => $number,)+ }
             }
 
-            /// Its text, as on the wire and in `--json`.
+            /// Returns the code's name on the wire and in `--json` output.
             pub const fn text(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
 
-            /// The code with this text.
+            /// Looks a code up by name.
             pub fn from_text(text: &str) -> Option<Self> {
                 match text { $($text => Some(Self::$variant),)+ _ => None }
             }
 
-            /// Number, text, meaning and advice.
+            /// Returns the code's description.
             pub const fn explain(self) -> CodeInfo {
                 match self { $(Self::$variant => CodeInfo {
                     set: stringify!($name), number: $number, text: $text, means: $means, advice: $advice,
@@ -67,7 +66,7 @@ macro_rules! closed_set {
 
 closed_set! {
     /// Why a link ended (WIRE.md 10.1).
-    // A whole word, as what lies in its place in other actions: they are read just after they were written.
+    // Word-sized like the fields it overlaps in `Action`, which avoids store-forwarding stalls.
     #[repr(u32)]
     CloseReason {
         Normal = 1, "normal", "the other side closed the link on purpose", "nothing";
@@ -126,7 +125,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// What became of a publication (WIRE.md 10.5).
+    /// The outcome of a publication (WIRE.md 10.5).
     OutcomeCode {
         Routed = 1, "routed", "a station admitted it and somebody there subscribes to it", "nothing";
         NoSubscriber = 2, "no_subscriber", "every asked station verified it and nobody there subscribes to it", "nothing, or find out why nobody listens";
@@ -137,7 +136,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// What a resume brought (WIRE.md 10.6).
+    /// The result of resuming a subscription (WIRE.md 10.6).
     ResumeCode {
         None = 1, "none", "nothing was asked to resume", "nothing";
         Resumed = 2, "resumed", "`count` publications since the position follow, none is missing", "nothing";
@@ -146,7 +145,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// Why a station gave publications up (WIRE.md 10.7).
+    /// Why a station skipped publications (WIRE.md 10.7).
     SkipReason {
         Overrun = 1, "overrun", "the reader was so far behind that the ring overwrote them", "read faster, or subscribe to less";
         Expired = 2, "expired", "they expired before the reader took them", "read faster, or publish with a longer ttl";
@@ -214,7 +213,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// Why an object was passed over (WIRE.md 10.12).
+    /// Why a received publication was discarded (WIRE.md 10.12).
     ObjectFault {
         Malformed = 1, "malformed", "the object or its `tbs` breaks section 5 or 6", "report it: the publisher's implementation is wrong";
         BadKeyForm = 2, "bad_key_form", "the key is not canonical or of small order", "make a new key";
@@ -246,7 +245,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// What a group asks of facts under its prefix (WIRE.md 10.16). Later ones are stricter.
+    /// Whether a group requires encryption (WIRE.md 10.16). Greater values are stricter.
     SealPolicy {
         Off = 1, "off", "keys are given out, nobody has to seal", "nothing";
         Preferred = 2, "preferred", "members seal; facts in the clear are taken", "nothing";
@@ -255,7 +254,7 @@ closed_set! {
 }
 
 closed_set! {
-    /// What a node reports of itself (WIRE.md 10.14).
+    /// The kinds of diagnostic report (WIRE.md 10.14).
     DiagnosticCode {
         ConnectFailed = 1, "connect_failed", "a station could not be reached; local only", "check its address and the network";
         LinkDown = 2, "link_down", "a link that was up has ended; local only", "see its reason";
@@ -295,7 +294,7 @@ closed_set! {
     }
 }
 
-/// Every code of every set: what `tidings explain CODE` searches.
+/// Iterates over all codes in this module.
 pub fn all() -> impl Iterator<Item = CodeInfo> {
     core::iter::empty()
         .chain(CloseReason::ALL.iter().map(|code| code.explain()))

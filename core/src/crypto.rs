@@ -1,7 +1,6 @@
-//! Keys and signatures, and the seal of events.
+//! Keys, signatures and payload encryption.
 //!
-//! Decides: which keys are well formed, which signatures hold and which ciphertexts open. Leaves to others: whose key is trusted for what,
-//! and where secrets are kept ([`Signer`] is the seam). Believes: no clock. Bounded by: fixed sizes; nothing here allocates.
+//! Implement [`Signer`] to keep the secret key outside the process.
 
 mod keys;
 mod profile;
@@ -24,7 +23,7 @@ pub use crate::deprecated::Place;
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::Subkey1;
 
-/// What separates a label from what follows it.
+/// Terminates the label in signed data.
 pub(crate) const SEPARATOR: &[u8] = &[0];
 
 /// A boxed signer whose `Debug` output hides the key.

@@ -1,7 +1,4 @@
-//! A delivered publication: its bytes as received, and views into them.
-//!
-//! Decides: nothing. Leaves to others: that it was verified, wanted and is in order. Believes: no clock. Bounded by: one buffer per
-//! delivery, shared with nobody but its clones.
+//! A delivered publication: the received bytes and views into them.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -30,13 +27,13 @@ pub struct Delivery {
     anycast: bool,
     via: Via,
     pub(crate) late: bool,
-    /// Its place in the stream that handed it out.
+    /// The position in the subscription's queue.
     pub(crate) place: u64,
-    /// What there is to know of its seal, if it has one; aside, because it moves often and mostly has none.
+    /// Boxed to keep the common unsealed delivery cheap to move.
     seal: Option<Box<Sealed>>,
 }
 
-/// A seal on a publication, and what became of it.
+/// The decryption state of a sealed publication.
 #[derive(Clone)]
 struct Sealed {
     key_id: [u8; 8],
@@ -45,22 +42,22 @@ struct Sealed {
 
 #[derive(Clone)]
 enum SealState {
-    /// It is no delivery yet.
+    /// Not yet decrypted.
     Closed,
-    /// What was sealed, and a tag's length of nothing.
+    /// The plaintext, followed by unused space where the tag was.
     Opened(Arc<[u8]>),
-    /// It is no delivery, and why.
+    /// Decryption failed, so the subscriber gets a notice instead.
     Unopened(UnopenedReason),
 }
 
-/// Where `inner` lies in `outer`; both are views of one buffer.
+/// Returns the range of `outer` that its subslice `inner` occupies.
 pub(crate) fn range_in(outer: &[u8], inner: &[u8]) -> Range<u32> {
     let start = (inner.as_ptr() as usize).wrapping_sub(outer.as_ptr() as usize) as u32;
     start..start + inner.len() as u32
 }
 
 impl Delivery {
-    /// Its own copy of the publication's bytes: a slice of a read buffer would pin all of it.
+    /// Copies the publication, because a slice would keep the whole read buffer alive.
     pub(crate) fn copied(publication: &Publication<'_>, via: Via) -> Self {
         let (payload, seal) = match publication.body {
             Body::Payload(payload) => (payload, None),
@@ -91,7 +88,7 @@ impl Delivery {
         }
     }
 
-    /// Whether it is live, as [`Publication::freshness`] judges it.
+    /// See [`Publication::freshness`].
     pub(crate) fn freshness(&self, wall: WallMs) -> Result<(), ObjectFault> {
         wire::freshness(self.published_at, self.expires_at, wall).map_err(|(fault, _)| fault)
     }
@@ -108,78 +105,79 @@ impl Delivery {
         id
     }
 
-    /// The realm it was published in.
+    /// Returns the realm.
     pub fn realm(&self) -> RealmId {
         RealmId::new(self.id_at(self.realm))
     }
 
-    /// Its topic.
+    /// Returns the topic.
     pub fn topic(&self) -> &str {
         core::str::from_utf8(self.view(&self.topic)).unwrap_or_default()
     }
 
-    /// Who signed it.
+    /// Returns the node that signed the publication.
     pub fn publisher(&self) -> NodeId {
         NodeId::new(self.id_at(self.publisher))
     }
 
-    /// When its publisher's numbering began, in wall µs; `None` for a publication that does not say.
+    /// Returns the start of the publisher's sequence in Unix microseconds, if the publication has
+    /// an epoch.
     pub fn epoch(&self) -> Option<u64> {
         self.has_epoch.then_some(self.epoch)
     }
 
-    /// Its number there, from 1.
+    /// Returns the sequence number, which starts at 1.
     pub fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// When its publisher published it, by the publisher's clock.
+    /// Returns the time of publication by the publisher's clock.
     pub fn published_at(&self) -> WallMs {
         self.published_at
     }
 
-    /// The last moment a verifier accepts it.
+    /// Returns the last time at which a receiver accepts the publication.
     pub fn expires_at(&self) -> WallMs {
         self.expires_at
     }
 
-    /// Its identity. Hashes the signed bytes: once per call.
+    /// Computes the publication's identity. Every call hashes the signed bytes.
     pub fn hash(&self) -> PublicationHash {
         PublicationHash::of_tbs(self.view(&self.tbs))
     }
 
-    /// How this copy reached the station that brought it.
+    /// Returns how this copy reached the station that forwarded it.
     pub fn via(&self) -> Via {
         self.via
     }
 
-    /// Whether its place had been given up: it comes after later ones.
+    /// Returns whether the publication arrived after its sequence number was skipped.
     pub fn late(&self) -> bool {
         self.late
     }
 
-    /// Whether it was published to one subscriber only.
+    /// Returns whether the publication was addressed to a single subscriber.
     pub fn anycast(&self) -> bool {
         self.anycast
     }
 
-    /// Whether it was sealed for a group.
+    /// Returns whether the payload was encrypted for a group.
     pub fn sealed(&self) -> bool {
         self.seal.is_some()
     }
 
-    /// The id of the key period it was sealed under, if it was.
+    /// Returns the key period's id if the payload was sealed.
     pub fn seal_key_id(&self) -> Option<[u8; 8]> {
         self.seal.as_ref().map(|seal| seal.key_id)
     }
 
-    /// The key it is sealed under, while it is neither opened nor given up.
+    /// Returns the key id while decryption is pending.
     pub(crate) fn sealed_under(&self) -> Option<[u8; 8]> {
         let seal = self.seal.as_ref()?;
         matches!(seal.state, SealState::Closed).then_some(seal.key_id)
     }
 
-    /// Why it could not be opened, and the key it is sealed under.
+    /// Returns the reason and the key id if the payload is still encrypted.
     pub(crate) fn unopened(&self) -> Option<(UnopenedReason, [u8; 8])> {
         let seal = self.seal.as_ref()?;
         match seal.state {
@@ -195,7 +193,7 @@ impl Delivery {
         }
     }
 
-    /// Opens what is sealed, where its ciphertext was copied to.
+    /// Decrypts the payload into a new buffer.
     pub(crate) fn open(
         &mut self,
         subkey: &Subkey,
@@ -219,7 +217,7 @@ impl Delivery {
         Ok(())
     }
 
-    /// Bytes it takes, once opened.
+    /// Returns the bytes this delivery occupies after decryption.
     pub(crate) fn weight(&self) -> usize {
         let opened = self.seal.as_ref().map_or(0, |seal| match &seal.state {
             SealState::Opened(text) => text.len(),
@@ -228,7 +226,7 @@ impl Delivery {
         self.bytes.len() + opened
     }
 
-    /// The payload: one CBOR value under the rule of WIRE.md section 2.
+    /// Returns the payload: one CBOR value (WIRE.md section 2).
     pub fn payload(&self) -> &[u8] {
         let (start, end) = (self.payload.start as usize, self.payload.end as usize);
         let from = match self.seal.as_ref().map(|seal| &seal.state) {
@@ -238,20 +236,20 @@ impl Delivery {
         from.get(start..end).unwrap_or_default()
     }
 
-    /// The payload as a value of the caller's type.
+    /// Deserialises the payload.
     ///
     /// # Errors
-    /// When the payload has another shape.
+    /// The payload does not match `T`.
     pub fn decode<'de, T: serde::Deserialize<'de>>(&'de self) -> Result<T, PayloadError> {
         wire::from_payload(self.payload())
     }
 
-    /// The publication's object as received, signature and all: what may be stored, checked again or sent on.
+    /// Returns the signed object as received, for storing, verifying again or forwarding.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The same, shared.
+    /// Returns a shared handle to [`Self::bytes`].
     pub(crate) fn shared(&self) -> Arc<[u8]> {
         Arc::clone(&self.bytes)
     }

@@ -1,29 +1,26 @@
-//! What a node reports of itself, by name: first at once, then a count per window.
-//!
-//! Decides: when a report is due. Leaves to others: writing it down. Believes: mono. Bounded by: one window and one report per code and
-//! [`WINDOW`]; nothing here allocates.
+//! Fault counters and rate-limited diagnostic reports.
 
 use crate::action::StationRef;
 use crate::code::DiagnosticCode;
 use crate::code::ObjectFault;
 use crate::time::{Duration, Instant};
 
-/// After a report of a code, further ones are counted for so long, and reported together.
+/// After a report, repeats of its code are counted for this long and then reported together.
 pub const WINDOW: Duration = Duration::from_secs(10);
 
 const CODES: usize = DiagnosticCode::ALL.len();
 
-/// One thing worth a line in a log.
+/// An event to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Diagnostic {
-    /// What happened (WIRE.md 10.14).
+    /// The kind of event (WIRE.md 10.14).
     pub code: DiagnosticCode,
-    /// How often since the last report of this code, this time included.
+    /// The number of occurrences since the previous report of this code.
     pub count: u64,
-    /// At which of the configured stations, the last time.
+    /// The station involved in the latest occurrence.
     pub station: Option<StationRef>,
-    /// Why, the last time: a text of a closed set, or empty.
+    /// The reason code of the latest occurrence, or an empty string.
     pub reason: &'static str,
 }
 
@@ -35,7 +32,7 @@ struct Window {
     reason: &'static str,
 }
 
-/// The windows of all codes.
+/// Limits reports to one per code and [`WINDOW`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Diagnostics {
     windows: [Window; CODES],
@@ -43,7 +40,7 @@ pub struct Diagnostics {
 }
 
 impl Diagnostics {
-    /// It happened. Answers what is to be reported now: the first of its code, or the first after its window.
+    /// Counts an event. Returns a report unless the code's window is still open.
     pub fn record(
         &mut self,
         now: Instant,
@@ -51,7 +48,7 @@ impl Diagnostics {
         station: Option<StationRef>,
         reason: &'static str,
     ) -> Option<Diagnostic> {
-        let at = place(code)?;
+        let at = index_of(code)?;
         let total = self.totals.get_mut(at)?;
         *total = total.saturating_add(1);
         let window = self.windows.get_mut(at)?;
@@ -63,7 +60,8 @@ impl Diagnostics {
         }
     }
 
-    /// Reports one code whose window is over, the first in the order of the table. Call until `None`.
+    /// Returns the next report whose window has ended, in table order. Call until it returns
+    /// `None`.
     pub fn handle_timeout(&mut self, now: Instant) -> Option<Diagnostic> {
         let mut all = DiagnosticCode::ALL.iter().zip(&mut self.windows);
         all.find_map(|(code, window)| {
@@ -72,15 +70,15 @@ impl Diagnostics {
         })
     }
 
-    /// When a window that counted something is over.
+    /// Returns the time at which the next report is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let counting = self.windows.iter().filter(|window| window.count > 0);
         counting.filter_map(|window| window.until).min()
     }
 
-    /// How often it happened in all.
+    /// Returns the total number of occurrences of `code`.
     pub fn total(&self, code: DiagnosticCode) -> u64 {
-        place(code).map_or(0, |at| self.totals[at])
+        index_of(code).map_or(0, |at| self.totals[at])
     }
 }
 
@@ -96,28 +94,28 @@ impl Window {
     }
 }
 
-fn place(code: DiagnosticCode) -> Option<usize> {
+fn index_of(code: DiagnosticCode) -> Option<usize> {
     DiagnosticCode::ALL.iter().position(|one| *one == code)
 }
 
-/// How many objects were passed over, by reason (WIRE.md table 10.12).
+/// Counts of discarded publications, by [`ObjectFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultCounts([u64; ObjectFault::ALL.len()]);
 
 impl FaultCounts {
     pub(crate) fn add(&mut self, fault: ObjectFault) {
-        // `ALL` lists the variants as they are declared.
+        // `ALL` lists the variants in declaration order.
         if let Some(count) = self.0.get_mut(fault as usize) {
             *count = count.saturating_add(1);
         }
     }
 
-    /// How many for this reason.
+    /// Returns the count for `fault`.
     pub fn of(&self, fault: ObjectFault) -> u64 {
         self.0.get(fault as usize).copied().unwrap_or(0)
     }
 
-    /// Every reason with its count, in the order of the table.
+    /// Iterates over all faults and their counts, in table order.
     pub fn iter(&self) -> impl Iterator<Item = (ObjectFault, u64)> + '_ {
         ObjectFault::ALL.iter().copied().zip(self.0)
     }
@@ -132,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_is_reported_at_once_and_the_others_of_its_window_together() {
+    fn repeats_within_a_window_are_merged() {
         let mut all = Diagnostics::default();
         let code = DiagnosticCode::LinkDown;
         let first = all.record(at(5), code, Some(StationRef(1)), "io");
@@ -153,7 +151,7 @@ mod tests {
             (3, "draining", None)
         );
         assert_eq!(all.handle_timeout(at(10_005)), None);
-        // The window that began with the sweep counts on; without a sweep the next one reports itself.
+        // The timeout opened a new window. The first event after it ends is reported directly.
         assert_eq!(all.record(at(20_004), code, None, "io"), None);
         let next = all.record(at(20_005), code, None, "io");
         assert_eq!(next.map(|one| one.count), Some(2));

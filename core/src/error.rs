@@ -1,7 +1,4 @@
-//! What ends a link.
-//!
-//! Decides: the fine reasons kept here and the coarse code told to the other side. Leaves to others: closing. Believes: no clock.
-//! Bounded by: one `Copy` value.
+//! Errors that end a link, and errors returned to callers.
 
 #[cfg(feature = "alloc")]
 mod call;
@@ -15,27 +12,27 @@ use crate::code::{CloseReason, HandshakeRefusal};
 use crate::wire::FrameFault;
 use crate::wire::cbor::CborFault;
 
-/// Writes the type: what carries no code of its own stands in one table.
+/// Defines `LinkError` from a table of its fieldless variants.
 macro_rules! link_error {
     ($($variant:ident, $text:literal, $means:literal, $advice:literal;)+) => {
-        /// Why a link cannot go on. It is fatal for that link alone, and the link repeats it.
+        /// A fatal error on one link. Further input on that link returns the same error.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum LinkError {
             $(#[doc = $means] #[doc = ""] #[doc = concat!("Do: ", $advice, ".")] $variant,)+
-            /// A body that breaks the CBOR rule: the other implementation is wrong.
+            /// The peer sent invalid or non-canonical CBOR.
             Cbor(CborFault),
-            /// This side refused the other: see the refusal.
+            /// This side refused the handshake.
             Refused(HandshakeRefusal),
-            /// The station refused this side: see the refusal.
+            /// The station refused the handshake.
             RefusedByStation(HandshakeRefusal),
         }
 
         impl LinkError {
-            /// Every one that carries no code of its own.
+            /// All fieldless variants.
             pub const PLAIN: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// Its text, as in WIRE.md section 3 where it stands there; `goodbye.detail` carries it.
+            /// Returns the code sent in `goodbye.detail` (WIRE.md section 3).
             pub const fn text(self) -> &'static str {
                 match self {
                     $(Self::$variant => $text,)+
@@ -45,7 +42,7 @@ macro_rules! link_error {
                 }
             }
 
-            /// What it means, and what to do about it.
+            /// Returns the error's meaning and the recommended action.
             pub const fn explain(self) -> [&'static str; 2] {
                 match self {
                     $(Self::$variant => [$means, $advice],)+
@@ -88,7 +85,7 @@ link_error! {
 }
 
 impl LinkError {
-    /// The coarse reason of table 10.1.
+    /// Returns the general close reason (WIRE.md table 10.1).
     pub const fn code(self) -> CloseReason {
         match self {
             Self::HandshakeTimeout => CloseReason::HandshakeTimeout,
@@ -109,7 +106,8 @@ impl LinkError {
         }
     }
 
-    /// What the answerer of a handshake tells the dialler when this ended it (table 10.2).
+    /// Returns the refusal that a station sends when this error ends a handshake (WIRE.md table
+    /// 10.2).
     pub const fn refusal(self) -> HandshakeRefusal {
         match self {
             Self::Refused(refusal) => refusal,

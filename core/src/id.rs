@@ -1,7 +1,6 @@
-//! Names of things: realms, nodes, publications, and the handles of one run.
+//! Ids of realms, nodes and publications (WIRE.md section 4), and local handles.
 //!
-//! Decides: how ids are derived (WIRE.md section 4) and written. Leaves to others: which key is whose. Believes: no clock.
-//! Bounded by: fixed sizes; handles are generational and never reused within a run.
+//! Handles carry a generation, so a stale handle never refers to a newer object.
 
 use core::fmt;
 use core::str::FromStr;
@@ -15,7 +14,7 @@ macro_rules! bytes_id {
         pub struct $name([u8; $len]);
 
         impl $name {
-            /// From its bytes.
+            /// Creates an id from its bytes.
             pub const fn new(bytes: [u8; $len]) -> Self {
                 Self(bytes)
             }
@@ -67,11 +66,11 @@ macro_rules! bytes_id {
 
 bytes_id!(/** A realm: SHA-256 of its name. */ RealmId, 32);
 bytes_id!(/** A node or station: derived from its public key. */ NodeId, 32);
-bytes_id!(/** Any other key's id. */ KeyId, 32);
+bytes_id!(/** The id of a key that is not a node's identity. */ KeyId, 32);
 bytes_id!(/** A publication's identity: SHA-384 of its `tbs` as received. */ PublicationHash, 48);
-bytes_id!(/** One run of a realm at a station. */ RunId, 8);
+bytes_id!(/** Identifies one lifetime of a realm's log at a station. */ RunId, 8);
 
-/// Text that is not lower-case hex of the right length.
+/// The text is not a hex id of the expected length and case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadHex;
 
@@ -84,13 +83,13 @@ impl fmt::Display for BadHex {
 impl core::error::Error for BadHex {}
 
 impl RealmId {
-    /// Whether a realm may be called so: 1 to 255 bytes.
+    /// Returns whether `name` is a valid realm name: 1 to 255 bytes.
     pub const fn is_name(name: &str) -> bool {
         matches!(name.len(), 1..=255)
     }
 
-    /// The realm called `name`, taken as it is, not normalised. A name has 1 to 255 bytes; longer or shorter ones have an id like any
-    /// other, and nobody to share it with.
+    /// Returns the id of the realm called `name`. The name is neither normalised nor validated. See
+    /// [`Self::is_name`].
     pub fn of_name(name: &str) -> Self {
         Self(Sha256::digest(name.as_bytes()).into())
     }
@@ -116,7 +115,7 @@ fn key_id(label: &str, profile: &str, key: &[u8]) -> [u8; 32] {
 }
 
 impl NodeId {
-    /// The node that holds `key` of the profile called `profile`.
+    /// Derives a node id from a profile name and a public key.
     pub fn of_key(profile: &str, key: &[u8]) -> Self {
         Self(key_id("TIDINGS-NODE-ID-V1", profile, key))
     }
@@ -162,20 +161,20 @@ macro_rules! handle {
     };
 }
 
-handle!(/** One link of one machine. */ LinkId);
+handle!(/** A link of a client or station. */ LinkId);
 handle!(/** One local subscription. */ SubscriptionId);
-handle!(/** One publication on its way out. */ Ticket);
-handle!(/** Publications of one purpose, announced and cancelled together. */ PublisherId);
-handle!(/** One question the core asked. */ AskId);
-handle!(/** One sealed group that was joined. */ GroupId);
+handle!(/** An outgoing publication that awaits its outcome. */ Ticket);
+handle!(/** A set of publications that are announced and cancelled together. */ PublisherId);
+handle!(/** A question that awaits the driver's answer. */ AskId);
+handle!(/** A joined sealed group. */ GroupId);
 
-/// What a question is about, which says who answers it: the highest bits of its index.
+/// The kind of a question, stored in the top bits of its `AskId` index.
 #[cfg(feature = "alloc")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     /// The keys of a sealed group.
     Keys,
-    /// Whether a publisher may speak.
+    /// Whether a source admits a publisher.
     Source,
     /// A signature.
     Signature,
@@ -185,7 +184,7 @@ pub(crate) enum Asked {
 impl AskId {
     const KIND: u32 = 30;
 
-    /// The question of this kind that its machine knows by these numbers, the first of them below 2^30.
+    /// Builds an id from its parts. `index` must be below 2^30.
     pub(crate) const fn about(kind: Asked, index: u32, generation: u32) -> Self {
         let kind = match kind {
             Asked::Signature => 0,
@@ -198,7 +197,7 @@ impl AskId {
         }
     }
 
-    /// What it is about, and the numbers its machine knows it by.
+    /// Returns the kind, index and generation.
     pub(crate) const fn parts_of(self) -> (Asked, u32, u32) {
         let kind = match self.index >> Self::KIND {
             0 => Asked::Signature,

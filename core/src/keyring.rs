@@ -1,11 +1,8 @@
-//! The keys of one sealed group, as a member holds them (WIRE.md section 6.2).
+//! A member's keys for one sealed group (WIRE.md section 6.2).
 //!
-//! Decides: which key a fact opens and is sealed under, when keys are asked for, which answers are used, and when a key is wiped. Leaves to
-//! others: asking, who may give keys out, opening, and what waits. Believes: both clocks; what a key allows ends by the one that says first.
-//! Bounded by: its three storages; what is over, unknown or denied is a reason, never a wait.
-//!
-//! Sealing and opening under a period that is held never wait for a question. Nothing is ever loosened: the strictest policy that was heard
-//! stays.
+//! The keyring selects keys, schedules requests to the key distributor and wipes expired keys. A
+//! key expires as soon as either clock reaches its end. Pending requests never delay the use of a
+//! key already held. The seal policy can only become stricter.
 
 mod answer;
 mod codec;
@@ -21,8 +18,8 @@ pub use self::answer::{
 };
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
-use self::periods::{Found, Merged, Periods};
-use self::requests::{KeyRequests, Known};
+use self::periods::{MergeResult, PeriodStatus, Periods};
+use self::requests::{KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
 pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
 use crate::NodeId;
@@ -35,7 +32,7 @@ pub use crate::deprecated::{Lookup, Which};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs, soonest};
 
-/// How long a key period is sealed under until an answer says otherwise.
+/// The assumed length of a key period until the first answer arrives.
 const DEFAULT_ROTATION_MS: u64 = 900_000;
 
 /// A keyring on the heap.
@@ -43,67 +40,66 @@ const DEFAULT_ROTATION_MS: u64 = 900_000;
 pub type HeapKeyring =
     Keyring<alloc::vec::Vec<PeriodSlot>, alloc::vec::Vec<RequestSlot>, alloc::vec::Vec<SubkeySlot>>;
 
-/// A question to whoever gives the keys of a group out.
+/// A request to send to the group's key distributor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyAsk {
-    /// Which key period.
+    /// The requested key period.
     pub which: KeySelector,
-    /// When it is given up.
+    /// The time at which the request fails.
     pub deadline: Instant,
 }
 
-/// Whether a fact may be opened.
+/// The result of looking up a decryption key.
 #[derive(Debug)]
 #[must_use]
 #[non_exhaustive]
 pub enum KeyLookup<'k> {
-    /// Under this key: its publisher's subkey, and the period's own, for what is sealed otherwise.
+    /// The key is available.
     Held {
         /// The publisher's subkey in that period.
         subkey: &'k Subkey,
-        /// The period's key.
+        /// The period's key, for schemes that derive their own subkey.
         period: &'k PeriodKey,
     },
-    /// Its key is not here and never will be for it.
+    /// The key is unavailable, and the publication should not wait for it.
     Unopened(UnopenedReason),
-    /// Its key was asked for.
+    /// A request for the key is pending.
     Waiting,
 }
 
-/// Why nothing can be sealed.
+/// The reason no encryption key is available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NoKey {
-    /// The last question was answered so; it is asked again by itself.
+    /// The last request failed. The keyring retries automatically.
     Failed(UnopenedReason),
-    /// It was asked for.
+    /// A request is pending.
     Pending,
 }
 
-/// What a keyring has done so far.
+/// A keyring's cumulative counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyringStats {
-    /// Questions about what is current, and by id.
+    /// Key requests of either kind.
     pub pulls: u64,
-    /// Answers that gave no key, or none in time.
+    /// Requests that failed or timed out.
     pub failures: u64,
-    /// Answers that were refused whole.
+    /// Answers rejected as invalid.
     pub refused_answers: u64,
-    /// Periods that came again with another key or end.
+    /// RequestStatus periods that arrived again with a different key or end.
     pub contradictions: u64,
-    /// Keys that were wiped because their time was over.
+    /// Keys wiped on expiry.
     pub erased: u64,
-    /// Keys that made room for another.
+    /// Keys discarded for lack of space.
     pub evicted: u64,
-    /// Ids that were not asked for: their publisher had its share, or too many are remembered.
+    /// Requests by id that were not sent, because the publisher's quota or the table was full.
     pub over_budget: u64,
 }
 
-/// The keys of one group. See the module's text.
+/// The keys of one sealed group.
 ///
-/// Commands: `join`, `renew`, `leave`, `want`, `sealing`, `lookup`. Inputs: `handle_keys`, `handle_refusal`, `handle_timeout`. Output:
-/// `poll_ask`. Commands and inputs act first on what is due by their `now`, so that an answer at its deadline is late in whatever order
-/// answer, fact and timer come.
+/// Every method that takes `now` first handles due timers. An answer that arrives exactly at its
+/// deadline is therefore late in any call order.
 ///
 /// ```
 /// use tidings::code::SealPolicy;
@@ -112,9 +108,9 @@ pub struct KeyringStats {
 /// use tidings::{Instant, NodeId, Now, Seed, WallMs};
 ///
 /// let periods = [const { PeriodSlot::EMPTY }; 8];
-/// let pulls = [RequestSlot::EMPTY; 8];
+/// let requests = [RequestSlot::EMPTY; 8];
 /// let subkeys = [const { SubkeySlot::EMPTY }; 16];
-/// let mut keyring = Keyring::new(periods, pulls, subkeys, Seed::new([7; 32]).fork("keyring"));
+/// let mut keyring = Keyring::new(periods, requests, subkeys, Seed::new([7; 32]).fork("keyring"));
 /// let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
 /// keyring.join(now);
 /// let ask = keyring.poll_ask().unwrap();
@@ -128,25 +124,25 @@ pub struct KeyringStats {
 /// ```
 pub struct Keyring<P, U, K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> {
     periods: Periods<P>,
-    pulls: KeyRequests<U>,
+    requests: KeyRequests<U>,
     subkeys: SubkeyCache<K>,
     rng: Rng,
     joined: bool,
     policy: Option<SealPolicy>,
     rotation_ms: u64,
-    /// Until when the answer about what is current is waited for.
-    current: Option<Instant>,
-    /// It was not handed out yet.
-    unasked: bool,
-    /// When it is asked about next.
-    next: Option<Instant>,
-    /// Nothing asks about it before, unless it is due.
+    /// The deadline of the pending request for the current period.
+    request_deadline: Option<Instant>,
+    /// Whether `poll_ask` has yet to return that request.
+    unsent: bool,
+    /// The time of the next request for the current period.
+    refresh_at: Option<Instant>,
+    /// The earliest time for an unscheduled request.
     not_before: Instant,
     failures: u32,
     failed: Option<UnopenedReason>,
     stats: KeyringStats,
     clock: Instant,
-    /// What is due next, by either clock.
+    /// The next deadline on each clock.
     due: Option<Instant>,
     due_wall: Option<WallMs>,
 }
@@ -157,20 +153,21 @@ where
     U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>,
     K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>,
 {
-    /// A group that was not joined. A slot for each period that may be held: with the shortest rotation 72 of them are accepted at once, with
-    /// the usual one 7. Whatever the storages held is wiped.
-    pub fn new(periods: P, pulls: U, subkeys: K, mut rng: Rng) -> Self {
+    /// Creates a keyring that has not joined its group, and wipes the given storage.
+    ///
+    /// `periods` needs one slot per live key: 72 at the shortest rotation, 7 at the default.
+    pub fn new(periods: P, requests: U, subkeys: K, mut rng: Rng) -> Self {
         Self {
             periods: Periods::new(periods),
-            pulls: KeyRequests::new(pulls),
+            requests: KeyRequests::new(requests),
             subkeys: SubkeyCache::new(subkeys, &mut rng),
             rng,
             joined: false,
             policy: None,
             rotation_ms: DEFAULT_ROTATION_MS,
-            current: None,
-            unasked: false,
-            next: None,
+            request_deadline: None,
+            unsent: false,
+            refresh_at: None,
             not_before: Instant::ORIGIN,
             failures: 0,
             failed: None,
@@ -181,62 +178,63 @@ where
         }
     }
 
-    /// Asks for what is current, once; joined already, it changes nothing.
+    /// Joins the group and requests the current key. Repeated calls have no effect.
     pub fn join(&mut self, now: Now) {
         let now = self.advance(now);
         if !self.joined {
             self.joined = true;
-            self.pull(now.mono);
-            self.touch();
+            self.request_current(now.mono);
+            self.update_deadlines();
         }
     }
 
-    /// Another token goes with its questions from now on: what was refused is asked again at once.
+    /// Retries failed requests immediately. Call this after the access token changes.
     pub fn renew(&mut self, now: Now) {
         let now = self.advance(now);
         if !self.joined {
             return;
         }
-        self.pulls.forget_failures();
+        self.requests.forget_failures();
         if self.failed.is_some() {
             self.failures = 0;
-            self.pull(now.mono);
+            self.request_current(now.mono);
         }
-        self.touch();
+        self.update_deadlines();
     }
 
-    /// Wipes every key and forgets the rest; what is under way is not waited for.
+    /// Leaves the group, wipes every key and abandons pending requests.
     pub fn leave(&mut self) {
         self.subkeys.clear();
         self.periods.clear();
-        self.pulls.clear();
+        self.requests.clear();
         (self.joined, self.policy) = (false, None);
-        (self.current, self.unasked, self.next) = (None, false, None);
+        (self.request_deadline, self.unsent, self.refresh_at) = (None, false, None);
         (self.failures, self.failed) = (0, None);
-        self.touch();
+        self.update_deadlines();
     }
 
-    /// A fact sealed under this period has arrived: its key is asked for, unless it is here or was asked for.
+    /// Requests the key for a received publication, unless the key is held, pending or known not to
+    /// exist.
     pub fn want(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) {
         let now = self.advance(now);
         if self.subkeys.find(id, publisher).is_some() {
             return;
         }
-        if self.periods.find(id) == Found::Nothing && self.may_pull_ids() {
-            match self.pulls.known(now.mono, id) {
-                Known::Nothing | Known::Failed(_) => {
-                    self.ask_for(now.mono, id, publisher);
+        if self.periods.find(id) == PeriodStatus::Unknown && self.may_request_by_id() {
+            match self.requests.status(now.mono, id) {
+                RequestStatus::Unknown | RequestStatus::Failed(_) => {
+                    self.request_by_id(now.mono, id, publisher);
                 }
-                Known::Asked | Known::Denied(_) => (),
+                RequestStatus::Pending | RequestStatus::Denied(_) => (),
             }
         }
     }
 
-    /// What a fact of this publisher, sealed under this period, is opened with.
+    /// Looks up the key that decrypts `publisher`'s publications in period `id`.
     #[inline]
     pub fn lookup(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
         let now = self.advance(now);
-        // What is kept ends with its period, so that it alone has to be found.
+        // Subkeys are removed with their period, so a cache hit needs no expiry check.
         if let Some(at) = self.subkeys.find(id, publisher) {
             let (subkey, period) = self.subkeys.used(at);
             let period = self.periods.key(period);
@@ -248,63 +246,71 @@ where
     #[inline(never)]
     fn lookup_period(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
         match self.periods.find(id) {
-            Found::Held(at) => {
+            PeriodStatus::Held(at) => {
                 let period = self.periods.key(at);
                 let subkey = self.subkeys.subkey_in(period, at, publisher);
                 KeyLookup::Held { subkey, period }
             }
-            Found::Over => KeyLookup::Unopened(UnopenedReason::PeriodExpired),
-            Found::Nothing => match self.absent(now.mono, id, publisher) {
+            PeriodStatus::Expired => KeyLookup::Unopened(UnopenedReason::PeriodExpired),
+            PeriodStatus::Unknown => match self.missing_reason(now.mono, id, publisher) {
                 Some(reason) => KeyLookup::Unopened(reason),
                 None => KeyLookup::Waiting,
             },
         }
     }
 
-    /// Why an id is not here; `None` while it is waited for.
+    /// Returns the reason a key is missing, or `None` while a request is pending.
     #[cold]
-    fn absent(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> Option<UnopenedReason> {
+    fn missing_reason(
+        &mut self,
+        now: Instant,
+        id: &[u8; 8],
+        publisher: &NodeId,
+    ) -> Option<UnopenedReason> {
         if !self.joined {
             return Some(UnopenedReason::NoGroup);
         }
-        if !self.may_pull_ids() {
-            // The first answer is waited for, or has not come: it may bring this one.
-            return match self.current {
+        if !self.may_request_by_id() {
+            // The answer to the first request may contain this key.
+            return match self.request_deadline {
                 Some(_) => None,
                 None => Some(self.failed.unwrap_or(UnopenedReason::NoDistributor)),
             };
         }
-        match self.pulls.known(now, id) {
-            Known::Asked => None,
-            Known::Denied(reason) | Known::Failed(reason) => Some(reason),
-            Known::Nothing => match self.ask_for(now, id, publisher) {
+        match self.requests.status(now, id) {
+            RequestStatus::Pending => None,
+            RequestStatus::Denied(reason) | RequestStatus::Failed(reason) => Some(reason),
+            RequestStatus::Unknown => match self.request_by_id(now, id, publisher) {
                 true => None,
                 false => Some(UnopenedReason::UnknownPeriod),
             },
         }
     }
 
-    /// Something was given out once, so that an id that is not here is worth a question of its own.
-    fn may_pull_ids(&self) -> bool {
+    /// Requests by id start only after the distributor has supplied a key.
+    fn may_request_by_id(&self) -> bool {
         self.joined && self.policy.is_some()
     }
 
-    fn ask_for(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> bool {
+    fn request_by_id(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> bool {
         let rotation = Duration::from_millis(self.rotation_ms);
-        let asked = self.pulls.ask(now, *id, publisher, rotation, PULL_PATIENCE);
+        let asked = self
+            .requests
+            .ask(now, *id, publisher, rotation, PULL_PATIENCE);
         match asked {
             true => self.stats.pulls += 1,
             false => self.stats.over_budget += 1,
         }
-        self.touch();
+        self.update_deadlines();
         asked
     }
 
-    /// The period that is sealed under now, and this publisher's subkey in it. Where there is none it is asked for at once, unless that
-    /// failed or was answered a moment ago.
+    /// Returns the current period's id and `publisher`'s subkey for encryption.
+    ///
+    /// A missing key is requested immediately, unless the last request failed or was just answered.
     ///
     /// # Errors
-    /// [`NoKey`]. Nothing is ever sealed otherwise.
+    /// No key covers the current time.
     pub fn sealing(&mut self, now: Now, publisher: &NodeId) -> Result<([u8; 8], &Subkey), NoKey> {
         let now = self.advance(now);
         if let Some(at) = self.periods.sealing(now) {
@@ -314,21 +320,21 @@ where
         if !self.joined {
             return Err(NoKey::Failed(UnopenedReason::NoGroup));
         }
-        if self.current.is_none() && self.failed.is_none() && now.mono >= self.not_before {
-            self.pull(now.mono);
-            self.touch();
+        if self.request_deadline.is_none() && self.failed.is_none() && now.mono >= self.not_before {
+            self.request_current(now.mono);
+            self.update_deadlines();
         }
-        Err(match (self.current, self.failed) {
+        Err(match (self.request_deadline, self.failed) {
             (Some(_), _) => NoKey::Pending,
             (None, Some(reason)) => NoKey::Failed(reason),
             (None, None) => NoKey::Failed(UnopenedReason::NoDistributor),
         })
     }
 
-    /// Keys were given out. What is held already stays as it is.
+    /// Stores keys from the distributor. Keys already held are never replaced.
     ///
     /// # Errors
-    /// The answer was refused whole, which counts as one that gave no key.
+    /// The answer is invalid or unsolicited. An invalid answer counts as a failed request.
     pub fn handle_keys(
         &mut self,
         now: Now,
@@ -337,26 +343,26 @@ where
         periods: &[KeyPeriod],
     ) -> Result<(), KeysFault> {
         let now = self.advance(now);
-        if !self.is_asked(which) {
+        if !self.is_requested(which) {
             return Err(KeysFault::NotAsked);
         }
         if let Err(fault) = check_keys(which, periods, now.wall) {
             self.stats.refused_answers += 1;
             self.fail(now.mono, which, UnopenedReason::NoDistributor);
-            self.touch();
+            self.update_deadlines();
             return Err(fault);
         }
         for period in periods {
             match self.periods.merge(now, period) {
-                Merged::New { gone } => {
-                    if let Some(id) = gone {
+                MergeResult::New { evicted } => {
+                    if let Some(id) = evicted {
                         self.subkeys.forget(&id);
                         self.stats.evicted += 1;
                     }
                 }
-                Merged::Contradicts => self.stats.contradictions += 1,
-                Merged::Full => self.stats.evicted += 1,
-                Merged::Known => (),
+                MergeResult::Contradicts => self.stats.contradictions += 1,
+                MergeResult::Full => self.stats.evicted += 1,
+                MergeResult::Known => (),
             }
         }
         self.policy = self.policy.max(Some(policy));
@@ -365,22 +371,23 @@ where
                 self.rotation_ms = periods
                     .first()
                     .map_or(DEFAULT_ROTATION_MS, KeyPeriod::rotation_ms);
-                (self.current, self.unasked) = (None, false);
+                (self.request_deadline, self.unsent) = (None, false);
                 (self.failures, self.failed) = (0, None);
                 self.schedule(now);
             }
             KeySelector::One(id) => {
-                self.pulls.give(&id);
+                self.requests.complete(&id);
             }
         }
-        self.touch();
+        self.update_deadlines();
         Ok(())
     }
 
-    /// No key was given out, for this reason. A period that is unknown or over for whoever gives them out is not asked for again.
+    /// Records a refusal by the distributor. An unknown or expired period is not requested again
+    /// for [`REMEMBERED`].
     ///
     /// # Errors
-    /// When that was not asked, or not in time.
+    /// No such request is pending.
     pub fn handle_refusal(
         &mut self,
         now: Now,
@@ -388,51 +395,51 @@ where
         reason: UnopenedReason,
     ) -> Result<(), KeysFault> {
         let now = self.advance(now);
-        if !self.is_asked(which) {
+        if !self.is_requested(which) {
             return Err(KeysFault::NotAsked);
         }
         self.fail(now.mono, which, reason);
-        self.touch();
+        self.update_deadlines();
         Ok(())
     }
 
-    /// Acts on all that is due.
+    /// Handles all due timers.
     pub fn handle_timeout(&mut self, now: Now) {
         self.advance(now);
     }
 
-    /// When something is due next.
+    /// Returns the next deadline.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.due
     }
 
-    /// The next question.
+    /// Returns the next request to send.
     pub fn poll_ask(&mut self) -> Option<KeyAsk> {
-        if let (true, Some(deadline)) = (self.unasked, self.current) {
-            self.unasked = false;
+        if let (true, Some(deadline)) = (self.unsent, self.request_deadline) {
+            self.unsent = false;
             return Some(KeyAsk {
                 which: KeySelector::Current,
                 deadline,
             });
         }
-        let (id, deadline) = self.pulls.poll()?;
+        let (id, deadline) = self.requests.poll()?;
         Some(KeyAsk {
             which: KeySelector::One(id),
             deadline,
         })
     }
 
-    /// The strictest policy that was heard; `None` before the first answer.
+    /// Returns the strictest policy received, or `None` before the first answer.
     pub fn policy(&self) -> Option<SealPolicy> {
         self.policy
     }
 
-    /// Why the last question about what is current brought nothing, if it did.
+    /// Returns the reason if the last request for the current period failed.
     pub fn failed(&self) -> Option<UnopenedReason> {
         self.failed
     }
 
-    /// Keys held.
+    /// Returns the number of keys held.
     pub fn len(&self) -> usize {
         self.periods.len()
     }
@@ -442,65 +449,65 @@ where
         self.len() == 0
     }
 
-    /// Keys it may hold.
+    /// Returns the maximum number of keys.
     pub fn capacity(&self) -> usize {
         self.periods.capacity()
     }
 
-    /// Whether what is current was asked for and is not answered.
+    /// Returns whether a request for the current period is pending.
     pub fn is_pending(&self) -> bool {
-        self.current.is_some()
+        self.request_deadline.is_some()
     }
 
-    /// Questions that are not answered.
+    /// Returns the number of pending requests.
     pub fn under_way(&self) -> usize {
-        self.pulls.under_way() + usize::from(self.current.is_some())
+        self.requests.under_way() + usize::from(self.request_deadline.is_some())
     }
 
-    /// What it has done so far.
+    /// Returns the cumulative counters.
     pub fn stats(&self) -> KeyringStats {
         self.stats
     }
 
-    /// Bytes of its storages.
+    /// Returns the size of the storage in bytes.
     pub fn memory(&self) -> usize {
-        self.periods.memory() + self.pulls.memory() + self.subkeys.memory()
+        self.periods.memory() + self.requests.memory() + self.subkeys.memory()
     }
 
-    fn is_asked(&self, which: KeySelector) -> bool {
+    fn is_requested(&self, which: KeySelector) -> bool {
         match which {
-            KeySelector::Current => self.current.is_some(),
-            KeySelector::One(id) => self.pulls.is_asked(&id),
+            KeySelector::Current => self.request_deadline.is_some(),
+            KeySelector::One(id) => self.requests.is_requested(&id),
         }
     }
 
-    fn pull(&mut self, now: Instant) {
-        if self.current.is_none() {
-            self.current = Some(now.saturating_add(PULL_PATIENCE));
-            (self.unasked, self.next) = (true, None);
+    fn request_current(&mut self, now: Instant) {
+        if self.request_deadline.is_none() {
+            self.request_deadline = Some(now.saturating_add(PULL_PATIENCE));
+            (self.unsent, self.refresh_at) = (true, None);
             self.stats.pulls += 1;
         }
     }
 
-    /// A question brought no key.
+    /// Records a failed request.
     fn fail(&mut self, now: Instant, which: KeySelector, reason: UnopenedReason) {
         self.stats.failures += 1;
         match which {
             KeySelector::Current => self.fail_current(now, reason),
             KeySelector::One(id) => {
-                self.pulls.fail(now, &id, reason);
+                self.requests.fail(now, &id, reason);
             }
         }
     }
 
     fn fail_current(&mut self, now: Instant, reason: UnopenedReason) {
-        (self.current, self.unasked) = (None, false);
+        (self.request_deadline, self.unsent) = (None, false);
         self.failures = self.failures.saturating_add(1);
         self.failed = Some(reason);
-        self.next = Some(now.saturating_add(backoff(self.failures, self.rotation_ms)));
+        self.refresh_at = Some(now.saturating_add(backoff(self.failures, self.rotation_ms)));
     }
 
-    /// When what comes after the newest period is asked for.
+    /// Schedules the request for the period after the newest one.
     fn schedule(&mut self, now: Now) {
         let wait = shortest_wait(self.rotation_ms);
         self.not_before = now.mono.saturating_add(wait);
@@ -510,40 +517,43 @@ where
             u64::try_from(at.since(now.wall)).unwrap_or(0)
         });
         let at = now.mono.saturating_add_millis(at.unwrap_or(0));
-        self.next = Some(at.max(self.not_before));
+        self.refresh_at = Some(at.max(self.not_before));
     }
 
-    /// Acts on what is due by `now`; mono does not go back.
+    /// Clamps the monotonic clock and handles due timers.
     #[inline]
     fn advance(&mut self, now: Now) -> Now {
         self.clock = self.clock.max(now.mono);
         let now = Now::new(self.clock, now.wall);
         let due = self.due.is_some_and(|due| due <= now.mono);
         if due || self.due_wall.is_some_and(|due| due < now.wall) {
-            self.act(now);
+            self.handle_due(now);
         }
         now
     }
 
     #[cold]
-    fn act(&mut self, now: Now) {
-        while let Some(id) = self.periods.end(now) {
+    fn handle_due(&mut self, now: Now) {
+        while let Some(id) = self.periods.expire_one(now) {
             self.subkeys.forget(&id);
             self.stats.erased += 1;
         }
-        self.stats.failures += self.pulls.expire(now.mono);
-        if self.current.is_some_and(|deadline| deadline <= now.mono) {
+        self.stats.failures += self.requests.expire(now.mono);
+        if self
+            .request_deadline
+            .is_some_and(|deadline| deadline <= now.mono)
+        {
             self.stats.failures += 1;
             self.fail_current(now.mono, UnopenedReason::NoDistributor);
         }
-        let due = self.next.is_some_and(|next| next <= now.mono);
+        let due = self.refresh_at.is_some_and(|next| next <= now.mono);
         if due || self.is_stale(now) {
-            self.pull(now.mono);
+            self.request_current(now.mono);
         }
-        self.touch();
+        self.update_deadlines();
     }
 
-    /// The wall has passed all that is held, whatever mono says: this side slept.
+    /// Returns whether the wall clock has passed every held period, as happens after a suspend.
     fn is_stale(&self, now: Now) -> bool {
         let newest = self.periods.newest();
         self.policy.is_some()
@@ -553,22 +563,22 @@ where
             && newest.is_none_or(|(_, until)| until <= now.wall)
     }
 
-    /// Restores what is due next. Every change ends here.
-    fn touch(&mut self) {
+    /// Recomputes both deadlines. Call this after every change.
+    fn update_deadlines(&mut self) {
         let (ends, last) = self.periods.ends();
-        let due = soonest(self.current, self.next);
-        self.due = soonest(soonest(due, ends), self.pulls.poll_timeout());
+        let due = soonest(self.request_deadline, self.refresh_at);
+        self.due = soonest(soonest(due, ends), self.requests.poll_timeout());
         self.due_wall = last;
-        if !self.may_pull_ids() || self.current.is_some() || self.failed.is_some() {
+        if !self.may_request_by_id() || self.request_deadline.is_some() || self.failed.is_some() {
             return;
         }
         match self.periods.newest() {
-            // One millisecond before, as what is due by the wall is due after that moment.
+            // Subtract 1 ms, because a wall deadline fires only after it has passed.
             Some((_, until)) => {
                 let stale = until.saturating_sub(1);
                 self.due_wall = Some(last.map_or(stale, |last| last.min(stale)));
             }
-            // All was wiped by a wall that ran ahead.
+            // The wall clock jumped ahead and expired every key.
             None => self.due = soonest(self.due, Some(self.not_before)),
         }
     }

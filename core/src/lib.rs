@@ -1,73 +1,86 @@
-//! tidings: a sans-IO publish/subscribe core.
+//! A sans-IO publish/subscribe core.
 //!
-//! Publishers sign facts; nodes receive them over several links and relays at once; and each subscriber gets every publication once, in
-//! its publisher's order or marked late, or a notice at its place that says what may be missing and why. Nothing unverified, unwanted or
+//! A subscriber gets each publication once, in its publisher's order or marked late. Otherwise it
+//! gets a [`Notice`] that says what may be missing and why. Nothing unverified, unwanted or
 //! unreadable is delivered.
 //!
-//! There is no socket in here, no clock, no thread and no entropy of its own: bytes and timestamps go in, actions come out. A driver adds
-//! the network (`tidings-tokio` is one); this page is what a driver has to know, [`manual::driver`] goes through it step by step, and [`manual::threats`] says
-//! what each attacker can and cannot do.
+//! This crate has no sockets, clocks, threads or source of randomness. A *driver* passes in bytes
+//! and timestamps, and carries out the resulting [`Action`]s. Most applications use `tidings-tokio`
+//! or `tidings-mio`. See [`manual::driver`] to write your own, and [`manual::threats`] for the
+//! threat model.
 //!
-//! # The loop
+//! # Glossary
 //!
-//! One [`Client`] is a node, one [`Station`] is a relay. Whoever runs one does this, in any order that suits its event loop:
+//! - **Node**: a publisher or subscriber, identified by its key. A driver's `Node` runs a
+//!   [`Client`].
+//! - **Station**: a relay between nodes. A driver's `StationServer` runs a [`Station`].
+//! - **Link**: an authenticated connection to a station.
+//! - **Mesh**: a set of stations that carry the same publications.
+//! - **Realm**: a namespace of topics, usually named by a topic's first segment.
+//! - **Publication**: a signed message. An **event** is the frame that carries it to a subscriber.
+//! - **Fact**: a publication that was verified and delivered ([`Delivery`]).
+//! - **Epoch**: the start time of a publisher's sequence numbers. A restart begins a new epoch.
+//! - **Lane**: a subscription's ordering state for one publisher on one topic.
+//! - **Carrier**: a station that has accepted a subscription and currently serves it.
 //!
-//! ```text
-//! flush   while there are bytes and the socket takes them, a bounded number per turn; report handle_written
-//! act     while let Some(action) = poll_action()
-//! arm     deadline = poll_timeout(); compare it with the clock before sleeping
-//! wait    readable | writable | deadline | command
-//! now     sample both clocks once
-//! input   one of: handle_timeout, handle_input, handle_link, handle_dial_failed, a command
-//! ```
+//! # The driver loop
 //!
-//! What each action asks of a driver stands at [`Action`]. Three things are easily got wrong. Every link that came up is reported down exactly
-//! once, `LinkEvent::Down { link, reason: CloseReason::Io }` ([`code::CloseReason`]), whoever ended it: after `Close`, or when the transport ended
-//! first. An error of `handle_input` needs nothing more: a `Close` for that link follows. A loop that looks at every link and stream in each
-//! turn may pass over `Ready`; one that waits for readiness must not.
+//! Each turn handles **input first, then output, then sleeps**:
 //!
-//! [`pump`] is the part of this that needs no I/O. Here is a whole driver: a station and two nodes, joined by byte buffers.
+//! 1. Read both clocks once, as a [`Now`].
+//! 2. Pass in what happened: `handle_input`, `handle_link`, `handle_dial_failed`, `handle_timeout`
+//!    or an application's command.
+//! 3. Call `poll_action` until it returns `None`, and carry out each [`Action`].
+//! 4. For each ready link, call `poll_transmit`, write the bytes and call `handle_written`.
+//! 5. For each ready subscription whose reader has room, call `poll_item`.
+//! 6. Repeat from step 3 until no new action appears. Then sleep until a socket is ready, a command
+//!    arrives or the deadline from `poll_timeout` passes.
+//!
+//! [`pump`] provides the buffering for steps 2 and 4. This example connects a station and two nodes
+//! through memory:
 //!
 //! ```
 //! use tidings::crypto::SecretKey;
 //! use tidings::pump::{LinkIo, Machine};
 //! use tidings::{
-//!     Action, Binding, Client, ClientConfig, Entropy, Instant, Item, LinkEvent, Now, Publish, RealmId, Seed, Sources, Station,
-//!     StationConfig, StationRef, Subscribe, WallMs,
+//!     Action, Binding, Client, ClientConfig, Entropy, Instant, Item, LinkEvent, Now, Publish,
+//!     RealmId, Seed, Sources, Station, StationConfig, StationRef, Subscribe, WallMs,
 //! };
 //!
-//! // Both clocks, sampled once per turn. A real driver reads them; this one moves them by hand.
+//! // A real driver reads the system clocks, and gets keys, seeds and entropy from the OS.
 //! let mut now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
-//! let key = |n| SecretKey::from_seed([n; 32]); // a real key is random
+//! let key = |n| SecretKey::from_seed([n; 32]);
 //! let (seed, entropy) = (|n| Seed::new([n; 32]), |n| Entropy::from_os([n; 32]));
 //!
 //! let config = StationConfig::new(key(1)).allow_local(true).build()?;
 //! let mut station = Station::new(config, seed(1), entropy(1), now);
 //! let mut nodes = Vec::new();
 //! for n in [2, 3] {
-//!     let config = ClientConfig::new(key(n)).allow_local(true).station(Some(station.id())).build()?;
-//!     nodes.push(Client::new(config, seed(n), entropy(n), now));
+//!     let config = ClientConfig::new(key(n)).allow_local(true).station(Some(station.id()));
+//!     nodes.push(Client::new(config.build()?, seed(n), entropy(n), now));
 //! }
 //!
-//! // Each node asks for its station to be dialled; the driver answers with a transport, here a pair of buffers.
-//! let mut cables = Vec::new();
+//! // Each node asks to dial its station. The transport here is a pair of buffers.
+//! let mut links = Vec::new();
 //! for node in &mut nodes {
 //!     assert!(matches!(node.poll_action(), Some(Action::Dial { station: StationRef(0) })));
 //!     let up = |dialled| LinkEvent::Up { dialled, binding: Binding::Local };
 //!     let here = node.handle_link(now, up(Some(StationRef(0))))?;
 //!     let there = station.handle_link(now, up(None))?;
-//!     cables.push((LinkIo::new(here), LinkIo::new(there)));
+//!     links.push((LinkIo::new(here), LinkIo::new(there)));
 //! }
 //!
-//! // Moves what one end has to write to the other end.
-//! fn carry(now: Now, from: (&mut LinkIo, &mut dyn Machine), to: (&mut LinkIo, &mut dyn Machine)) {
+//! type End<'a> = (&'a mut LinkIo, &'a mut dyn Machine);
+//!
+//! // Copies one end's output to the other end's input.
+//! fn transfer(now: Now, from: End<'_>, to: End<'_>) {
 //!     while from.0.fill(from.1) {
 //!         let mut slices: [&[u8]; 8] = [&[]; 8];
 //!         let count = from.0.chunks(&mut slices);
 //!         let bytes = slices[..count].concat();
 //!         from.0.wrote(from.1, now, bytes.len());
 //!         to.0.input().extend_from_slice(&bytes);
-//!         let _intake = to.0.handle_read(to.1, now).expect("a peer that keeps the rules");
+//!         let _intake = to.0.handle_read(to.1, now).expect("valid frames");
 //!     }
 //! }
 //!
@@ -76,14 +89,14 @@
 //! let stream = nodes[0].subscribe(now, Subscribe::new(realm, topic, Sources::Open))?;
 //! for round in 0..20 {
 //!     now = Now::new(Instant::from_millis(round * 20), now.wall.saturating_add(20));
-//!     for (node, (here, there)) in nodes.iter_mut().zip(&mut cables) {
-//!         carry(now, (here, node), (there, &mut station));
-//!         carry(now, (there, &mut station), (here, node));
+//!     for (node, (here, there)) in nodes.iter_mut().zip(&mut links) {
+//!         transfer(now, (here, node), (there, &mut station));
+//!         transfer(now, (there, &mut station), (here, node));
 //!     }
 //!     if round == 10 {
 //!         nodes[1].publish(now, Publish::new(realm, topic, "a kettle")?)?;
 //!     }
-//!     // What is due, in this loop at every turn; a real one sleeps until `poll_timeout`.
+//!     // A real driver sleeps until `poll_timeout` instead of checking on every turn.
 //!     while nodes.iter_mut().any(|node| node.handle_timeout(now) == tidings::Turn::More) {}
 //! }
 //!
@@ -95,66 +108,81 @@
 //!
 //! # Four kinds of methods
 //!
-//! | kind | names | takes time | may refuse |
+//! | Kind | Names | Takes the time | On failure |
 //! |---|---|---|---|
-//! | getters | `status`, `memory`, `poll_timeout` | no | no |
-//! | inputs | `handle_…` | [`Now`], or the one clock it believes | by [`Intake::Paused`], [`Intake::Later`], or with the error that ends a link |
-//! | commands | `subscribe`, `publish`, `answer`, … | as above | yes: the argument comes back, and nothing was changed |
-//! | outputs | `poll_…` | never, and they decide nothing | `None` |
+//! | Getters | `status`, `memory`, `poll_timeout` | no | cannot fail |
+//! | Inputs | `handle_…` | yes | pauses or ends the link |
+//! | Commands | `subscribe`, `publish`, … | yes | returns the argument and changes nothing |
+//! | Outputs | `poll_action`, `poll_item`, `poll_transmit` | no | returns `None` when empty |
 //!
-//! So outputs may be polled early, late or one at a time: the trace is the same. Three of them exist on the large machines. `poll_action`
-//! hands out what is not data; [`Action::Ready`] names a link or a stream that has something, once, and again only after it was drained.
-//! `poll_item` hands out the next item of one stream, when its reader has room. `poll_transmit` hands out bytes for one link.
+//! Any call order is valid. [`Action::Ready`] announces output on a link or subscription once, and
+//! repeats only after that output was drained. A loop that polls everything on every turn can
+//! ignore it.
 //!
-//! # Two clocks
+//! # Clocks
 //!
-//! [`Now`] holds both. `mono` drives timers and never goes back (one that does is clamped). `wall` drives the life of publications and the
-//! times people read; it may jump. After `handle_timeout(t)` and a drain, `poll_timeout()` is `None` or later than `t`.
+//! [`Now::mono`] drives timers, and is clamped if it goes backwards. [`Now::wall`] drives expiry
+//! and displayed times, and may jump. After `handle_timeout` returns [`Turn::Done`] and the outputs
+//! are drained, `poll_timeout` returns `None` or a future time.
 //!
-//! # Pressure
+//! # Limits and back-pressure
 //!
-//! [`Intake::Paused`] stops one link before anything is consumed, for a stream that asked for it ([`OnFull::Pause`]) or a peer that does not
-//! read the answers it asked for. Draining what an earlier `Ready` named cures it; then the same buffer is handed in again. A slow reader
-//! with any other policy never stops or slows anybody: its oldest items collapse into one [`Notice::Lagged`] that counts them.
+//! [`ClientLimits`] and [`StationLimits`] bound every table, queue and buffer, and `memory()`
+//! reports their use. Reaching a limit causes a refusal, a notice or back-pressure.
 //!
-//! [`Intake::Later`] stops one link as well: a frame longer than 64 KiB has begun on it, and the frames of other links take all of
-//! [`StationLimits::read_bytes`]. Its turn comes by itself; hand the same buffer in again after the deadline reported now.
+//! By default a slow reader delays nobody: one [`Notice::Lagged`] replaces its oldest items. With
+//! [`OnFull::Pause`], a full queue pauses the link instead ([`Intake::Paused`]). A link also pauses
+//! when its peer does not read the answers it asked for.
 //!
-//! # The machines
+//! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
+//! [`StationLimits::read_bytes`].
 //!
-//! | machine | what it does | needs |
-//! |---|---|---|
-//! | [`Client`] | a node: a pool of links, subscriptions, publications | `alloc` |
-//! | [`Station`] | a relay: who is subscribed, one ring per topic, each reader at its own pace | `alloc` |
-//! | [`link::Link`] | the handshake of one link, and whether its frames come whole in time | nothing |
-//! | [`inbound::dedup::Dedup`] | which publications were here before | slots |
-//! | [`inbound::sources::Sources`] | whether a verified publisher may speak, and what is asked to find out | slots |
-//! | [`inbound::lane::Lane`] | one publisher's facts in order, and what is missing | slots |
-//! | [`inbound::stream::Stream`] | one reader's queue, and what it was too slow for | slots |
-//! | [`ring::Ring`], [`table::Table`] | what the others stand on | slots |
-//! | [`keyring::Keyring`] | the keys of one sealed group: which is due, asked for, over | slots |
-//! | [`crypto::SubkeyCache`] | subkeys of sealed events, each derived once | slots |
-//! | [`wire`], [`crypto`], [`topic`] | every byte that travels; keys, signatures and seals; names | nothing |
+//! # Building blocks
 //!
-//! The small ones own a storage of slots, an array as well as a box, and are blind to the payload. Each says in four lines what it decides,
-//! what it leaves to others, which clock it believes and what bounds it.
+//! [`Client`] and [`Station`] need `alloc`. The modules below also work without a heap. Types that
+//! keep a table take their storage from the caller, as an array or a `Vec` of slots.
 //!
-//! # Bounds
-//!
-//! Every table, queue and buffer has a capacity in [`ClientLimits`] or [`StationLimits`], a visible and counted outcome at it, and a line in
-//! `memory()`.
+//! | Module | Purpose |
+//! |---|---|
+//! | [`wire`], [`topic`] | frames, publications, topics and filters |
+//! | [`crypto`] | keys, signatures and payload encryption |
+//! | [`link`] | the handshake and deadlines of one link |
+//! | [`inbound`] | deduplication, publisher admission, ordering and reader queues |
+//! | [`keyring`] | key rotation for a sealed (end-to-end encrypted) group |
 //!
 //! # Features
 //!
-//! `std` (default) implies `alloc`; `alloc` adds the large machines and growth; `fast` adds tables for faster signing; `sim` adds a simulated network
-//! and a fake signature profile for tests; `aes-gcm` opens what is sealed under scheme 1. Features add, and never change what is there.
+//! | Feature | Adds |
+//! |---|---|
+//! | `std` (default) | the standard library, and `alloc` |
+//! | `alloc` | [`Client`], [`Station`] and growable storage |
+//! | `fast` | precomputed tables for faster signing (30 KB) |
+//! | `sim` | a simulated network and fake signatures for tests |
+//! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //!
-//! # Build settings that matter
+//! # Build settings
 //!
-//! Verification is nearly all of the cost. On x86-64 hosts with AVX-512 IFMA, building a binary with
-//! `-C target-feature=+avx512ifma,+avx512vl` makes it 1.6 times faster. `codegen-units = 1` and thin LTO are worth having, too. Sealed
-//! events open about three times faster with `--cfg poly1305_backend="soft"`, unless the whole binary is built for AVX2: found only when
-//! it runs, that backend is not inlined.
+//! Signature verification dominates CPU time. A library cannot select the backends of its
+//! cryptography crates, so put this in your binary's `.cargo/config.toml`:
+//!
+//! ```toml
+//! [target.'cfg(all(target_arch = "x86_64", target_pointer_width = "64"))']
+//! rustflags = [
+//!     "--cfg", 'curve25519_dalek_backend="avx512"',
+//!     "--cfg", 'poly1305_backend="soft"',
+//! ]
+//! ```
+//!
+//! The first flag adds an AVX-512 IFMA backend, which can make verification up to 1.7 times as
+//! fast. The backend is selected at run time, so the binary still runs on processors without IFMA.
+//! That is not true of `-C target-feature=+avx512ifma`. Keep the flag in the target table, because
+//! it fails the build on other architectures.
+//!
+//! The second flag makes short sealed payloads decrypt about three times as fast. Poly1305's AVX2
+//! backend is not inlined when it is selected at run time. Omit the flag if you build the whole
+//! binary for AVX2, or if most sealed payloads exceed 4 KiB.
+//!
+//! `codegen-units = 1` and thin LTO also help.
 #![no_std]
 
 #[cfg(feature = "alloc")]

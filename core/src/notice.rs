@@ -1,7 +1,4 @@
-//! What a stream holds: facts, and notices of everything that may be missing.
-//!
-//! Decides: nothing. Leaves to others: when a notice is due. Believes: times in notices are wall times, for people. Bounded by:
-//! an item is at most 128 bytes; notices are boxed.
+//! The items a subscription delivers: facts, and notices about anything that may be missing.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -17,158 +14,163 @@ use crate::{NodeId, action::StationRef};
 // Temporary, until the client and the simulator use the new name.
 pub(crate) use SequenceId as Numbering;
 
-/// The next thing in a stream.
+/// One item of a subscription's stream.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Item {
     /// A verified, wanted, readable publication.
     Fact(Delivery),
-    /// What may be missing here, and why.
+    /// A report about delivery at this point in the stream.
     Notice(Box<Notice>),
 }
 
 const _: () = assert!(size_of::<Item>() <= 128);
 
-/// One publisher's numbering on one topic.
+/// Identifies a sequence: one publisher's numbered publications on one topic in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequenceId {
-    /// Who signed.
+    /// The publisher.
     pub publisher: NodeId,
-    /// On which topic.
+    /// The topic.
     pub topic: String,
-    /// When the numbering began: wall µs, as its publisher says; made up for publications without one.
+    /// The start of the sequence in Unix microseconds, by the publisher's clock. The subscriber
+    /// makes up a value for publications without an epoch.
     pub epoch: u64,
 }
 
-/// What may be missing here, and why. WIRE.md table 10.8.
+/// Tells a subscriber what may be missing and why (WIRE.md table 10.8).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
-    /// Another publication under a number that was taken; the second is not delivered.
+    /// Different publications share a sequence number. Only the first was delivered.
     Conflict {
-        /// Whose.
+        /// The affected sequence.
         of: SequenceId,
-        /// The lowest number of the episode.
+        /// The lowest conflicting number.
         first: u64,
-        /// The highest.
+        /// The highest conflicting number.
         last: u64,
         /// How many publications were not delivered.
         count: u64,
     },
-    /// Facts dropped by a bound or a budget, one notice per episode.
+    /// This node dropped publications. One notice covers a burst with the same reason.
     Dropped {
-        /// Which bound.
+        /// The limit or check that caused the drops.
         reason: DropReason,
-        /// How many facts.
+        /// The number of dropped publications.
         count: u64,
-        /// How many publishers, counted up to a bound.
+        /// The number of affected publishers, capped at a fixed limit.
         publishers: u32,
-        /// The first drop.
+        /// The time of the first drop.
         from: WallMs,
-        /// The last drop.
+        /// The time of the last drop.
         to: WallMs,
     },
     /// The last item of the stream.
     Ended {
-        /// Why.
+        /// The reason the stream ended.
         reason: EndReason,
     },
-    /// Publications of this window may be missing.
+    /// Publications from a time window may be missing.
     Gap {
-        /// Its beginning: what was admitted before was read. When a station said so is known to how long its link takes: a round trip, and
-        /// what this node did not read meanwhile. A window begins that much early rather than late. 0 where nothing is known of when an earlier
-        /// run had read: the wall was set back since. One thing no clock shows: a process that is stopped for less than 11 s, while both its
-        /// clocks run and nothing of its own is due, takes what waited for it as just said, and may begin a window late by as much as it stood.
+        /// The start of the window. Everything the station accepted earlier was received.
+        ///
+        /// It can be early by one round trip plus the time this node was not reading. It is 0 if
+        /// the wall clock was set back after the resumed position was saved.
+        ///
+        /// It can be late in one case. A process that is stopped for less than 11 s, while both
+        /// clocks run and no timer is due, cannot detect the stop. The start may then be late by
+        /// the length of the stop.
         from: WallMs,
-        /// Its end.
+        /// The end of the window.
         to: WallMs,
-        /// Why.
+        /// The cause of the gap.
         reason: GapReason,
-        /// How many, where that is known.
+        /// The maximum number of missing publications, if known.
         count: Option<u64>,
     },
     /// No station carries the subscription.
     Interrupted {
-        /// Since when, as a `Gap` begins.
+        /// The start of the outage, with the same precision as the start of a `Gap`.
         from: WallMs,
         /// Why the last link ended.
         reason: CloseReason,
     },
-    /// This reader was too slow: the oldest items collapsed into this one.
+    /// The reader was too slow. This notice replaces the oldest items in its queue.
     Lagged {
-        /// Facts given up, with the numbers inside given-up `Skipped` notices.
+        /// The number of discarded facts, plus the numbers covered by discarded `Skipped` notices.
         missed: u64,
-        /// Notices given up.
+        /// The number of discarded notices.
         notices: u64,
-        /// The first fact given up.
+        /// The sequence and number of the first discarded fact.
         first: Option<Box<(SequenceId, u64)>>,
-        /// The earliest time of what was given up.
+        /// The earliest time among the discarded items.
         from: WallMs,
-        /// The latest.
+        /// The latest time among the discarded items.
         to: WallMs,
     },
-    /// That publisher began a new numbering, or one not heard before was heard.
+    /// A known publisher appeared with a different epoch.
     Restarted {
-        /// The one that is new here.
+        /// The newly seen sequence.
         of: SequenceId,
-        /// Whether it is later than the one before.
+        /// Whether its epoch is greater than the previous one.
         greater: bool,
     },
     /// A station carries the subscription again and replayed what was missed.
     Resumed {
-        /// How many publications the stations replay, as they said when they accepted: one mesh counts once, and what two meshes bring is
-        /// counted by each. It is told before the first of them comes, so what is known already is among them.
+        /// The number of publications that the stations announced for replay. It includes
+        /// duplicates, and each mesh counts separately.
         recovered: u64,
     },
-    /// What was known of that numbering was given up, while it was idle or for other numberings of its publisher: its earlier numbers may
-    /// be missing.
+    /// This node evicted a sequence's state, because the sequence was idle or its publisher had too
+    /// many epochs. Earlier numbers may be missing.
     Resynced {
-        /// Which.
+        /// The affected sequence.
         of: SequenceId,
     },
-    /// These numbers did not arrive in time. One that still comes is delivered late.
+    /// These numbers did not arrive in time. Any that arrive afterwards are marked late.
     Skipped {
-        /// Whose.
+        /// The affected sequence.
         of: SequenceId,
         /// The first missing number.
         first: u64,
-        /// The last.
+        /// The last missing number.
         last: u64,
     },
     /// A station refused the subscription, or withdrew it.
     SubscriptionRefused {
-        /// Which station.
+        /// The station that refused.
         station: StationRef,
-        /// Why.
+        /// The station's reason.
         reason: SubscribeRefusal,
     },
     /// Two processes publish with one key.
     TwoCounters {
-        /// The greater of the two numberings.
+        /// The sequence with the greater epoch.
         of: SequenceId,
     },
-    /// A sealed fact that could not be opened. Said once for each.
+    /// A sealed publication could not be decrypted. Each one gets its own notice.
     Unopened {
-        /// Whose.
+        /// The affected sequence.
         of: SequenceId,
-        /// Its number.
+        /// The publication's sequence number.
         seq: u64,
-        /// The key it is sealed under.
+        /// The id of the required key.
         seal_key_id: [u8; 8],
-        /// Why it was not opened.
+        /// The reason decryption failed.
         reason: UnopenedReason,
     },
-    /// A table is nearly full: its bound should be raised before facts are dropped.
+    /// A table is nearly full. Raise its limit before publications are dropped.
     Warning {
-        /// Which table.
+        /// The table's name.
         table: &'static str,
-        /// How full, in percent.
+        /// The fill level in percent.
         fill: u8,
     },
 }
 
 impl Notice {
-    /// Its code in table 10.8.
+    /// Returns the code from WIRE.md table 10.8.
     pub const fn code(&self) -> NoticeCode {
         match self {
             Self::Conflict { .. } => NoticeCode::Conflict,
@@ -188,7 +190,7 @@ impl Notice {
         }
     }
 
-    /// Whose numbering it speaks of, if it speaks of one.
+    /// Returns the affected sequence, if the notice concerns one.
     pub fn numbering(&self) -> Option<&SequenceId> {
         match self {
             Self::Conflict { of, .. }
@@ -201,8 +203,8 @@ impl Notice {
         }
     }
 
-    /// The wall times it speaks of; the epoch's beginning for a numbering, and nothing (the end of time before its beginning) for what
-    /// has no time.
+    /// Returns the affected time window. For a notice without times, the start is greater than the
+    /// end.
     pub fn window(&self) -> (WallMs, WallMs) {
         match self {
             Self::Dropped { from, to, .. }

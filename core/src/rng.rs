@@ -1,24 +1,23 @@
-//! Randomness, of two kinds that never mix.
+//! Two separate sources of randomness.
 //!
-//! Decides: how a seed is spread. Leaves to others: where entropy comes from. Believes: no clock. Bounded by: nothing to bound.
-//!
-//! [`Seed`] makes runs repeatable: jitter, hash keys, spreading. [`Entropy`] makes secrets: nonces, run ids. It has no constructor but
-//! from the operating system or hardware, is not `Clone` and shows only its name in `Debug`.
+//! [`Seed`] drives jitter and hash keys, and makes runs repeatable. [`Entropy`] produces nonces and
+//! run ids. It is not `Clone`, and its `Debug` output hides its state.
 
 use sha2::{Digest, Sha256};
 use zeroize::Zeroize;
 
-/// What makes two runs equal. Not a secret, but keep it from peers: it also keys hash tables.
+/// The seed for non-cryptographic randomness. Keep it from peers, because it also keys hash tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seed([u8; 32]);
 
 impl Seed {
-    /// From 32 bytes.
+    /// Creates a seed from 32 bytes.
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// A generator of its own for the child named `label`, so that adding a child shifts no other's numbers.
+    /// Derives an independent generator for `label`. Adding a label leaves the other generators
+    /// unchanged.
     pub fn fork(&self, label: &str) -> Rng {
         let digest: [u8; 32] = Sha256::new()
             .chain_update(self.0)
@@ -29,7 +28,7 @@ impl Seed {
     }
 }
 
-/// A small generator (xoshiro256++ after Blackman and Vigna). For spreading, never for secrets.
+/// A non-cryptographic generator (xoshiro256++ by Blackman and Vigna).
 #[derive(Clone, Debug)]
 pub struct Rng([u64; 4]);
 
@@ -41,7 +40,7 @@ impl Rng {
             eight.copy_from_slice(chunk);
             *word = u64::from_le_bytes(eight);
         }
-        // The all-zero state is the one the generator cannot leave.
+        // An all-zero state would produce zeros for ever.
         if state == [0; 4] {
             state[0] = 0x9e37_79b9_7f4a_7c15;
         }
@@ -62,25 +61,26 @@ impl Rng {
         result
     }
 
-    /// A number below `bound`, near enough uniform for jitter; 0 when `bound` is 0.
+    /// Returns a nearly uniform number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A number in `low..=high`; `low` when they are reversed.
+    /// Returns a number in `low..=high`, or `low` if the range is empty.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low.saturating_add(self.below(high.saturating_sub(low).saturating_add(1)))
     }
 }
 
-/// Secret randomness from outside. Feeds nonces, ephemeral keys and run ids, nothing else.
+/// A pool of secret randomness for nonces, ephemeral keys and run ids.
 pub struct Entropy {
     pool: [u8; 32],
     drawn: u64,
 }
 
 impl Entropy {
-    /// From 32 bytes of a hardware generator. Never from a constant, a clock or a [`Seed`].
+    /// Seeds the pool from a hardware generator. Never pass a constant, a clock reading or a
+    /// [`Seed`].
     pub const fn from_hardware(bytes: [u8; 32]) -> Self {
         Self {
             pool: bytes,
@@ -88,7 +88,7 @@ impl Entropy {
         }
     }
 
-    /// From 32 bytes of the operating system's generator (drivers call this).
+    /// Seeds the pool from the operating system's generator.
     pub const fn from_os(bytes: [u8; 32]) -> Self {
         Self {
             pool: bytes,
@@ -96,7 +96,7 @@ impl Entropy {
         }
     }
 
-    /// Mixes in more: after a restored snapshot, or whenever the hardware has some.
+    /// Mixes in fresh random bytes. Call this after a snapshot is restored or a machine is cloned.
     pub fn top_up(&mut self, bytes: &[u8]) {
         self.pool = Sha256::new()
             .chain_update(self.pool)
@@ -115,7 +115,7 @@ impl Entropy {
             .chain_update(self.drawn.to_be_bytes())
             .finalize()
             .into();
-        // The pool moves on, so that reading memory later does not give back what was drawn before.
+        // Ratchet the pool, so that a later memory dump does not reveal earlier output.
         self.pool = Sha256::new()
             .chain_update(self.pool)
             .chain_update([2])

@@ -1,11 +1,12 @@
-//! The two clocks.
+//! Monotonic time for timers, and wall-clock time for expiry and display.
 //!
-//! Decides: nothing. Leaves to others: reading any clock. Believes: `Instant` is monotonic and drives timers, `WallMs` is the host's
-//! idea of the date and drives expiry and times people read; nothing here turns one into the other. Bounded by: saturating arithmetic.
+//! The driver reads both clocks. All arithmetic saturates.
 
 pub use core::time::Duration;
 
-/// Microseconds since an origin the caller picks. Never goes back; a caller that hands in an earlier one is clamped by the machine.
+/// Monotonic time in microseconds since an origin that the caller picks.
+///
+/// Clients and stations clamp a value that goes backwards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(u64);
 
@@ -13,12 +14,12 @@ impl Instant {
     /// The caller's origin.
     pub const ORIGIN: Self = Self(0);
 
-    /// From microseconds since the origin.
+    /// Creates an instant from microseconds since the origin.
     pub const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
 
-    /// From milliseconds since the origin.
+    /// Creates an instant from milliseconds since the origin.
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis.saturating_mul(1000))
     }
@@ -28,17 +29,17 @@ impl Instant {
         self.0
     }
 
-    /// How long ago `earlier` was; zero when it was not.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     pub const fn saturating_since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 
-    /// This moment and so many milliseconds more, at most the end of time.
+    /// Adds milliseconds, saturating on overflow.
     pub(crate) const fn saturating_add_millis(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis.saturating_mul(1000)))
     }
 
-    /// This moment and `wait` more, at most the end of time.
+    /// Adds `wait`, saturating on overflow.
     pub const fn saturating_add(self, wait: Duration) -> Self {
         let micros = wait.as_micros();
         if micros > u64::MAX as u128 {
@@ -49,12 +50,12 @@ impl Instant {
     }
 }
 
-/// Milliseconds since 1970 as the host believes. May jump either way.
+/// Unix time in milliseconds by the host's clock, which may jump in either direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallMs(u64);
 
 impl WallMs {
-    /// From Unix milliseconds.
+    /// Creates a time from Unix milliseconds.
     pub const fn new(unix_ms: u64) -> Self {
         Self(unix_ms)
     }
@@ -64,7 +65,7 @@ impl WallMs {
         self.0
     }
 
-    /// `self − other` in milliseconds, with its sign; saturates at the ends of `i64`.
+    /// Returns `self - other` in milliseconds, saturating at the bounds of `i64`.
     pub const fn since(self, other: Self) -> i64 {
         match self.0.checked_signed_diff(other.0) {
             Some(difference) => difference,
@@ -73,12 +74,12 @@ impl WallMs {
         }
     }
 
-    /// This time and `millis` more, at most the end of time.
+    /// Adds milliseconds, saturating on overflow.
     pub const fn saturating_add(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis))
     }
 
-    /// This time less `millis`, at least 1970.
+    /// Subtracts milliseconds, saturating at zero.
     pub const fn saturating_sub(self, millis: u64) -> Self {
         Self(self.0.saturating_sub(millis))
     }
@@ -87,19 +88,19 @@ impl WallMs {
 /// Both clocks, sampled together by the driver once per turn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// For timers.
+    /// Monotonic time, for timers.
     pub mono: Instant,
-    /// For expiry and for times people read.
+    /// Wall-clock time, for expiry and display.
     pub wall: WallMs,
 }
 
 impl Now {
-    /// Both clocks.
+    /// Pairs two clock readings.
     pub const fn new(mono: Instant, wall: WallMs) -> Self {
         Self { mono, wall }
     }
 
-    /// A moment so much earlier by both clocks; the wall in whole milliseconds, no later than that.
+    /// Moves both clocks back. The wall time rounds down to a whole millisecond.
     pub(crate) fn before(self, by: Duration) -> Self {
         let since = self.mono.saturating_since(Instant::ORIGIN);
         let mono = Instant::ORIGIN.saturating_add(since.saturating_sub(by));
@@ -108,33 +109,33 @@ impl Now {
     }
 }
 
-/// What the machines make of the two clocks.
 #[cfg(feature = "alloc")]
 impl Now {
-    /// This moment for who has been at `before`: mono does not go back.
+    /// Clamps the monotonic time so that it is no earlier than `before`.
     pub(crate) fn after(self, before: Self) -> Self {
         Self::new(self.mono.max(before.mono), self.wall)
     }
 
-    /// How long ago that was at most: mono may have stood still in a suspend, the wall may have been stepped.
+    /// Returns the larger elapsed time of the two clocks. The monotonic clock may stop during a
+    /// suspend, and the wall clock may be stepped.
     pub(crate) fn longest_since(self, at: Self) -> Duration {
         let mono = self.mono.saturating_since(at.mono);
-        mono.max(self.walled_since(at))
+        mono.max(self.wall_since(at))
     }
 
-    /// How long ago that was at least.
+    /// Returns the smaller elapsed time of the two clocks.
     pub(crate) fn shortest_since(self, at: Self) -> Duration {
         let mono = self.mono.saturating_since(at.mono);
-        mono.min(self.walled_since(at))
+        mono.min(self.wall_since(at))
     }
 
-    fn walled_since(self, at: Self) -> Duration {
+    fn wall_since(self, at: Self) -> Duration {
         let millis = self.wall.as_millis().saturating_sub(at.wall.as_millis());
         Duration::from_millis(millis)
     }
 }
 
-/// The sooner of two optional deadlines: the fold every `poll_timeout` is made of.
+/// Returns the earlier of two optional deadlines.
 pub fn soonest(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),

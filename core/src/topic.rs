@@ -1,7 +1,4 @@
-//! Topics, filters and the names applications build (WIRE.md section 7).
-//!
-//! Decides: which texts are topics, filters and names, and what a filter matches. Leaves to others: who may publish where. Believes: no
-//! clock. Bounded by: 512 bytes and 16 segments; nothing here allocates.
+//! Topics, filters and structured topic names (WIRE.md section 7).
 
 #[cfg(feature = "alloc")]
 pub(crate) mod filter_trie;
@@ -14,27 +11,28 @@ pub use crate::deprecated::Name;
 /// The longest topic or filter in bytes.
 pub const MAX_TOPIC_BYTES: usize = 512;
 
-/// The most segments of a topic or filter.
+/// The maximum number of segments in a topic or filter.
 pub const MAX_SEGMENTS: usize = 16;
 
-/// Why a text is no topic or no filter.
+/// The reason a topic or filter is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum TopicFault {
-    /// No bytes at all: name a topic.
+    /// The text is empty.
     Empty,
-    /// A segment of no bytes: remove the doubled, leading or trailing `/`.
+    /// A segment is empty. Remove the doubled, leading or trailing `/`.
     EmptySegment,
-    /// Over 512 bytes: shorten it.
+    /// The text exceeds 512 bytes.
     TooLong,
-    /// Over 16 segments: use fewer.
+    /// The text has more than 16 segments.
     TooManySegments,
-    /// A `*` where it may not stand: a whole segment of a filter only, `**` as its last one only.
+    /// A `*` is misplaced. Only filters allow wildcards: `*` as a whole segment, `**` as the last
+    /// segment.
     Wildcard,
 }
 
 impl TopicFault {
-    /// Its text, as in WIRE.md.
+    /// Returns the code used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::Empty => "empty",
@@ -54,10 +52,10 @@ impl fmt::Display for TopicFault {
 
 impl core::error::Error for TopicFault {}
 
-/// Whether `topic` is a topic.
+/// Validates a topic.
 ///
 /// # Errors
-/// The first rule it breaks, in WIRE.md's order.
+/// Returns the first violation, in WIRE.md's order.
 pub fn check_topic(topic: &str) -> Result<(), TopicFault> {
     if is_topic(topic.as_bytes()) {
         return Ok(());
@@ -70,15 +68,15 @@ pub fn check_topic(topic: &str) -> Result<(), TopicFault> {
     Ok(())
 }
 
-/// Whether `text` can be one segment of a topic, as the name of an organisation is.
+/// Returns whether `text` is a single valid topic segment.
 pub fn is_topic_segment(text: &str) -> bool {
     check_topic(text).is_ok() && !text.contains('/')
 }
 
-/// Whether `filter` is a filter.
+/// Validates a filter.
 ///
 /// # Errors
-/// The first rule it breaks, in WIRE.md's order.
+/// Returns the first violation, in WIRE.md's order.
 pub fn check_filter(filter: &str) -> Result<(), TopicFault> {
     check_shape(filter)?;
     let mut segments = filter.split('/').peekable();
@@ -159,8 +157,10 @@ fn check_shape(text: &str) -> Result<(), TopicFault> {
     Ok(())
 }
 
-/// Whether `filter` matches `topic`. A filter without wildcards matches the equal topic; a wildcard as first segment matches no system
-/// topic. Texts that are no filter or no topic match nothing but themselves.
+/// Returns whether a valid `filter` matches a valid `topic`.
+///
+/// `*` matches one segment, and a final `**` matches one or more. A wildcard in the first segment
+/// never matches a system topic.
 pub fn matches(filter: &str, topic: &str) -> bool {
     if !has_wildcard(filter) {
         return filter == topic;
@@ -170,7 +170,7 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     }
     let mut have = topic.split('/');
     for want in filter.split('/') {
-        // `**` stands last and wants one segment at least.
+        // Even `**` needs at least one segment.
         let Some(segment) = have.next() else {
             return false;
         };
@@ -184,7 +184,7 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     have.next().is_none()
 }
 
-/// Whether the topic (or filter) belongs to stations and nodes: its first segment begins with `_`.
+/// Returns whether the topic or filter begins with `_`, which is reserved for the system.
 pub fn is_system(topic: &str) -> bool {
     topic.starts_with('_')
 }
@@ -198,20 +198,20 @@ pub fn has_wildcard(filter: &str) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Segment {
-    /// The third: the application, or `_org`, or `_realm`.
+    /// The third segment: the application, `_org` or `_realm`.
     App,
-    /// The fourth.
+    /// The fourth segment.
     Domain,
-    /// The fifth, with its version.
+    /// The fifth segment, including the version.
     Name,
-    /// The second: the organisation, or `_realm`.
+    /// The second segment: the organisation or `_realm`.
     Org,
-    /// The first: the realm's name.
+    /// The first segment: the realm's name.
     Realm,
 }
 
 impl Segment {
-    /// Its text, as in WIRE.md.
+    /// Returns the name used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::App => "app",
@@ -229,24 +229,24 @@ impl fmt::Display for Segment {
     }
 }
 
-/// Why a text is no name, or parts make none.
+/// The reason a [`TopicName`] is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum NameFault {
-    /// A segment of characters it may not hold: begin with `a`–`z` or `0`–`9`, go on with those, `.`, `_` and `-`.
+    /// The segment does not match `[a-z0-9][a-z0-9._-]*`.
     Segment(Segment),
     /// Not exactly five segments: `{realm}/{org}/{app}/{domain}/{name}_v{N}`.
     Structure,
-    /// `_realm` or `_org` where it may not stand: this segment is wrong.
+    /// The segment misuses `_realm` or `_org`.
     Tier(Segment),
-    /// Over 512 bytes: shorten it.
+    /// The name exceeds 512 bytes.
     TooLong,
-    /// No `_v` and number at the end, or one that is 0, has a leading zero or does not fit 32 bits.
+    /// The `_v{N}` suffix is missing, or `N` is 0, has a leading zero or exceeds 32 bits.
     Version,
 }
 
 impl NameFault {
-    /// Its text, as in WIRE.md.
+    /// Returns the code used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::Segment(_) => "segment",
@@ -257,7 +257,7 @@ impl NameFault {
         }
     }
 
-    /// The segment at fault, when it is one.
+    /// Returns the invalid segment, if the fault concerns one.
     pub const fn segment(self) -> Option<Segment> {
         match self {
             Self::Segment(segment) | Self::Tier(segment) => Some(segment),
@@ -278,7 +278,7 @@ impl fmt::Display for NameFault {
 
 impl core::error::Error for NameFault {}
 
-/// Who a [`TopicName`] belongs to.
+/// The scope that owns a [`TopicName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Tier {
@@ -293,7 +293,10 @@ pub enum Tier {
 const REALM: &str = "_realm";
 const ORG: &str = "_org";
 
-/// A topic of five segments, built or parsed; its `Display` is the topic.
+/// A topic of the form `{realm}/{org}/{app}/{domain}/{name}_v{N}`. `Display` writes the topic.
+///
+/// The `_fact` constructors name reports of past events, and the `_hope` constructors name
+/// requests. Both produce the same text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TopicName<'a> {
     realm: &'a str,
@@ -305,10 +308,10 @@ pub struct TopicName<'a> {
 }
 
 impl<'a> TopicName<'a> {
-    /// A fact of the whole realm.
+    /// Builds a realm-wide name.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn realm_fact(
         realm: &'a str,
         domain: &'a str,
@@ -318,10 +321,10 @@ impl<'a> TopicName<'a> {
         Self::build(Tier::Realm, realm, REALM, REALM, domain, name, version)
     }
 
-    /// A hope of the whole realm: the same text as the fact, for the reader's sake.
+    /// Same as [`Self::realm_fact`], for a topic that carries requests.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn realm_hope(
         realm: &'a str,
         domain: &'a str,
@@ -331,10 +334,10 @@ impl<'a> TopicName<'a> {
         Self::realm_fact(realm, domain, name, version)
     }
 
-    /// A fact of one organisation.
+    /// Builds a name owned by an organisation.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn org_fact(
         realm: &'a str,
         org: &'a str,
@@ -345,10 +348,10 @@ impl<'a> TopicName<'a> {
         Self::build(Tier::Org, realm, org, ORG, domain, name, version)
     }
 
-    /// A hope of one organisation: the same text as the fact.
+    /// Same as [`Self::org_fact`], for a topic that carries requests.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn org_hope(
         realm: &'a str,
         org: &'a str,
@@ -359,10 +362,10 @@ impl<'a> TopicName<'a> {
         Self::org_fact(realm, org, domain, name, version)
     }
 
-    /// A fact of one application.
+    /// Builds a name owned by an application.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn app_fact(
         realm: &'a str,
         org: &'a str,
@@ -374,10 +377,10 @@ impl<'a> TopicName<'a> {
         Self::build(Tier::App, realm, org, app, domain, name, version)
     }
 
-    /// A hope of one application: the same text as the fact.
+    /// Same as [`Self::app_fact`], for a topic that carries requests.
     ///
     /// # Errors
-    /// The segment that breaks a rule.
+    /// A segment is invalid.
     pub fn app_hope(
         realm: &'a str,
         org: &'a str,
@@ -416,10 +419,10 @@ impl<'a> TopicName<'a> {
         Ok(built)
     }
 
-    /// The exact inverse of the builders: what is parsed could have been built, and is equal to it.
+    /// Parses a topic. Accepts exactly the names that the constructors can build.
     ///
     /// # Errors
-    /// The first rule the text breaks, in WIRE.md's order.
+    /// Returns the first violation, in WIRE.md's order.
     pub fn parse(topic: &'a str) -> Result<Self, NameFault> {
         let mut segments = topic.split('/');
         let (Some(realm), Some(org), Some(app), Some(domain), Some(last), None) = (
@@ -457,7 +460,7 @@ impl<'a> TopicName<'a> {
         Ok(parsed)
     }
 
-    /// The first segment that breaks the rule. Where the tier has a sentinel, that stands already.
+    /// Validates every segment except the tier's `_realm` and `_org` placeholders.
     fn check(&self, tier: Tier) -> Result<(), NameFault> {
         for (segment, text, sentinel) in [
             (Segment::Realm, self.realm, false),
@@ -508,12 +511,12 @@ impl<'a> TopicName<'a> {
         self.name
     }
 
-    /// The version, 1 at least.
+    /// The version, starting at 1.
     pub const fn version(&self) -> u32 {
         self.version
     }
 
-    /// Whose name it is.
+    /// The scope that owns the name.
     pub fn tier(&self) -> Tier {
         match (self.org(), self.app()) {
             (_, Some(_)) => Tier::App,
@@ -550,7 +553,7 @@ fn is_segment(text: &str) -> bool {
     }
 }
 
-/// The name before the last `_v` that digits follow to the end, and those digits.
+/// Splits `{name}_v{N}` at the last `_v`.
 fn split_version(segment: &str) -> Option<(&str, u32)> {
     let (name, digits) = segment.rsplit_once("_v")?;
     let canonical = !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit());

@@ -1,8 +1,7 @@
-//! Every byte that travels (WIRE.md).
+//! Encoding and decoding of frames, publications and payloads, as specified in WIRE.md.
 //!
-//! Decides: what is well formed, and the one encoding of each value. Leaves to others: signatures (`crypto`), what frames mean (the
-//! machines). Believes: no clock but the one handed to [`Publication::freshness`]. Bounded by: 64 levels, 131,072 items, the frame cap;
-//! views borrow, only writers to `Vec` allocate.
+//! Every value has exactly one valid encoding. Decoded frames and publications borrow from the
+//! input.
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
 
 pub mod cbor;

@@ -1,7 +1,4 @@
-//! Public keys, secret keys, and the seam where an application puts its own.
-//!
-//! Decides: the one carried form of a key. Leaves to others: which key is trusted. Believes: no clock. Bounded by: fixed sizes; a decoded
-//! key keeps what verification would otherwise compute again (the point, SHA-384 of the key, the node id), about 320 bytes.
+//! Public keys, secret keys and the [`Signer`] trait.
 
 use core::fmt;
 
@@ -13,22 +10,22 @@ use super::profile::Kind;
 use super::{Profile, SEPARATOR, verify};
 use crate::NodeId;
 
-/// Who signs: the one seam for secure elements, key servers and tests.
+/// A source of signatures, such as an in-memory key, a secure element or a key server.
 pub trait Signer: Send {
-    /// The profile its signatures belong to.
+    /// Returns the signature profile.
     fn profile(&self) -> Profile;
 
-    /// Its public key in the carried form.
+    /// Returns the public key in its wire encoding.
     fn public_key(&self) -> [u8; 32];
 
     /// Signs the concatenation of `parts`.
     ///
     /// # Errors
-    /// When the key cannot be used now; nothing was signed.
+    /// The key is currently unavailable.
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError>;
 }
 
-/// A signer that could not sign: try again, or look after the key's home.
+/// Signing failed. Check the device or service that holds the key, then retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignError;
 
@@ -40,17 +37,17 @@ impl fmt::Display for SignError {
 
 impl core::error::Error for SignError {}
 
-/// An Ed25519 secret key in memory. Wiped when dropped; shows only its name.
+/// An in-memory Ed25519 secret key. It is wiped on drop and hidden from `Debug` output.
 pub struct SecretKey(SigningKey);
 
 impl SecretKey {
-    /// From the 32 secret bytes of RFC 8032. The caller wipes its own copy.
+    /// Creates a key from the 32 secret bytes of RFC 8032. The caller must wipe its own copy.
     pub fn from_seed(seed: [u8; 32]) -> Self {
         let seed = zeroize::Zeroizing::new(seed);
         Self(SigningKey::from_bytes(&seed))
     }
 
-    /// The node this key makes its holder.
+    /// Returns the node id derived from the public key.
     pub fn node_id(&self) -> NodeId {
         NodeId::of_key(Profile::ED25519.name(), self.0.verifying_key().as_bytes())
     }
@@ -79,13 +76,13 @@ impl fmt::Debug for SecretKey {
     }
 }
 
-/// Why 32 bytes are not a key (`bad_key_form`).
+/// The reason a public key is invalid (`bad_key_form`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// Not the canonical encoding of a point: make a new key.
+    /// The bytes are not the canonical encoding of a curve point.
     NotCanonical,
-    /// A point of small order, under which one signature fits many messages: make a new key.
+    /// The point has small order, so one signature would match many messages.
     SmallOrder,
 }
 
@@ -100,7 +97,7 @@ impl fmt::Display for KeyError {
 
 impl core::error::Error for KeyError {}
 
-/// A public key that was checked once, kept with what every verification needs.
+/// A validated public key with its curve point, hash and node id precomputed (about 320 bytes).
 #[derive(Clone)]
 pub struct PublicKey {
     form: Form,
@@ -116,10 +113,10 @@ enum Form {
 }
 
 impl PublicKey {
-    /// Decodes a key in its carried form: canonical, and not of small order.
+    /// Decodes a key from its wire encoding.
     ///
     /// # Errors
-    /// [`KeyError`] says which of the two it is not.
+    /// The key is not canonical or has small order.
     pub fn decode(profile: Profile, bytes: &[u8; 32]) -> Result<Self, KeyError> {
         let form = match profile.0 {
             Kind::Ed25519 => Form::Ed25519(verify::decode(bytes)?),
@@ -135,7 +132,7 @@ impl PublicKey {
         })
     }
 
-    /// The key as carried.
+    /// Returns the wire encoding.
     pub fn as_bytes(&self) -> &[u8; 32] {
         match &self.form {
             Form::Ed25519(key) => key.as_bytes(),
@@ -144,7 +141,7 @@ impl PublicKey {
         }
     }
 
-    /// The profile it was decoded under.
+    /// Returns the key's profile.
     pub const fn profile(&self) -> Profile {
         match &self.form {
             Form::Ed25519(_) => Profile::ED25519,
@@ -153,12 +150,12 @@ impl PublicKey {
         }
     }
 
-    /// The node whose identity this key is.
+    /// Returns the node id derived from this key.
     pub const fn node_id(&self) -> NodeId {
         self.id
     }
 
-    /// SHA-384 of the key as carried: what signed objects bind to.
+    /// Returns SHA-384 of the wire encoding, which every object signature covers.
     pub const fn hash(&self) -> &[u8; 48] {
         &self.hash
     }

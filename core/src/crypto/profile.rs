@@ -1,10 +1,9 @@
-//! The signature profile a machine was built with.
-//!
-//! Decides: names. Leaves to others: the arithmetic (`keys.rs`, `verify.rs`). Believes: no clock. Bounded by: one enum.
+//! Signature profiles.
 
 use core::fmt;
 
-/// One set of algorithms. A machine accepts exactly the profile it was built with; nothing a peer sends selects one.
+/// A set of signature algorithms. A client or station accepts only its own profile, and peers
+/// cannot negotiate another.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Profile(pub(super) Kind);
 
@@ -16,24 +15,24 @@ pub(super) enum Kind {
 }
 
 impl Profile {
-    /// Ed25519 as RFC 8032 has it, verified strictly.
+    /// Ed25519 (RFC 8032) with strict verification.
     pub const ED25519: Self = Self(Kind::Ed25519);
 
-    /// A keyed hash in place of signatures; named through `tidings::sim` alone.
+    /// A keyed hash in place of signatures, exposed only through `tidings::sim`.
     #[cfg(feature = "sim")]
     pub(crate) const FAKE: Self = Self(Kind::Fake);
 
-    /// Its name, as the handshake carries it and as ids hash it.
+    /// Returns the name used in the handshake and in id derivation.
     pub const fn name(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "ed25519",
             #[cfg(feature = "sim")]
-            // As long as the real name, so that frames are as long.
+            // Same length as the real name, so that frame sizes match.
             Kind::Fake => "fakesig",
         }
     }
 
-    /// What `alg` inside a signed object says.
+    /// Returns the value of `alg` in signed objects.
     pub const fn alg(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "Ed25519",

@@ -1,10 +1,7 @@
-//! The event seal, scheme 2 (WIRE.md section 6.1).
+//! Payload encryption with ChaCha20-Poly1305: scheme 2 of WIRE.md section 6.1.
 //!
-//! Decides: how a payload is made unreadable and read again. Leaves to others: whose key is trusted, which one is due, and keeping subkeys
-//! (`subkeys.rs`). Believes: no clock. Bounded by: the caller's buffer; a subkey is 32 bytes, and nothing here allocates.
-//!
-//! ChaCha20-Poly1305 under a subkey of its own for each publisher, so that members who share a period's key never share a nonce. What a
-//! ciphertext stands beside is its associated data: put anywhere else it does not open.
+//! Each publisher has its own subkey, so nonces cannot collide between group members. The
+//! associated data binds a ciphertext to its publication.
 
 use core::fmt;
 
@@ -21,16 +18,16 @@ use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
 use crate::{NodeId, RealmId, WallMs};
 
-/// The number this scheme has in `sealed`.
+/// The value of `sealed.scheme` for ChaCha20-Poly1305.
 pub const SEAL_SCHEME: u8 = 2;
 
-/// Bytes by which a ciphertext is longer than what it seals.
+/// The length of the authentication tag in bytes.
 pub const SEAL_TAG: usize = 16;
 
-/// Derives subkeys.
+/// The HKDF label for subkeys.
 const KEY_LABEL: &str = "TIDINGS-EVENT-KEY-V1";
 
-/// Begins the associated data.
+/// The first item of the associated data.
 const AAD_LABEL: &str = "TIDINGS-EVENT-AAD-V1";
 
 /// The longest of the labels that derive subkeys.
@@ -40,14 +37,14 @@ const LONGEST_LABEL: usize = KEY_LABEL.len();
 pub(super) const MAX_AAD: usize =
     1 + 1 + AAD_LABEL.len() + 34 + 3 + MAX_TOPIC_BYTES + 34 + 3 * 9 + 9;
 
-/// The key of one key period of a group. Wiped when dropped; `Debug` shows its id alone.
+/// A group's key for one period. It is wiped on drop, and `Debug` shows only its id.
 pub struct PeriodKey {
     id: [u8; 8],
     secret: [u8; 32],
 }
 
 impl PeriodKey {
-    /// The key that `sealed` names by `id`. The caller wipes its own copy of the secret.
+    /// Creates a key. The caller must wipe its own copy of the secret.
     pub fn new(id: [u8; 8], secret: [u8; 32]) -> Self {
         let secret = zeroize::Zeroizing::new(secret);
         Self {
@@ -56,24 +53,24 @@ impl PeriodKey {
         }
     }
 
-    /// What `sealed` names it by.
+    /// Returns the id that publications carry in `sealed.key_id`.
     pub const fn id(&self) -> &[u8; 8] {
         &self.id
     }
 
-    /// None: the place of one.
+    /// The placeholder in an unused slot.
     pub(crate) const EMPTY: Self = Self {
         id: [0; 8],
         secret: [0; 32],
     };
 
-    /// Copies it to where it stays: a move would leave a copy behind.
+    /// Copies `other` in place, because a move would leave the secret behind.
     pub(crate) fn set(&mut self, other: &Self) {
         self.id = other.id;
         self.secret.copy_from_slice(&other.secret);
     }
 
-    /// For whoever writes it down sealed.
+    /// Exposes the secret for encoding a distributor's answer.
     pub(crate) fn secret(&self) -> &[u8; 32] {
         &self.secret
     }
@@ -88,7 +85,7 @@ impl PeriodKey {
         self.secret == [0; 32]
     }
 
-    /// Whether both are one key under one id. Looks at all of it.
+    /// Compares the ids and the secrets. The secret comparison has no early exit.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let pairs = self.secret.iter().zip(&other.secret);
         self.id == other.id && pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
@@ -111,22 +108,22 @@ impl fmt::Debug for PeriodKey {
     }
 }
 
-/// Where a sealed payload belongs: all that its ciphertext is bound to.
+/// The publication fields that a ciphertext is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SealContext<'a> {
-    /// In which realm.
+    /// The realm.
     pub realm: RealmId,
-    /// On which topic, at most 512 bytes.
+    /// The topic, at most 512 bytes.
     pub topic: &'a str,
-    /// Who signs it.
+    /// The publisher.
     pub publisher: NodeId,
-    /// When the numbering began, in wall microseconds.
+    /// The start of the publisher's sequence, in Unix microseconds.
     pub epoch: Option<u64>,
-    /// Its number.
+    /// The sequence number.
     pub seq: u64,
-    /// When it was signed.
+    /// The time of signing.
     pub published_at: WallMs,
-    /// Of which key period.
+    /// The id of the key period.
     pub key_id: [u8; 8],
 }
 
@@ -141,7 +138,7 @@ impl SealContext<'_> {
         w.bytes(&self.key_id);
     }
 
-    /// No epoch is 0, which none has.
+    /// Encodes a missing epoch as 0, which is not a valid epoch.
     fn epoch_number(&self) -> u64 {
         self.epoch.unwrap_or(0)
     }
@@ -156,8 +153,8 @@ impl SealContext<'_> {
         text[..32].copy_from_slice(entropy);
         let published_at = self.published_at.as_millis();
         let numbers = [self.epoch_number(), self.seq, published_at];
-        for (place, number) in text[32..].chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_be_bytes());
+        for (context, number) in text[32..].chunks_exact_mut(8).zip(numbers) {
+            context.copy_from_slice(&number.to_be_bytes());
         }
         text[56] = 0x80;
         end[56..].copy_from_slice(&(56 * u64::from(u8::BITS)).to_be_bytes());
@@ -170,8 +167,8 @@ fn nonce(blocks: &[[u8; 64]; 2]) -> [u8; 12] {
     let mut state = SHA256_START;
     compress256(&mut state, blocks);
     let mut nonce = [0; 12];
-    for (place, word) in nonce.chunks_exact_mut(4).zip(state) {
-        place.copy_from_slice(&word.to_be_bytes());
+    for (context, word) in nonce.chunks_exact_mut(4).zip(state) {
+        context.copy_from_slice(&word.to_be_bytes());
     }
     nonce
 }
@@ -188,40 +185,42 @@ const SHA256_START: [u32; 8] = [
     0x5be0_cd19,
 ];
 
-/// What one publisher's payloads are sealed under in one key period. Wiped when dropped; shows only its name.
+/// One publisher's encryption key for one period. It is wiped on drop and hidden from `Debug`
+/// output.
 pub struct Subkey([u8; 32]);
 
 impl Subkey {
     pub(super) const EMPTY: Self = Self([0; 32]);
 
-    /// Derives it: one HKDF. [`SubkeyCache`](super::SubkeyCache) keeps it, so that this is done once.
+    /// Derives the subkey with HKDF. [`SubkeyCache`](super::SubkeyCache) avoids repeating this.
     pub fn derive(period: &PeriodKey, publisher: &NodeId) -> Self {
         let mut subkey = Self::EMPTY;
         subkey.set(period, publisher);
         subkey
     }
 
-    /// Derives it where it stands: a move would leave a copy behind.
+    /// Derives the subkey in place, because a move would leave the secret behind.
     pub(super) fn set(&mut self, period: &PeriodKey, publisher: &NodeId) {
         derive(KEY_LABEL, &period.secret, publisher, &mut self.0);
         wipe_stack();
     }
 
-    /// Seals `text` where it stands and answers the nonce and the tag, for `sealed`. `entropy` is 32 bytes just drawn, used for nothing
-    /// else; `place.publisher` is whose subkey this is.
+    /// Encrypts `text` in place and returns the nonce and the tag.
+    ///
+    /// `entropy` must be fresh and used for nothing else. The subkey must belong to
+    /// `context.publisher`.
     ///
     /// # Errors
-    /// [`SealError::TooLong`]; `text` is as it was.
+    /// [`SealError::TooLong`]. `text` is unchanged.
     pub fn seal(
         &self,
-        place: &SealContext<'_>,
+        context: &SealContext<'_>,
         entropy: &[u8; 32],
         text: &mut [u8],
     ) -> Result<([u8; 12], [u8; SEAL_TAG]), SealError> {
-        // What is written in small pieces is read in large ones later: not at once, or the processor waits.
-        let blocks = place.nonce_blocks(entropy);
+        let blocks = context.nonce_blocks(entropy);
         let mut buffer = [0; MAX_AAD];
-        let aad = aad(place, &mut buffer).ok_or(SealError::TooLong)?;
+        let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
         let nonce = nonce(&blocks);
         let sealed = self
             .cipher()
@@ -232,18 +231,18 @@ impl Subkey {
         }
     }
 
-    /// Opens `ct`, a ciphertext with its tag behind it, where it stands, and answers the part that is plain now.
+    /// Decrypts `ct`, a ciphertext followed by its tag, in place and returns the plaintext.
     ///
     /// # Errors
-    /// [`OpenError::TagInvalid`] unless exactly these bytes were sealed under this subkey for this place; `ct` is as it was.
+    /// [`OpenError::TagInvalid`] if authentication fails. `ct` is unchanged.
     pub fn open<'t>(
         &self,
-        place: &SealContext<'_>,
+        context: &SealContext<'_>,
         nonce: &[u8; 12],
         ct: &'t mut [u8],
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
-        let aad = aad(place, &mut buffer).ok_or(OpenError::TagInvalid)?;
+        let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
         open_detached(&self.cipher(), nonce, aad, ct)
     }
 
@@ -273,13 +272,13 @@ impl fmt::Debug for Subkey {
     }
 }
 
-/// What seals the payload of a [`Draft`](crate::wire::Draft).
+/// The key and randomness for sealing a [`Draft`](crate::wire::Draft).
 pub struct Seal<'a> {
     /// The id of the period's key.
     pub key_id: [u8; 8],
     /// The publisher's subkey in that period.
     pub subkey: &'a Subkey,
-    /// 32 bytes just drawn, used for nothing else.
+    /// Fresh random bytes, used for nothing else.
     pub entropy: [u8; 32],
 }
 
@@ -289,13 +288,13 @@ impl fmt::Debug for Seal<'_> {
     }
 }
 
-/// Why nothing was sealed.
+/// The reason sealing failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SealError {
-    /// The signer could not sign: try again, or look after the key's home.
+    /// The signer failed. See [`SignError`].
     Signer,
-    /// The topic or the payload is longer than a publication holds: send less.
+    /// The topic or the payload is too long.
     TooLong,
 }
 
@@ -316,19 +315,19 @@ impl fmt::Display for SealError {
 
 impl core::error::Error for SealError {}
 
-/// Why a body was not opened.
+/// The reason decryption failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// It is in the clear: read it as it stands.
+    /// The body is not encrypted.
     NotSealed,
-    /// It is sealed under another scheme than this build opens: build with that scheme.
+    /// The body uses a different scheme. Scheme 1 needs the `aes-gcm` feature.
     OtherScheme,
-    /// It does not open under this key at this place, or what it holds is no payload: `tag_invalid`.
+    /// Authentication failed, or the plaintext is not a valid payload (`tag_invalid`).
     TagInvalid,
-    /// The buffer is shorter than the ciphertext: bring one of this many bytes.
+    /// The buffer is shorter than the ciphertext.
     TooSmall {
-        /// Bytes of the ciphertext.
+        /// The required buffer length in bytes.
         needed: usize,
     },
 }
@@ -348,7 +347,7 @@ impl fmt::Display for OpenError {
 
 impl core::error::Error for OpenError {}
 
-/// Opens `ct`, a ciphertext with its tag behind it, where it stands.
+/// Decrypts `ct`, a ciphertext followed by its tag, in place.
 #[inline]
 pub(super) fn open_detached<'t>(
     cipher: &impl AeadInOut<NonceSize = U12, TagSize = U16>,
@@ -365,18 +364,18 @@ pub(super) fn open_detached<'t>(
     }
 }
 
-/// The associated data of a place whose topic is not too long.
-fn aad<'b>(place: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
-    if place.topic.len() > MAX_TOPIC_BYTES {
+/// Encodes the associated data. Returns `None` if the topic is too long.
+fn aad<'b>(context: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {
+    if context.topic.len() > MAX_TOPIC_BYTES {
         return None;
     }
     let mut sink = SliceSink::new(buffer);
-    place.encode_aad(&mut sink);
+    context.encode_aad(&mut sink);
     let len = sink.finish().ok()?;
     buffer.get(..len)
 }
 
-/// HKDF-SHA-384: the label is the salt, and stands in the info beside the publisher.
+/// HKDF-SHA-384 with the label as salt, and the label and publisher as info.
 #[inline(never)]
 fn derive(label: &str, secret: &[u8; 32], publisher: &NodeId, out: &mut [u8; 32]) {
     let mut info = [0; 2 + LONGEST_LABEL + 34];
@@ -392,7 +391,7 @@ fn derive(label: &str, secret: &[u8; 32], publisher: &NodeId, out: &mut [u8; 32]
     prk.zeroize();
 }
 
-/// The same under the label of another scheme, which is no longer.
+/// Derives another scheme's subkey. `label` must fit in `LONGEST_LABEL`.
 #[cfg(feature = "aes-gcm")]
 pub(super) fn derive_under(
     label: &str,
@@ -404,7 +403,8 @@ pub(super) fn derive_under(
     wipe_stack();
 }
 
-/// Overwrites the stack that deriving used: hash states wipe nothing themselves, and they held the period's key.
+/// Overwrites the stack used by key derivation. The hash states held the period key and do not wipe
+/// themselves.
 #[inline(never)]
 fn wipe_stack() {
     [0u64; 512].zeroize();

@@ -1,10 +1,8 @@
-//! Strict Ed25519 verification in its fast form.
+//! Strict Ed25519 verification without decompressing R.
 //!
-//! Decides: which signatures hold. Leaves to others: what was signed. Believes: no clock. Bounded by: one double scalar multiplication.
-//!
-//! The verdict is that of `VerifyingKey::verify_strict` for keys of the carried form, without decompressing R: keys of small order are
-//! refused when they are decoded, R's bytes are compared with the eight canonical encodings of small-order points, and plain
-//! verification compares R's bytes with the canonical encoding of what it computed, so that no other encoding of R can pass.
+//! For canonical keys, the result equals that of `VerifyingKey::verify_strict`. Decoding rejects
+//! small-order keys. Verification rejects the eight canonical small-order encodings of R. No
+//! non-canonical R can pass, because ed25519-dalek compares R's bytes with a canonical encoding.
 
 use ed25519_dalek::ed25519::signature::MultipartVerifier;
 use ed25519_dalek::{Signature, VerifyingKey};
@@ -44,8 +42,10 @@ const fn with_last(mut bytes: [u8; 32], last: u8) -> [u8; 32] {
     bytes
 }
 
-/// Whether the y coordinate is below p = 2^255 − 19. The one other way not to be canonical, x = 0 with its sign bit set, needs
-/// y = ±1, which is of small order.
+/// Returns whether the y coordinate is below p = 2^255 − 19.
+///
+/// The only other non-canonical encodings have x = 0 with the sign bit set. They imply y = ±1, so
+/// the small-order check rejects them.
 fn is_reduced(bytes: &[u8; 32]) -> bool {
     let [first, middle @ .., last] = bytes;
     *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff)
@@ -64,7 +64,7 @@ pub(super) fn decode(bytes: &[u8; 32]) -> Result<VerifyingKey, KeyError> {
     Ok(key)
 }
 
-// One copy of it: how fast it runs depends on where it is put, and every caller shall find it equally fast.
+// Speed varies with code placement, so all callers share one copy.
 #[inline(never)]
 pub(super) fn verify(key: &VerifyingKey, parts: &[&[u8]], signature: &[u8; 64]) -> bool {
     let signature = Signature::from_bytes(signature);

@@ -1,7 +1,4 @@
-//! What a caller is told: a refused call, a misused handle, a bad setting.
-//!
-//! Decides: nothing. Leaves to others: peers' faults, which are actions and counters and never reach a caller as an error. Believes:
-//! no clock. Bounded by: small `Copy` reasons; a refused call gives its argument back and has changed nothing.
+//! Errors for refused calls, API misuse and invalid settings.
 
 use core::fmt;
 
@@ -10,12 +7,12 @@ use crate::code::UnopenedReason;
 use crate::topic::TopicFault;
 use crate::wire::PayloadError;
 
-/// A call that was refused: why, and the argument back.
+/// A refused call, with its argument returned to the caller.
 #[derive(Debug)]
 pub struct Refused<T> {
-    /// What to do about it.
+    /// The reason for the refusal.
     pub reason: Refusal,
-    /// The argument, as it was.
+    /// The unchanged argument.
     pub request: T,
 }
 
@@ -27,71 +24,75 @@ impl<T> fmt::Display for Refused<T> {
 
 impl<T: fmt::Debug> core::error::Error for Refused<T> {}
 
-/// Why a call was refused. Nothing was changed by it.
+/// The reason a call was refused. A refused call changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The filter breaks WIRE.md section 7: correct it.
+    /// The filter is invalid (WIRE.md section 7).
     BadFilter(TopicFault),
-    /// The prefix is no topic of at least two segments, or does not cover what is published or subscribed to, or is of another realm: correct it.
+    /// The group's prefix is not a topic of at least two segments, or the request lies outside the
+    /// group's realm or prefix.
     BadGroup,
-    /// The name of an organisation is one segment of a topic (WIRE.md section 7): correct it.
+    /// The organisation's name is not a single topic segment (WIRE.md section 7).
     BadOrg,
-    /// The payload is not what the wire can carry: change it.
+    /// The payload cannot be represented on the wire.
     BadPayload(PayloadError),
-    /// The topic breaks WIRE.md section 7: correct it.
+    /// The topic is invalid (WIRE.md section 7).
     BadTopic(TopicFault),
-    /// The machine was closed: make a new one.
+    /// The client or station is closed.
     Closed,
-    /// It would be the first under an epoch that is not kept yet (`ClientConfig::keep_epochs`): keep a greater one, say so with
-    /// `Client::epochs_kept`, and try again.
+    /// The publication would start an epoch that is not yet persisted
+    /// (`ClientConfig::keep_epochs`). Persist a greater epoch, call `Client::epochs_kept` and
+    /// retry.
     EpochNotKept {
-        /// The epoch it would be published under.
+        /// The epoch that the publication would use.
         epoch: u64,
     },
-    /// The group's keys are not there, and nothing is sent or taken in the clear instead: see the reason. They are asked for again by themselves.
+    /// The group's keys are unavailable. The client keeps requesting them and never falls back to
+    /// plaintext.
     Group {
-        /// Which group.
+        /// The affected group.
         group: GroupId,
-        /// Why its keys were not given out.
+        /// The reason the keys are unavailable.
         reason: UnopenedReason,
     },
-    /// It would be in the clear, under the prefix of a group this node has joined: publish under that group, or leave it.
+    /// The publication is unsealed, but a joined group covers its topic. Publish through the group
+    /// or leave it.
     GroupHeld {
-        /// Which group.
+        /// The group that covers the topic.
         group: GroupId,
     },
-    /// The group's keys were asked for: try again after `Action::Keys`.
+    /// The group's keys have not arrived yet. Retry after `Action::Keys`.
     GroupPending {
-        /// Which group.
+        /// The affected group.
         group: GroupId,
     },
-    /// The list of publishers is empty, so nothing could ever be delivered: name some, or choose `Open`.
+    /// The list of publishers is empty. Name at least one, or use `Sources::Open`.
     NoSources,
-    /// No link to a station is up: wait for one.
+    /// No station is connected. Retry when a link is up.
     NoStation,
-    /// That publisher was ended or cancelled: open another.
+    /// The publisher handle was ended or cancelled. Open a new one.
     PublisherEnded,
-    /// The signer failed (a secure element that is gone): retry when it works.
+    /// The signer failed, for example because a secure element is unavailable.
     Signer,
-    /// Topics that begin with `_` belong to the system: choose another.
+    /// Topics that begin with `_` are reserved.
     SystemTopic,
-    /// The publication is longer than the largest frame a link takes (bytes allowed): publish less at once.
+    /// The publication exceeds the links' frame limit.
     TooLarge {
-        /// The longest publication the links take now, in bytes.
+        /// The current maximum size of a publication, in bytes.
         limit: u32,
     },
-    /// As many groups were joined as `ClientLimits` allows: leave one, or raise the limit.
+    /// The group limit in `ClientLimits` is reached. Leave a group or raise the limit.
     TooManyGroups,
-    /// As many publishers are open as `ClientLimits` allows: end one, or raise the limit.
+    /// `ClientLimits::open_publishers` is reached. End a publisher or raise the limit.
     TooManyPublishers,
-    /// As many subscriptions as `Limits` allows: end one, or raise the limit.
+    /// `ClientLimits::subscriptions` is reached. Unsubscribe or raise the limit.
     TooManySubscriptions,
-    /// Over one hour: choose a shorter life.
+    /// The time to live exceeds one hour.
     TtlTooLong,
-    /// The wall clock was never set, so nothing can be dated: set it.
+    /// The wall clock is not set, so the publication cannot be timestamped.
     UnsetClock,
-    /// Fewer links than wanted have room in their publish window: try again after the next `Settle`.
+    /// Too few links have room in their publish window. Retry after the next `Action::Settle`.
     WouldBlock,
 }
 
@@ -152,24 +153,24 @@ impl fmt::Display for Refusal {
 
 impl core::error::Error for Refusal {}
 
-/// A bug in the caller. Nothing was changed.
+/// A bug in the caller. The call changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Misuse {
-    /// That handle is of something that has ended, or of another machine.
+    /// The handle is stale or belongs to another client or station.
     DeadHandle,
-    /// A fact that is not the last one its stream handed out, a stream that has to say first that it lagged, what is late and what was dropped,
-    /// or one that is full with more waiting behind it.
+    /// The position cannot be committed now. Either the fact is not the last one delivered, a
+    /// notice or late fact must be read first, or the queue is full with more facts waiting.
     NotCommittable,
-    /// A subscription that was made without `committing` or `resume_from`.
+    /// The subscription was created without `committing` or `resume_from`.
     NotCommitting,
-    /// A link over a local transport, which the configuration does not allow (`allow_local`).
+    /// The link uses `Binding::Local`, but `allow_local` is off.
     LocalNotAllowed,
-    /// That link event is not for this machine, or names a station that was not dialled.
+    /// The link event does not match a pending `Action::Dial`.
     NotDialled,
-    /// As many links as `Limits` allows: close this connection.
+    /// The link limit is reached. Close this connection.
     TooManyLinks,
-    /// An answer to another kind of question than this one. It still waits for its answer.
+    /// The answer's kind does not match the question, which stays open.
     WrongAnswer,
 }
 
@@ -191,12 +192,12 @@ impl fmt::Display for Misuse {
 
 impl core::error::Error for Misuse {}
 
-/// A setting that contradicts another or itself, found at construction.
+/// An invalid or contradictory setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The setting.
+    /// The setting's name.
     pub setting: &'static str,
-    /// What it must be, naming the other setting when there is one.
+    /// The requirement that the setting violates.
     pub must: &'static str,
 }
 

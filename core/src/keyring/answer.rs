@@ -1,7 +1,6 @@
-//! Key periods as they are handed to a keyring, and what an answer must hold.
+//! Key periods, and validation of a distributor's answer (WIRE.md section 6.2).
 //!
-//! Decides: which answers are refused whole (WIRE.md section 6.2). Leaves to others: merging, and who may give keys out. Believes: the wall, as a
-//! distributor's clock differs from it by five minutes at most. Bounded by: two periods in an answer.
+//! The distributor's wall clock may differ by up to five minutes.
 
 use core::fmt;
 
@@ -9,39 +8,41 @@ use crate::crypto::PeriodKey;
 use crate::time::WallMs;
 use crate::wire::SKEW_MS;
 
-/// Within this long after it stopped being sealed under, a period still opens; five minutes for clocks that differ are added.
+/// How long a key still decrypts after `publish_until`, in milliseconds. Five minutes of clock skew
+/// are added.
 pub const ACCEPT_MS: u64 = 3_900_000;
-/// The shortest time between two key periods.
+/// The minimum length of a key period, in milliseconds.
 pub const MIN_ROTATION_MS: u64 = 60_000;
-/// The longest.
+/// The maximum length of a key period, in milliseconds.
 pub const MAX_ROTATION_MS: u64 = 24 * 3_600_000;
-/// Periods in an answer about what is current: that one, and the next where it is made already.
+/// The maximum number of periods in an answer: the current one and the next.
 pub const MOST_PERIODS: usize = 2;
 
-/// Which key period is asked for.
+/// Selects the key period to request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum KeySelector {
-    /// What is sealed under now, and the next one if it is there already.
+    /// The current period, plus the next one if it exists.
     Current,
-    /// The one of this id.
+    /// The period with this id.
     One([u8; 8]),
 }
 
-/// One key period. Its secret is wiped when it is dropped, and never shown.
+/// A group key and its validity. The secret is wiped on drop and hidden from `Debug` output.
 #[derive(Debug)]
 pub struct KeyPeriod {
     pub(super) key: PeriodKey,
-    /// When it began: from then on it is sealed under.
+    /// The time from which publishers use the key.
     pub issued_at: WallMs,
-    /// When it stops being sealed under; the next one begins.
+    /// The time at which publishers switch to the next key.
     pub publish_until: WallMs,
-    /// Until when it opens, clocks that differ aside: [`ACCEPT_MS`] after `publish_until`.
+    /// The last time the key decrypts, excluding clock skew: [`ACCEPT_MS`] after `publish_until`.
     pub accept_until: WallMs,
 }
 
 impl KeyPeriod {
-    /// A period with the acceptance that every one has. The caller wipes its own copy of the secret.
+    /// Creates a period with the standard `accept_until`. The caller must wipe its own copy of the
+    /// secret.
     pub fn new(id: [u8; 8], secret: [u8; 32], issued_at: WallMs, publish_until: WallMs) -> Self {
         Self {
             key: PeriodKey::new(id, secret),
@@ -51,12 +52,12 @@ impl KeyPeriod {
         }
     }
 
-    /// Its key.
+    /// Returns the period's key.
     pub const fn key(&self) -> &PeriodKey {
         &self.key
     }
 
-    /// How long it is sealed under, in ms; 0 when it is upside down.
+    /// Returns the period's length in milliseconds, or 0 if it ends before it starts.
     pub fn rotation_ms(&self) -> u64 {
         u64::try_from(self.publish_until.since(self.issued_at)).unwrap_or(0)
     }
@@ -73,28 +74,29 @@ impl KeyPeriod {
     }
 }
 
-/// Why an answer was refused whole. Whoever gives the keys out is wrong, or its clock is.
+/// The reason an answer was rejected. The distributor or its clock is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeysFault {
-    /// A period is not accepted for 65 minutes after it stops being sealed under.
+    /// `accept_until` is not 65 minutes after `publish_until`.
     Acceptance,
-    /// It holds no period, or more than two, or more than the one that was asked for by its id.
+    /// The answer has no period, more than two, or more than one for a request by id.
     Count,
-    /// It is no such map, or of another prefix or an unknown policy.
+    /// The encoding is invalid, the prefix differs or the policy is unknown.
     Malformed,
-    /// The second does not begin where the first stops, or has its id.
+    /// The second period does not start where the first ends, or repeats its id.
     NotContiguous,
-    /// It holds another period than the one that was asked for, or nothing was asked.
+    /// The answer matches no pending request.
     NotAsked,
-    /// The first does not cover the present, or one that was asked for by its id is over, or begins too late.
+    /// The current period does not cover the present, or a period requested by id has expired or
+    /// starts too late.
     NotNow,
     /// A period is shorter than a minute or longer than a day.
     Rotation,
 }
 
 impl KeysFault {
-    /// Its text, as in WIRE.md.
+    /// Returns the code used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::Acceptance => "acceptance",
@@ -124,10 +126,10 @@ impl fmt::Display for KeysFault {
 
 impl core::error::Error for KeysFault {}
 
-/// Whether an answer may be used, in the order of WIRE.md section 6.2.
+/// Validates an answer.
 ///
 /// # Errors
-/// The first rule that it breaks.
+/// Returns the first violation, in the order of WIRE.md section 6.2.
 pub fn check_keys(
     which: KeySelector,
     periods: &[KeyPeriod],
@@ -158,7 +160,7 @@ pub fn check_keys(
             if *first.key.id() != id {
                 return Err(KeysFault::NotAsked);
             }
-            // One that is given out ahead begins in a third of a rotation at the latest.
+            // A distributor issues a period at most a third of a rotation early.
             let ahead = first.rotation_ms() / 3;
             first.issued_at <= latest.saturating_add(ahead)
                 && wall <= first.accept_until.saturating_add(SKEW_MS)

@@ -1,7 +1,4 @@
-//! Questions about keys and their answers, as they travel sealed (WIRE.md section 6.2).
-//!
-//! Decides: their one encoding, and whether bytes are such an answer. Leaves to others: what an answer must hold (`answer`), sealing and
-//! carrying them. Believes: no clock. Bounded by: the bytes handed in; three periods are looked at, as two are the most that may stand there.
+//! Encoding of key requests and answers (WIRE.md section 6.2). The caller encrypts and sends them.
 
 use super::{KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
 use crate::code::SealPolicy;
@@ -9,7 +6,7 @@ use crate::time::WallMs;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{self, Reader, Sink, Value, Writer};
 
-/// Appends the question for the keys of a group with this prefix.
+/// Appends a key request for the group with this prefix.
 pub fn write_question<S: Sink + ?Sized>(which: KeySelector, prefix: &str, out: &mut S) {
     let w = &mut Writer::new(out);
     w.map(2).text("epoch");
@@ -20,7 +17,7 @@ pub fn write_question<S: Sink + ?Sized>(which: KeySelector, prefix: &str, out: &
     w.text("prefix").text(prefix);
 }
 
-/// Reads such a question: which key period of which prefix.
+/// Decodes a key request into its selector and group prefix.
 ///
 /// # Errors
 /// [`KeysFault::Malformed`].
@@ -42,7 +39,7 @@ pub fn read_question(bytes: &[u8]) -> Result<(KeySelector, &str), KeysFault> {
     question().ok_or(KeysFault::Malformed)
 }
 
-/// Appends an answer. What it holds is secret: it travels sealed, and `out` is wiped by whoever has it.
+/// Appends an answer. It contains secrets, so the caller must encrypt it and wipe `out`.
 pub fn write_answer<S: Sink + ?Sized>(
     policy: SealPolicy,
     prefix: &str,
@@ -64,7 +61,7 @@ pub fn write_answer<S: Sink + ?Sized>(
     w.text("prefix").text(prefix);
 }
 
-/// An answer that is well formed: its policy, and its periods one by one. Keys beside those of the table are read past.
+/// Reads the policy and periods of a well-formed answer. Unknown fields are ignored.
 #[derive(Clone, Copy, Debug)]
 pub struct AnswerReader<'a> {
     policy: SealPolicy,
@@ -73,10 +70,10 @@ pub struct AnswerReader<'a> {
 }
 
 impl<'a> AnswerReader<'a> {
-    /// Over the answer about a group with this prefix.
+    /// Validates an answer for the group with this prefix.
     ///
     /// # Errors
-    /// [`KeysFault::Malformed`]; [`KeysFault::Count`] with more than two periods.
+    /// [`KeysFault::Malformed`], or [`KeysFault::Count`] for more than two periods.
     pub fn new(bytes: &'a [u8], prefix: &str) -> Result<Self, KeysFault> {
         let answer = || {
             cbor::check(bytes, true).ok()?;
@@ -100,7 +97,7 @@ impl<'a> AnswerReader<'a> {
             })
         };
         let answer: Self = answer().ok_or(KeysFault::Malformed)?;
-        // All of it is looked at before any of it is used.
+        // Validate every period before the caller uses any.
         let mut all = answer;
         while let Some(period) = all.next_period() {
             period?;
@@ -112,7 +109,7 @@ impl<'a> AnswerReader<'a> {
         }
     }
 
-    /// What is asked of facts under the prefix.
+    /// Returns the group's seal policy.
     pub fn policy(&self) -> SealPolicy {
         self.policy
     }

@@ -1,8 +1,6 @@
-//! The key periods a keyring holds, in the storage it was given.
+//! Storage for a keyring's key periods, in up to 65,535 slots.
 //!
-//! Decides: which period is found, which one is sealed under, which makes room, and when one is wiped. Leaves to others: where they come
-//! from. Believes: both clocks, the one that says first. Bounded by: its slots, of which 65,535 have a use; a key never moves, so no copy of
-//! it is left in memory.
+//! Keys never move, so they leave no copies in memory.
 
 use core::fmt;
 
@@ -15,25 +13,25 @@ use crate::wire::SKEW_MS;
 enum State {
     Free,
     Held,
-    /// It is over and its key is gone; that it was here is known.
-    Over,
+    /// The key is wiped, and only its id remains.
+    Expired,
 }
 
-/// One place of the storage for key periods.
+/// Storage for one key period.
 pub struct PeriodSlot {
     key: PeriodKey,
     issued_at: WallMs,
     publish_until: WallMs,
     accept_until: WallMs,
-    /// When this side's clock says that it is not sealed under any more.
+    /// The monotonic deadline for encrypting with this key.
     seals_end: Instant,
-    /// When this side's clock says that it is over.
+    /// The monotonic deadline for decrypting with this key.
     ends: Instant,
     state: State,
 }
 
 impl PeriodSlot {
-    /// A slot that holds nothing.
+    /// An empty slot.
     pub const EMPTY: Self = Self {
         key: PeriodKey::EMPTY,
         issued_at: WallMs::new(0),
@@ -44,7 +42,7 @@ impl PeriodSlot {
         state: State::Free,
     };
 
-    /// The last moment at which the wall lets it open.
+    /// The last wall time at which the key decrypts.
     fn last_wall(&self) -> WallMs {
         self.accept_until.saturating_add(SKEW_MS)
     }
@@ -76,23 +74,23 @@ impl fmt::Debug for PeriodSlot {
     }
 }
 
-/// What is known of an id.
+/// The result of a lookup by id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum PeriodStatus {
     Held(u16),
-    Over,
-    Nothing,
+    Expired,
+    Unknown,
 }
 
 #[derive(Debug)]
 pub(super) struct Periods<P> {
     slots: P,
-    /// Slots that were in use once; those behind were not.
-    begun: usize,
+    /// Slots from this index on have never been used.
+    slots_used: usize,
     held: usize,
 }
 
-/// This instant, so many wall milliseconds from `now`; at once when that is past.
+/// Converts a wall time to monotonic time. A past time becomes `now`.
 fn mono_at(now: Now, wall: WallMs) -> Instant {
     let millis = u64::try_from(wall.since(now.wall)).unwrap_or(0);
     now.mono.saturating_add_millis(millis)
@@ -103,24 +101,27 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         slots.as_mut().fill_with(PeriodSlot::default);
         Self {
             slots,
-            begun: 0,
+            slots_used: 0,
             held: 0,
         }
     }
 
     fn used(&self) -> &[PeriodSlot] {
-        self.slots.as_ref().get(..self.begun).unwrap_or_default()
+        self.slots
+            .as_ref()
+            .get(..self.slots_used)
+            .unwrap_or_default()
     }
 
-    pub(super) fn find(&self, id: &[u8; 8]) -> Found {
+    pub(super) fn find(&self, id: &[u8; 8]) -> PeriodStatus {
         let found = self.used().iter().enumerate();
         let found = found
             .filter(|(_, slot)| slot.key.id() == id)
             .find(|(_, slot)| slot.state != State::Free);
         match found {
-            Some((at, slot)) if slot.state == State::Held => Found::Held(at as u16),
-            Some(_) => Found::Over,
-            None => Found::Nothing,
+            Some((at, slot)) if slot.state == State::Held => PeriodStatus::Held(at as u16),
+            Some(_) => PeriodStatus::Expired,
+            None => PeriodStatus::Unknown,
         }
     }
 
@@ -129,7 +130,7 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         &self.slots.as_ref()[usize::from(at)].key
     }
 
-    /// The newest one that is sealed under now.
+    /// Returns the newest period that may be used for encryption now.
     pub(super) fn sealing(&self, now: Now) -> Option<u16> {
         let found = self.used().iter().enumerate();
         let found = found.filter(|(_, slot)| slot.seals(now));
@@ -138,16 +139,16 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
             .map(|(at, _)| at as u16)
     }
 
-    /// The newest, sealed under or not: its beginning and end.
+    /// Returns the start and end of the newest period held.
     pub(super) fn newest(&self) -> Option<(WallMs, WallMs)> {
         let held = self.used().iter().filter(|slot| slot.state == State::Held);
         let newest = held.max_by_key(|slot| slot.issued_at)?;
         Some((newest.issued_at, newest.publish_until))
     }
 
-    /// Takes a period in unless it is here; one that is here stays as it was. Where all slots are in use the one that is over, or is over
-    /// first, makes room; answers the id of one that was held.
-    pub(super) fn merge(&mut self, now: Now, period: &KeyPeriod) -> Merged {
+    /// Inserts a period unless it is already held. A full table evicts the period that expires
+    /// first.
+    pub(super) fn merge(&mut self, now: Now, period: &KeyPeriod) -> MergeResult {
         let mut here = self.used().iter();
         let here =
             here.position(|slot| slot.state != State::Free && slot.key.id() == period.key.id());
@@ -158,19 +159,19 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
                     && here.issued_at == period.issued_at
                     && here.publish_until == period.publish_until;
                 return match same {
-                    true => Merged::Known,
-                    false => Merged::Contradicts,
+                    true => MergeResult::Known,
+                    false => MergeResult::Contradicts,
                 };
             }
-            // A wall that ran ahead ended it, and it is given out again.
+            // A wall clock jump expired this period early. Reuse its slot.
             Some(at) => Some(at),
             None => self.place(period.accept_until),
         };
         let Some(at) = at else {
-            return Merged::Full;
+            return MergeResult::Full;
         };
         let slot = &mut self.slots.as_mut()[at];
-        let gone = (slot.state == State::Held).then_some(*slot.key.id());
+        let evicted = (slot.state == State::Held).then_some(*slot.key.id());
         slot.key.set(&period.key);
         slot.issued_at = period.issued_at;
         slot.publish_until = period.publish_until;
@@ -178,8 +179,8 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         slot.seals_end = mono_at(now, period.publish_until);
         slot.ends = mono_at(now, period.accept_until.saturating_add(SKEW_MS + 1));
         slot.state = State::Held;
-        self.held += usize::from(gone.is_none());
-        Merged::New { gone }
+        self.held += usize::from(evicted.is_none());
+        MergeResult::New { evicted }
     }
 
     fn place(&mut self, accept_until: WallMs) -> Option<usize> {
@@ -187,29 +188,29 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         if let Some((at, _)) = used.clone().find(|(_, slot)| slot.state == State::Free) {
             return Some(at);
         }
-        if self.begun < self.capacity() {
-            self.begun += 1;
-            return Some(self.begun - 1);
+        if self.slots_used < self.capacity() {
+            self.slots_used += 1;
+            return Some(self.slots_used - 1);
         }
         let key = |slot: &PeriodSlot| (slot.state == State::Held, slot.accept_until);
         let (at, first) = used.min_by_key(|(_, slot)| key(slot))?;
-        let room = first.state == State::Over || first.accept_until < accept_until;
+        let room = first.state == State::Expired || first.accept_until < accept_until;
         room.then_some(at)
     }
 
-    /// Wipes one that is over and answers its id. Called until there is none.
-    pub(super) fn end(&mut self, now: Now) -> Option<[u8; 8]> {
-        let begun = self.begun;
-        let slots = self.slots.as_mut().iter_mut().take(begun);
+    /// Wipes one expired key and returns its id. Call until it returns `None`.
+    pub(super) fn expire_one(&mut self, now: Now) -> Option<[u8; 8]> {
+        let slots_used = self.slots_used;
+        let slots = self.slots.as_mut().iter_mut().take(slots_used);
         let mut held = slots.filter(|slot| slot.state == State::Held);
         let slot = held.find(|slot| slot.is_over(now))?;
         slot.key.wipe();
-        slot.state = State::Over;
+        slot.state = State::Expired;
         self.held -= 1;
         Some(*slot.key.id())
     }
 
-    /// When the first is over: by either clock.
+    /// Returns the earliest expiry on each clock.
     pub(super) fn ends(&self) -> (Option<Instant>, Option<WallMs>) {
         let held = self.used().iter().filter(|slot| slot.state == State::Held);
         held.fold((None, None), |(mono, wall), slot| {
@@ -222,10 +223,10 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         })
     }
 
-    /// Wipes all.
+    /// Wipes all keys.
     pub(super) fn clear(&mut self) {
         self.slots.as_mut().fill_with(PeriodSlot::default);
-        (self.begun, self.held) = (0, 0);
+        (self.slots_used, self.held) = (0, 0);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -241,22 +242,22 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
     }
 }
 
-/// What became of a period that was handed in.
+/// The result of inserting a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Merged {
-    /// It was here; what was here stays.
+pub(super) enum MergeResult {
+    /// The period was already held.
     Known,
-    /// It was here with another key or end; what was here stays.
+    /// The id is held with a different key or end. The held period stays.
     Contradicts,
-    /// It is held from now on; another one that was held made room.
-    New { gone: Option<[u8; 8]> },
-    /// All that is held is over later than it.
+    /// The period was stored. `evicted` is the id of a live period that it replaced.
+    New { evicted: Option<[u8; 8]> },
+    /// The table is full of periods that expire later.
     Full,
 }
 
 #[cfg(test)]
 impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
-    /// No slot that is not held has a secret.
+    /// Returns whether every slot without a live key is zeroed.
     pub(super) fn is_wiped(&self) -> bool {
         let slots = self.slots.as_ref().iter();
         let mut rest = slots.filter(|slot| slot.state != State::Held);

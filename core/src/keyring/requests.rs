@@ -1,7 +1,6 @@
-//! Key periods asked for by id: what is under way, what was answered, and who had them asked for.
+//! Requests for key periods by id.
 //!
-//! Decides: whether one more may be asked for. Leaves to others: what is held, and asking. Believes: mono. Bounded by: its slots, and three
-//! periods of a publisher in a rotation; who invents ids costs so many questions, and what it had asked for is forgotten after 65 minutes.
+//! A quota per publisher limits the requests that invented key ids can cause.
 
 use core::fmt;
 
@@ -10,40 +9,42 @@ use crate::code::UnopenedReason;
 use crate::collections::TableKey;
 use crate::time::{Duration, Instant, soonest};
 
-/// Ids that are asked for on behalf of one publisher in one rotation.
+/// The maximum number of key ids requested for one publisher per rotation.
 pub const PULLS_PER_PUBLISHER: usize = 3;
-/// How long it is remembered that there is no such period.
+/// How long the keyring caches the answer that a period does not exist.
 pub const REMEMBERED: Duration = Duration::from_secs(65 * 60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Nothing was asked for here.
     Free,
-    /// The answer is waited for until then.
-    Asked { deadline: Instant, handed: bool },
-    /// It was given.
-    Given,
-    /// It was not given, which says nothing of the next time.
+    /// Awaiting an answer. `sent` is set once `poll` has returned the request.
+    Pending {
+        deadline: Instant,
+        sent: bool,
+    },
+    /// Finished. The slot still counts towards the publisher's quota.
+    Done,
+    /// Failed for a reason that may be temporary.
     Failed(UnopenedReason),
-    /// There is none; nobody asks again until then.
+    /// The period does not exist. No new request is sent before `until`.
     Denied {
         reason: UnopenedReason,
         until: Instant,
     },
 }
 
-/// One place of the storage for periods asked for by id.
+/// Storage for one key request.
 #[derive(Clone, Copy)]
 pub struct RequestSlot {
     id: [u8; 8],
     publisher: [u64; 2],
-    /// Until when it counts against its publisher.
+    /// The end of the publisher's quota window.
     counts_until: Instant,
     state: State,
 }
 
 impl RequestSlot {
-    /// A slot that holds nothing.
+    /// An empty slot.
     pub const EMPTY: Self = Self {
         id: [0; 8],
         publisher: [0; 2],
@@ -59,13 +60,13 @@ impl RequestSlot {
         self.state != State::Free && self.counts_until > now
     }
 
-    /// Whether it may make room, and the later the less.
-    fn spare(&self, now: Instant) -> Option<Instant> {
+    /// Returns the slot's eviction rank, earliest first, or `None` if it must stay.
+    fn eviction_rank(&self, now: Instant) -> Option<Instant> {
         match self.state {
             State::Free => Some(Instant::ORIGIN),
-            State::Asked { .. } => None,
+            State::Pending { .. } => None,
             _ if self.counts(now) => None,
-            State::Given | State::Failed(_) => Some(self.counts_until),
+            State::Done | State::Failed(_) => Some(self.counts_until),
             State::Denied { until, .. } => Some(until.max(self.counts_until)),
         }
     }
@@ -85,20 +86,20 @@ impl fmt::Debug for RequestSlot {
     }
 }
 
-/// What is known of an id that is not held.
+/// The request status of a missing key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Known {
-    Asked,
+pub(super) enum RequestStatus {
+    Pending,
     Denied(UnopenedReason),
     Failed(UnopenedReason),
-    Nothing,
+    Unknown,
 }
 
 #[derive(Debug)]
 pub(super) struct KeyRequests<U> {
     slots: U,
-    /// Some question was not handed out.
-    unasked: bool,
+    /// Whether `poll` may have a request to return.
+    unsent: bool,
 }
 
 impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
@@ -106,44 +107,50 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         slots.as_mut().fill(RequestSlot::EMPTY);
         Self {
             slots,
-            unasked: false,
+            unsent: false,
         }
     }
 
-    /// The most that is known: a question under way, else a denial, else a failure.
-    pub(super) fn known(&self, now: Instant, id: &[u8; 8]) -> Known {
-        let mut known = Known::Nothing;
+    /// A pending request takes precedence over a denial, and a denial over a failure.
+    pub(super) fn status(&self, now: Instant, id: &[u8; 8]) -> RequestStatus {
+        let mut status = RequestStatus::Unknown;
         for slot in self.slots.as_ref().iter().filter(|slot| slot.is_of(id)) {
             match slot.state {
-                State::Asked { .. } => return Known::Asked,
-                State::Denied { reason, until } if until > now => known = Known::Denied(reason),
-                State::Failed(reason) if known == Known::Nothing => known = Known::Failed(reason),
+                State::Pending { .. } => return RequestStatus::Pending,
+                State::Denied { reason, until } if until > now => {
+                    status = RequestStatus::Denied(reason)
+                }
+                State::Failed(reason) if status == RequestStatus::Unknown => {
+                    status = RequestStatus::Failed(reason)
+                }
                 _ => (),
             }
         }
-        known
+        status
     }
 
-    /// Asks for an id on behalf of a publisher. `false`: it had its share, or too many are remembered.
+    /// Queues a request. Returns `false` if the publisher's quota or the table is full.
     pub(super) fn ask(
         &mut self,
         now: Instant,
         id: [u8; 8],
         publisher: &NodeId,
         rotation: Duration,
-        patience: Duration,
+        timeout: Duration,
     ) -> bool {
         let publisher = publisher.prefix();
         let mut window = None;
-        let (mut used, mut place, mut spare) = (0, None, None);
+        let (mut used, mut place, mut eviction_rank) = (0, None, None);
         for (at, slot) in self.slots.as_ref().iter().enumerate() {
             if slot.publisher == publisher && slot.counts(now) {
                 used += 1;
                 window = Some(slot.counts_until);
             }
-            let room = slot.spare(now);
-            if room.is_some_and(|room| spare.is_none_or(|spare| room < spare)) {
-                (spare, place) = (room, Some(at));
+            let room = slot.eviction_rank(now);
+            if room
+                .is_some_and(|room| eviction_rank.is_none_or(|eviction_rank| room < eviction_rank))
+            {
+                (eviction_rank, place) = (room, Some(at));
             }
         }
         let (Some(place), true) = (place, used < PULLS_PER_PUBLISHER) else {
@@ -153,52 +160,52 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
             id,
             publisher,
             counts_until: window.unwrap_or_else(|| now.saturating_add(rotation)),
-            state: State::Asked {
-                deadline: now.saturating_add(patience),
-                handed: false,
+            state: State::Pending {
+                deadline: now.saturating_add(timeout),
+                sent: false,
             },
         };
-        self.unasked = true;
+        self.unsent = true;
         true
     }
 
-    /// The next question that was not handed out, and until when its answer is waited for.
+    /// Returns the next unsent request and its deadline.
     pub(super) fn poll(&mut self) -> Option<([u8; 8], Instant)> {
-        if !self.unasked {
+        if !self.unsent {
             return None;
         }
         let mut slots = self.slots.as_mut().iter_mut();
         let next = slots.find_map(|slot| match &mut slot.state {
-            State::Asked { deadline, handed } if !*handed => {
-                *handed = true;
+            State::Pending { deadline, sent } if !*sent => {
+                *sent = true;
                 Some((slot.id, *deadline))
             }
             _ => None,
         });
-        self.unasked = next.is_some();
+        self.unsent = next.is_some();
         next
     }
 
-    fn asked(&mut self, id: &[u8; 8]) -> Option<&mut State> {
+    fn pending(&mut self, id: &[u8; 8]) -> Option<&mut State> {
         let slots = self.slots.as_mut().iter_mut();
         slots
             .filter(|slot| slot.id == *id)
             .map(|slot| &mut slot.state)
-            .find(|state| matches!(state, State::Asked { .. }))
+            .find(|state| matches!(state, State::Pending { .. }))
     }
 
-    /// Whether an answer about this id is waited for.
-    pub(super) fn is_asked(&self, id: &[u8; 8]) -> bool {
+    /// Returns whether a request for `id` is pending.
+    pub(super) fn is_requested(&self, id: &[u8; 8]) -> bool {
         let mut slots = self.slots.as_ref().iter();
-        slots.any(|slot| slot.id == *id && matches!(slot.state, State::Asked { .. }))
+        slots.any(|slot| slot.id == *id && matches!(slot.state, State::Pending { .. }))
     }
 
-    /// The period was given. `false`: it was not asked for.
-    pub(super) fn give(&mut self, id: &[u8; 8]) -> bool {
-        self.asked(id).map(|state| *state = State::Given).is_some()
+    /// Completes a request. Returns `false` if none was pending.
+    pub(super) fn complete(&mut self, id: &[u8; 8]) -> bool {
+        self.pending(id).map(|state| *state = State::Done).is_some()
     }
 
-    /// It was not given. What can never be otherwise is remembered. `false`: it was not asked for.
+    /// Fails a request and caches permanent refusals. Returns `false` if none was pending.
     pub(super) fn fail(&mut self, now: Instant, id: &[u8; 8], reason: UnopenedReason) -> bool {
         let state = match reason {
             UnopenedReason::UnknownPeriod | UnopenedReason::PeriodExpired => State::Denied {
@@ -207,14 +214,14 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
             },
             _ => State::Failed(reason),
         };
-        self.asked(id).map(|asked| *asked = state).is_some()
+        self.pending(id).map(|pending| *pending = state).is_some()
     }
 
-    /// What was not answered in time fails. Answers how many did.
+    /// Fails overdue requests and returns their number.
     pub(super) fn expire(&mut self, now: Instant) -> u64 {
         let mut failed = 0;
         for slot in self.slots.as_mut() {
-            if let State::Asked { deadline, .. } = slot.state
+            if let State::Pending { deadline, .. } = slot.state
                 && deadline <= now
             {
                 slot.state = State::Failed(UnopenedReason::NoDistributor);
@@ -224,11 +231,11 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         failed
     }
 
-    /// Another token may be answered otherwise: what failed is not known any more, though it counts.
+    /// Clears temporary failures after a token change. They still count towards the quota.
     pub(super) fn forget_failures(&mut self) {
         for slot in self.slots.as_mut() {
             if matches!(slot.state, State::Failed(_)) {
-                slot.state = State::Given;
+                slot.state = State::Done;
             }
         }
     }
@@ -237,20 +244,20 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         self.slots.as_mut().fill(RequestSlot::EMPTY);
     }
 
-    /// When the first of the questions under way is given up.
+    /// Returns the earliest deadline of a pending request.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let slots = self.slots.as_ref().iter();
         slots.fold(None, |due, slot| match slot.state {
-            State::Asked { deadline, .. } => soonest(due, Some(deadline)),
+            State::Pending { deadline, .. } => soonest(due, Some(deadline)),
             _ => due,
         })
     }
 
-    /// Questions under way.
+    /// Returns the number of pending requests.
     pub(super) fn under_way(&self) -> usize {
         let slots = self.slots.as_ref().iter();
         slots
-            .filter(|slot| matches!(slot.state, State::Asked { .. }))
+            .filter(|slot| matches!(slot.state, State::Pending { .. }))
             .count()
     }
 

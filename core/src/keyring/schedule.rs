@@ -1,18 +1,17 @@
-//! When a keyring asks again.
-//!
-//! Decides: the instant in the ahead window, the shortest wait, and how failures wait longer. Leaves to others: the clocks and the timer.
-//! Believes: no clock. Bounded by: saturating arithmetic.
+//! Timing of key refreshes and retries.
 
 use super::KeyPeriod;
 use crate::time::{Duration, WallMs};
 
-/// How long an answer may take.
+/// The timeout of a key request.
 pub const PULL_PATIENCE: Duration = Duration::from_secs(15);
 /// The wait after a first failure.
 const FIRST_BACKOFF_MS: u64 = 1000;
 
-/// When the period after this one is asked for: in the last third of it, its start included and its end not. `draw`, any number, says where,
-/// so that members do not ask at once.
+/// Returns the time to request the next period, within the last third of `newest` and before its
+/// end.
+///
+/// `draw` is a random number that spreads the members' requests over that window.
 pub fn repull_at(newest: &KeyPeriod, draw: u64) -> WallMs {
     repull_between(newest.issued_at, newest.publish_until, draw)
 }
@@ -24,13 +23,16 @@ pub(super) fn repull_between(issued_at: WallMs, publish_until: WallMs, draw: u64
     publish_until.saturating_sub(window).saturating_add(into)
 }
 
-/// The shortest wait after an answer, whatever the clocks say: a tenth of the ahead window. Where the other side's clock trails, its answers hold no
-/// next period when this side's window has begun.
+/// Returns the minimum delay between an answer and the next request: a tenth of the refresh window.
+///
+/// A distributor with a slow clock does not have the next period yet. The delay prevents a busy
+/// loop.
 pub fn shortest_wait(rotation_ms: u64) -> Duration {
     Duration::from_millis(rotation_ms / 30)
 }
 
-/// The wait after so many failures in a row: 1 s, doubled with each, a third of a rotation at most.
+/// Returns the retry delay. It starts at 1 s and doubles with each failure, up to a third of the
+/// rotation.
 pub fn backoff(failures: u32, rotation_ms: u64) -> Duration {
     let most = (rotation_ms / 3).max(FIRST_BACKOFF_MS);
     let doubled = 1u64.checked_shl(failures.saturating_sub(1));

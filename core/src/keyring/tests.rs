@@ -1,4 +1,4 @@
-//! The rules of a member's keyring, one by one; `property.rs` holds it against a naive model.
+//! Unit tests of the keyring. `property.rs` compares it with a naive model.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ fn keyring(periods: usize, pulls: usize) -> Small {
     Keyring::new(periods, pulls, subkeys, Seed::new([5; 32]).fork("keyring"))
 }
 
-/// Both clocks, so many milliseconds after the start.
+/// Both clocks, `ms` milliseconds after the start.
 fn at(ms: u64) -> Now {
     Now::new(Instant::from_millis(ms), WallMs::new(START + ms))
 }
@@ -75,7 +75,7 @@ fn seals(keyring: &mut Small, now: Now) -> Result<[u8; 8], NoKey> {
 }
 
 #[test]
-fn joining_asks_for_what_is_current_once_and_joining_again_for_nothing() {
+fn joining_requests_the_current_key_once() {
     let mut keyring = joined();
     keyring.join(at(1));
     assert_eq!(asks(&mut keyring), []);
@@ -84,7 +84,7 @@ fn joining_asks_for_what_is_current_once_and_joining_again_for_nothing() {
 }
 
 #[test]
-fn a_period_is_sealed_under_from_its_beginning_until_its_end_and_the_newest_of_several() {
+fn sealing_uses_the_newest_active_period() {
     let mut keyring = joined();
     assert_eq!(seals(&mut keyring, at(R - 1)), Ok(id(0)));
     let mut keyring = self::keyring(4, 4);
@@ -113,7 +113,7 @@ fn a_period_opens_through_its_acceptance_and_five_minutes_more() {
 }
 
 #[test]
-fn a_key_ends_by_whichever_clock_says_first() {
+fn a_key_expires_by_either_clock() {
     let last = R + ACCEPT_MS + SKEW_MS;
     let over = Err(Some(UnopenedReason::PeriodExpired));
     let (slept, set_back) = (
@@ -124,7 +124,7 @@ fn a_key_ends_by_whichever_clock_says_first() {
         let mut keyring = joined();
         assert_eq!(opens(&mut keyring, now, 0), over);
         assert!(keyring.is_empty());
-        // Neither does a wall that goes back bring it again.
+        // Setting the wall clock back does not restore the key.
         assert_eq!(opens(&mut keyring, at(last + 2), 0), over);
     }
     let mut keyring = joined();
@@ -133,7 +133,7 @@ fn a_key_ends_by_whichever_clock_says_first() {
 }
 
 #[test]
-fn the_next_period_is_asked_for_in_the_last_third_at_an_instant_of_its_own() {
+fn refreshes_are_spread_over_the_last_third() {
     let window = R - R / 3;
     for (draw, wanted) in [(0, window), (1 << 63, window + R / 6), (u64::MAX, R - 1)] {
         let at = repull_at(&period(0), draw);
@@ -152,12 +152,12 @@ fn the_next_period_is_asked_for_in_the_last_third_at_an_instant_of_its_own() {
 }
 
 #[test]
-fn weak_point_2_where_the_other_clock_trails_questions_keep_a_distance() {
+fn requests_stay_spaced_when_the_distributor_clock_is_slow() {
     let mut keyring = joined();
     let mut now = R - 1000;
     keyring.handle_timeout(at(now));
     let before = keyring.stats().pulls;
-    // Its answers hold the period that is over here, until it has made the next.
+    // The distributor keeps answering with the period that has already ended here.
     for _ in 0..1000 {
         if !asks(&mut keyring).is_empty() {
             give(&mut keyring, at(now), &[period(0)]);
@@ -171,7 +171,7 @@ fn weak_point_2_where_the_other_clock_trails_questions_keep_a_distance() {
 }
 
 #[test]
-fn br_60_a_question_that_fails_is_asked_again_later_and_later_and_nothing_is_sealed() {
+fn br_60_failed_requests_back_off_and_nothing_is_sealed() {
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     let mut now = 0;
@@ -200,7 +200,7 @@ fn br_60_a_question_that_fails_is_asked_again_later_and_later_and_nothing_is_sea
 }
 
 #[test]
-fn a_question_without_an_answer_has_failed_after_its_deadline() {
+fn an_unanswered_request_times_out() {
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     let ask = keyring.poll_ask().unwrap();
@@ -214,7 +214,7 @@ fn a_question_without_an_answer_has_failed_after_its_deadline() {
 }
 
 #[test]
-fn one_question_for_each_id_that_is_missed() {
+fn each_missing_id_is_requested_once() {
     let mut keyring = joined();
     for publisher in 1..4 {
         keyring.want(at(1), &id(7), &who(publisher));
@@ -241,7 +241,7 @@ fn a_held_period_opens_and_seals_while_a_question_is_under_way() {
 }
 
 #[test]
-fn what_is_unknown_is_remembered_for_every_publisher_for_65_minutes() {
+fn unknown_ids_are_cached_for_65_minutes() {
     let mut keyring = joined();
     let unknown = UnopenedReason::UnknownPeriod;
     keyring.want(at(1), &id(7), &who(1));
@@ -278,7 +278,7 @@ fn other_failures_are_not_remembered_but_count() {
 }
 
 #[test]
-fn a_publisher_has_three_unknown_ids_asked_for_in_a_rotation() {
+fn a_publisher_causes_at_most_three_requests_per_rotation() {
     let mut keyring = joined();
     for n in 10..20 {
         keyring.want(at(n), &id(n), &who(1));
@@ -304,7 +304,7 @@ fn a_publisher_has_three_unknown_ids_asked_for_in_a_rotation() {
 }
 
 #[test]
-fn weak_point_1_what_is_remembered_of_unknown_ids_is_bounded() {
+fn the_cache_of_unknown_ids_is_bounded() {
     let mut keyring = joined();
     let memory = keyring.memory();
     let mut asked = 0;
@@ -314,14 +314,14 @@ fn weak_point_1_what_is_remembered_of_unknown_ids_is_bounded() {
         asked += asks(&mut keyring).len();
     }
     assert_eq!((asked, keyring.memory()), (32, memory));
-    // Once they were answered and their rotation is over there is room again.
+    // Slots become free once their requests finish and the rotation ends.
     keyring.handle_timeout(at(PULL_PATIENCE.as_millis() as u64 + 2));
     keyring.want(at(R + 2), &id(5), &who(1));
     assert!(asks(&mut keyring).contains(&KeySelector::One(id(5))));
 }
 
 #[test]
-fn weak_point_3_another_token_is_tried_at_once() {
+fn a_new_token_is_tried_immediately() {
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     asks(&mut keyring);
@@ -337,7 +337,7 @@ fn weak_point_3_another_token_is_tried_at_once() {
 }
 
 #[test]
-fn weak_point_5_an_answer_by_id_holds_exactly_that_one() {
+fn an_answer_by_id_must_contain_only_that_period() {
     let mut keyring = joined();
     keyring.want(at(1), &id(1), &who(1));
     asks(&mut keyring);
@@ -406,7 +406,7 @@ fn an_answer_that_breaks_a_rule_is_refused_whole() {
 }
 
 #[test]
-fn what_is_held_stays_as_it_is_when_an_answer_contradicts_it() {
+fn a_contradicting_answer_does_not_replace_a_key() {
     let mut keyring = joined();
     let before = *subkey_bytes(&mut keyring, at(1), 0);
     keyring.handle_timeout(at(R - 1));
@@ -444,7 +444,7 @@ fn the_policy_is_never_loosened() {
 }
 
 #[test]
-fn while_the_first_answer_is_waited_for_an_id_waits_for_it_and_is_asked_for_after_it() {
+fn requests_by_id_wait_for_the_first_answer() {
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     keyring.want(at(0), &id(0), &who(1));
@@ -455,7 +455,7 @@ fn while_the_first_answer_is_waited_for_an_id_waits_for_it_and_is_asked_for_afte
     assert_eq!(opens(&mut keyring, at(1), 0), Ok(()));
     assert_eq!(opens(&mut keyring, at(1), 7), Err(None));
     assert_eq!(asks(&mut keyring), [KeySelector::One(id(7))]);
-    // A first answer that fails is the answer for all that wait.
+    // If the first request fails, every waiting lookup gets its reason.
     let mut keyring = self::keyring(4, 4);
     keyring.join(at(0));
     let refused = UnopenedReason::NotAMember;
@@ -466,7 +466,7 @@ fn while_the_first_answer_is_waited_for_an_id_waits_for_it_and_is_asked_for_afte
 }
 
 #[test]
-fn leaving_wipes_all_and_what_is_under_way_is_not_waited_for() {
+fn leaving_wipes_keys_and_abandons_requests() {
     let mut keyring = joined();
     keyring.want(at(1), &id(7), &who(1));
     keyring.leave();
@@ -485,7 +485,7 @@ fn leaving_wipes_all_and_what_is_under_way_is_not_waited_for() {
 }
 
 #[test]
-fn where_all_slots_are_taken_the_period_that_is_over_first_makes_room() {
+fn a_full_keyring_evicts_the_period_that_expires_first() {
     let mut keyring = keyring(2, 8);
     keyring.join(at(0));
     give(&mut keyring, at(0), &[period(0), period(1)]);
@@ -495,20 +495,20 @@ fn where_all_slots_are_taken_the_period_that_is_over_first_makes_room() {
     let mut now = at(2 * R);
     assert_eq!(opens(&mut keyring, now, 1), Ok(()));
     assert_eq!(opens(&mut keyring, now, 2), Ok(()));
-    // One that was over before all of them is not taken for them.
+    // A period that expires before all held ones is not stored.
     keyring.want(now, &id(0), &who(1));
     keyring
         .handle_keys(now, KeySelector::One(id(0)), SealPolicy::Off, &[period(0)])
         .unwrap();
     assert_eq!(opens(&mut keyring, now, 2), Ok(()));
-    // What is over is no period that has to make room.
+    // Reusing an expired slot does not count as an eviction.
     now = at(6 * R + ACCEPT_MS);
     keyring.handle_timeout(now);
     assert_eq!(keyring.len(), 0);
 }
 
 #[test]
-fn a_period_that_makes_room_takes_its_subkeys_with_it() {
+fn eviction_removes_subkeys() {
     let mut keyring = keyring(2, 8);
     keyring.join(at(0));
     give(&mut keyring, at(0), &[period(0), period(1)]);
@@ -519,7 +519,7 @@ fn a_period_that_makes_room_takes_its_subkeys_with_it() {
 }
 
 #[test]
-fn what_is_found_is_of_its_publisher_and_its_period_the_first_time_and_again() {
+fn cached_and_uncached_lookups_return_the_right_subkey() {
     let mut keyring = keyring(4, 8);
     keyring.join(at(0));
     give(&mut keyring, at(0), &[period(0), period(1)]);
@@ -541,7 +541,7 @@ fn what_is_found_is_of_its_publisher_and_its_period_the_first_time_and_again() {
 }
 
 #[test]
-fn no_secret_is_left_in_a_slot_that_is_over_nor_in_a_subkey() {
+fn expiry_wipes_keys_and_subkeys() {
     let mut keyring = joined();
     let _held = opens(&mut keyring, at(1), 0);
     assert_eq!(keyring.subkeys.len(), 1);
@@ -555,7 +555,7 @@ fn no_secret_is_left_in_a_slot_that_is_over_nor_in_a_subkey() {
 }
 
 #[test]
-fn a_wall_that_ran_ahead_and_came_back_costs_one_question() {
+fn a_reverted_clock_jump_costs_one_request() {
     let mut keyring = joined();
     let ahead = Now::new(Instant::from_millis(1), WallMs::new(START + 100 * R));
     keyring.handle_timeout(ahead);
@@ -568,9 +568,9 @@ fn a_wall_that_ran_ahead_and_came_back_costs_one_question() {
     assert_eq!(seals(&mut keyring, now), Ok(id(0)));
 }
 
-/// What three inputs of one moment lead to, in any order: a fact, the answer it waits for, the timer that gives it up.
+/// A publication, its key and the request's timeout arrive at the same instant, in every order.
 #[test]
-fn fact_key_and_timer_of_one_moment_come_to_the_same_in_every_order() {
+fn simultaneous_inputs_work_in_any_order() {
     let orders = [
         [0, 1, 2],
         [0, 2, 1],
@@ -601,9 +601,10 @@ fn fact_key_and_timer_of_one_moment_come_to_the_same_in_every_order() {
             (opens(&mut keyring, now, 1), asked)
         });
         let settled = |outcome: &(Result<(), Option<UnopenedReason>>, usize)| match (due, outcome) {
-            // In time it opens, and nothing more was asked.
+            // A timely key decrypts without another request.
             (false, outcome) => *outcome == (Ok(()), 0),
-            // Too late it was asked for again, once: on behalf of the fact, and if that came before the answer that answers it.
+            // After a timeout the publication triggers one new request, which the late answer may
+            // satisfy.
             (true, (Ok(()) | Err(None), 1)) => true,
             (true, (Ok(()), 0)) => true,
             _ => false,

@@ -1,8 +1,6 @@
-//! Filters by their segments: which of many match a topic.
+//! A trie that finds all filters matching a topic, by the rules of [`topic::matches`].
 //!
-//! Decides: what matches (WIRE.md section 7), as [`topic::matches`] does for one. Leaves to others: what a filter
-//! stands for. Believes: no clock. Bounded by: what is put in. A look-up visits at most one node for each beginning of a filter that
-//! matches a beginning of the topic, so filters that share nothing with the topic cost nothing.
+//! A lookup visits only filter prefixes that match the topic, so unrelated filters cost nothing.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
@@ -11,12 +9,12 @@ use alloc::vec::Vec;
 
 use crate::topic;
 
-/// One beginning of filters, up to a segment boundary.
+/// A filter prefix that ends at a segment boundary.
 #[derive(Debug)]
 struct Node<T> {
-    /// By segment, wildcards written as they are: no segment of a topic is one.
+    /// Children by segment. `*` and `**` are ordinary keys, because topics never contain them.
     next: BTreeMap<String, Self>,
-    /// What stands at the filter that ends here.
+    /// The value of the filter that ends here.
     value: Option<T>,
 }
 
@@ -29,7 +27,7 @@ impl<T> Default for Node<T> {
     }
 }
 
-/// Values by filter.
+/// A map from filters to values.
 #[derive(Debug)]
 pub(crate) struct FilterTrie<T> {
     root: Node<T>,
@@ -52,7 +50,8 @@ impl<T> FilterTrie<T> {
         self.len
     }
 
-    /// Bytes of the nodes with their segments, taken to be short; what the values own apart.
+    /// Estimates the nodes' size in bytes. Assumes short segments and excludes heap memory owned by
+    /// values.
     pub(crate) fn memory(&self) -> usize {
         self.nodes * (2 * size_of::<(String, Node<T>)>() + 32)
     }
@@ -77,7 +76,7 @@ impl<T> FilterTrie<T> {
         node.value.as_mut()
     }
 
-    /// The value of a filter, made when there is none.
+    /// Returns the filter's value, inserting the default if there is none.
     pub(crate) fn entry(&mut self, filter: &str) -> &mut T
     where
         T: Default,
@@ -93,7 +92,7 @@ impl<T> FilterTrie<T> {
         node.value.get_or_insert_default()
     }
 
-    /// Takes a filter out, and what only it needed.
+    /// Removes a filter and prunes empty nodes.
     pub(crate) fn remove(&mut self, filter: &str) -> Option<T> {
         let segments: Vec<&str> = filter.split('/').collect();
         let value = remove_below(&mut self.root, &segments, &mut self.nodes)?;
@@ -158,7 +157,7 @@ fn collect<'a, T>(node: &'a Node<T>, segments: &[&str], wild: bool, found: &mut 
     }
 }
 
-/// What [`collect`] finds, to be changed.
+/// The mutable counterpart of [`collect`].
 fn visit<T>(node: &mut Node<T>, segments: &[&str], wild: bool, change: &mut impl FnMut(&mut T)) {
     let Some((first, rest)) = segments.split_first() else {
         node.value.iter_mut().for_each(change);
@@ -203,7 +202,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn as_a_list_of_filters_matched_one_by_one(
+        fn the_trie_matches_a_linear_scan(
             script in prop::collection::vec((filter(), any::<bool>()), 0..40),
             topics in prop::collection::vec(topic(), 1..10),
         ) {

@@ -55,7 +55,7 @@ fn a_leading_wildcard_matches_no_system_topic() {
     assert!(!matches("a/b/*", "a/b"));
 }
 
-/// Whether it matches, by trying every way.
+/// A recursive reference implementation of `matches`.
 fn naive(filter: &[&str], topic: &[&str]) -> bool {
     match (filter, topic) {
         ([], []) => true,
@@ -73,7 +73,7 @@ fn segment() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn a_topic_is_what_no_rule_refuses(topic in "[/*a\u{e4}\u{ff0f}]{0,24}|([a-z]{0,40}/){0,17}[a-z]{0,9}") {
+    fn topic_validation_matches_the_rules(topic in "[/*a\u{e4}\u{ff0f}]{0,24}|([a-z]{0,40}/){0,17}[a-z]{0,9}") {
         let refused = check_shape(&topic).is_err() || topic.contains('*');
         prop_assert_eq!(is_topic(topic.as_bytes()), !refused);
         prop_assert_eq!(check_topic(&topic).is_err(), refused);
@@ -113,7 +113,7 @@ proptest! {
     }
 
     #[test]
-    fn what_parses_is_written_back_as_it_was(
+    fn parsed_names_round_trip(
         text in "[a-z_]{0,3}/(_realm|_org|[a-zA-Z]{1,2})/(_realm|_org|[a-z]{0,2})/[a-z*]{1,2}/[a-z]{0,2}_?v?[0-9]{0,11}",
     ) {
         if let Ok(name) = TopicName::parse(&text) {
@@ -122,10 +122,10 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_judged_without_a_panic(text in ".{0,600}", other in ".{0,40}") {
+    fn arbitrary_text_never_panics(text in ".{0,600}", other in ".{0,40}") {
         prop_assert!(check_topic(&text).is_err() || check_filter(&text).is_ok());
         prop_assert!(TopicName::parse(&text).is_err() || check_topic(&text).is_ok());
-        // What has no wildcard matches itself and nothing else, topic or not.
+        // Text without a wildcard matches only itself, even if it is not a valid topic.
         prop_assert!(has_wildcard(&text) || matches(&text, &other) == (text == other));
         prop_assert!(has_wildcard(&text) || matches(&text, &text));
     }

@@ -1,7 +1,6 @@
-//! The CBOR rule (WIRE.md section 2), and readers and writers that keep it.
+//! The canonical CBOR subset of WIRE.md section 2.
 //!
-//! Decides: whether bytes are the one encoding of a value. Leaves to others: what the value means. Believes: no clock. Bounded by: 64
-//! levels, 131,072 items, one pass; nothing is allocated from a declared count.
+//! [`check()`] validates untrusted bytes, and [`Reader`] then reads them. Neither allocates.
 
 mod check;
 mod read;
@@ -20,10 +19,10 @@ pub use write::{RoomSink, Sink, SliceSink, TooSmall, Writer};
 /// The deepest nesting of arrays and maps; the outermost is level 1.
 pub const MAX_DEPTH: usize = 64;
 
-/// The most items of one value: containers, keys and values alike count one each.
+/// The maximum number of items in one value. Each container, key and value counts as one.
 pub const MAX_ITEMS: u32 = 131_072;
 
-/// Why bytes are not a value under the rule.
+/// The reason bytes are not canonical CBOR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum CborFault {
@@ -41,17 +40,17 @@ pub enum CborFault {
     IntegerRange,
     /// A map key that does not sort after the one before it.
     KeyOrder,
-    /// An argument in more bytes than it needs.
+    /// An argument encoded in more bytes than necessary.
     LongHead,
     /// Additional information 28, 29 or 30.
     ReservedHead,
-    /// A simple value that may not stand here.
+    /// A simple value that is not allowed in this position.
     Simple,
     /// A tag.
     Tag,
-    /// A 65th level.
+    /// Nesting deeper than [`MAX_DEPTH`].
     TooDeep,
-    /// Item number 131,073.
+    /// More than [`MAX_ITEMS`] items.
     TooManyItems,
     /// Bytes after the top item.
     Trailing,
@@ -60,7 +59,7 @@ pub enum CborFault {
 }
 
 impl CborFault {
-    /// Every fault, in the order of their names.
+    /// All faults, in alphabetical order.
     pub const ALL: &'static [Self] = &[
         Self::BadKey,
         Self::BadText,
@@ -79,7 +78,7 @@ impl CborFault {
         Self::Truncated,
     ];
 
-    /// Its text, as in WIRE.md.
+    /// Returns the code used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::BadKey => "bad_key",

@@ -1,6 +1,4 @@
-//! Reading one field: kind, shape and range.
-//!
-//! Decides: whether a value fits its key. Leaves to others: which keys there are. Believes: no clock. Bounded by: the value.
+//! Type and range checks for frame fields.
 
 use super::cbor::Value;
 use super::frames::{Position, ResumeOutcome, Role, Route, Via};
@@ -12,8 +10,10 @@ use crate::code::{
 };
 use crate::{RunId, WallMs};
 
-/// Binds one `Option` per key of a map, in one pass over its entries. Leaves the calling function with `UnknownField` at a key that is
-/// none of them, and with `BadField` at a value its reader refuses.
+/// Reads a map in one pass and binds an `Option` for each listed key.
+///
+/// Returns from the calling function with `UnknownField` for an unlisted key, or `BadField` for an
+/// invalid value.
 macro_rules! fields {
     ($entries:expr; $($name:ident: $key:literal => $read:expr),* $(,)?) => {
         $(let mut $name = None;)*
@@ -76,7 +76,7 @@ pub(super) fn detail(value: Value<'_>) -> Option<&str> {
         .filter(|text| text.len() <= super::frames::MAX_DETAIL)
 }
 
-/// A publication for the frame: any map.
+/// Accepts any map. The publication inside is validated later.
 pub(super) fn object(value: Value<'_>) -> Option<&[u8]> {
     match value {
         Value::Map(bytes) => Some(bytes),
@@ -116,13 +116,13 @@ pub(super) fn skip_reason(value: Value<'_>) -> Option<SkipReason> {
     SkipReason::from_text(value.text()?)
 }
 
-/// The reasons that travel; the others are local.
+/// Rejects local-only reasons.
 pub(super) fn close_reason(value: Value<'_>) -> Option<CloseReason> {
     CloseReason::from_text(value.text()?)
         .filter(|reason| !matches!(reason, CloseReason::Io | CloseReason::Refused))
 }
 
-/// The outcomes that travel; the others are local.
+/// Rejects local-only outcomes.
 pub(super) fn outcome(value: Value<'_>) -> Option<OutcomeCode> {
     OutcomeCode::from_text(value.text()?)
         .filter(|outcome| !matches!(outcome, OutcomeCode::Unknown | OutcomeCode::Cancelled))

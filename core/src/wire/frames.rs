@@ -1,7 +1,4 @@
-//! The frames (WIRE.md sections 8 and 9).
-//!
-//! Decides: fields, their order on the wire, and the order in which a body is judged. Leaves to others: when a frame may come beyond its
-//! phase, and what it means. Believes: no clock. Bounded by: the body; every view borrows from it.
+//! Frame types (WIRE.md sections 8 and 9).
 
 mod decode;
 mod encode;
@@ -22,7 +19,7 @@ pub(super) use encode::{
 };
 pub use interest::{InterestEntries, InterestEntry};
 
-/// The version of the wire.
+/// The protocol version.
 pub const VERSION: u8 = 1;
 
 /// The longest `goodbye.detail` in bytes.
@@ -38,12 +35,12 @@ macro_rules! wire_text {
         }
 
         impl $name {
-            /// Its text on the wire.
+            /// Returns the name used on the wire.
             pub const fn text(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
 
-            /// The one with this text.
+            /// Looks a variant up by its wire name.
             pub fn from_text(text: &str) -> Option<Self> {
                 match text { $($text => Some(Self::$variant),)+ _ => None }
             }
@@ -58,7 +55,7 @@ macro_rules! wire_text {
 }
 
 wire_text! {
-    /// What the dialling side of a link is.
+    /// The role of the side that dials.
     Role {
         /// A node.
         Node = "node",
@@ -68,246 +65,246 @@ wire_text! {
 }
 
 wire_text! {
-    /// Whom a publication is for.
+    /// The recipients of a publication.
     Route {
         /// Every subscriber.
         All = "all",
-        /// One of them.
+        /// A single subscriber (anycast).
         One = "one",
     }
 }
 
 wire_text! {
-    /// How an event came to the station that wrote it.
+    /// How a publication reached the station that forwards it.
     Via {
-        /// From a client of its own.
+        /// From one of the station's own clients.
         Direct = "direct",
         /// From another station.
         Mesh = "mesh",
     }
 }
 
-/// A place in what one station admitted in one realm.
+/// A position in one station's log of one realm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The station's run of the realm.
+    /// Identifies the log. Offsets from different runs are not comparable.
     pub run: RunId,
-    /// What it admitted there, counted; below 2^53.
+    /// The count of publications accepted in this run, below 2^53.
     pub offset: u64,
 }
 
-/// What a resume brought.
+/// The result of resuming a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ResumeOutcome {
-    /// The position cannot be read on from; what is held begins at `oldest`.
+    /// The station cannot resume from the requested position.
     Expired {
-        /// The oldest offset that could be read on from.
+        /// The oldest offset that can still be resumed from.
         oldest: u64,
     },
-    /// Nothing was asked to resume.
+    /// The subscriber did not ask to resume.
     None,
-    /// `count` publications since the position follow.
+    /// The station replays everything after the requested position.
     Resumed {
-        /// How many.
+        /// The number of publications in the replay.
         count: u64,
     },
 }
 
-/// The dialler's first frame: the versions it speaks.
+/// The dialler's first frame, with the protocol versions it supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opener {
-    /// The lowest, 1 at least.
+    /// The lowest version, at least 1.
     pub first: u8,
-    /// The highest, `first` at least.
+    /// The highest version, at least `first`.
     pub last: u8,
 }
 
-/// The answerer's introduction.
+/// The station's reply to an [`Opener`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Challenge<'a> {
-    /// Its key.
+    /// The station's public key.
     pub key: &'a [u8; 32],
-    /// The mesh it belongs to, its own node id when it is alone.
+    /// The station's mesh id. A standalone station uses its node id.
     pub mesh: &'a [u8; 32],
-    /// Its nonce.
+    /// A fresh random value.
     pub nonce: &'a [u8; 32],
-    /// Its profile's name.
+    /// The name of the signature profile.
     pub profile: &'a str,
-    /// Its clock.
+    /// The station's wall clock.
     pub wall: WallMs,
-    /// The longest frame it reads, in bytes.
+    /// The longest frame body the station accepts, in bytes.
     pub max_frame: u32,
-    /// Its capability bits; below 2^53.
+    /// The station's capability bits, below 2^53.
     pub capabilities: u64,
 }
 
-/// The dialler's introduction and proof.
+/// The dialler's identity and proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Connect<'a> {
-    /// Its key.
+    /// The dialler's public key.
     pub key: &'a [u8; 32],
-    /// What it is.
+    /// The dialler's role.
     pub role: Role,
-    /// Its nonce.
+    /// A fresh random value.
     pub nonce: &'a [u8; 32],
-    /// Its signature over the handshake.
+    /// The dialler's signature over the handshake.
     pub proof: &'a [u8; 64],
-    /// Its profile's name.
+    /// The name of the signature profile.
     pub profile: &'a str,
-    /// The longest frame it reads, in bytes.
+    /// The longest frame body the dialler accepts, in bytes.
     pub max_frame: u32,
-    /// Its capability bits; below 2^53.
+    /// The dialler's capability bits, below 2^53.
     pub capabilities: u64,
 }
 
-/// The answerer's last word.
+/// The station's final handshake frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Hello<'a> {
-    /// The link is up: its signature over the handshake.
+    /// The link is established. Carries the station's signature over the handshake.
     Accepted(&'a [u8; 64]),
-    /// It is not.
+    /// The station refuses the link.
     Refused(HandshakeRefusal),
 }
 
-/// A subscription is asked for.
+/// Requests a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subscribe<'a> {
-    /// From 1, rising; shared with [`Publish`].
+    /// The request id. Ids increase from 1 and are shared with [`Publish`].
     pub id: u64,
-    /// In which realm.
+    /// The realm.
     pub realm: RealmId,
-    /// A filter; any text as far as the frame goes.
+    /// The filter. Decoding does not validate it.
     pub filter: &'a str,
-    /// Where to read on.
+    /// The position to resume from.
     pub resume: Option<Position>,
 }
 
-/// A subscription is accepted.
+/// Accepts a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subscribed {
-    /// Of the subscribe.
+    /// The id of the [`Subscribe`].
     pub id: u64,
-    /// What became of its `resume`.
+    /// The result of its `resume` request.
     pub resume: ResumeOutcome,
-    /// Where live reading begins.
+    /// The position at which live delivery starts.
     pub position: Position,
 }
 
-/// A subscription is refused or withdrawn.
+/// Refuses or withdraws a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// Of the subscribe.
+    /// The id of the [`Subscribe`].
     pub id: u64,
-    /// The bound that was met.
+    /// The value of the limit that was reached.
     pub limit: Option<u64>,
-    /// Why.
+    /// The reason for the refusal.
     pub reason: SubscribeRefusal,
 }
 
-/// A publication is handed in.
+/// Submits a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Publish<'a> {
-    /// From 1, rising; shared with [`Subscribe`].
+    /// The request id. Ids increase from 1 and are shared with [`Subscribe`].
     pub id: u64,
-    /// Whom it is for.
+    /// The recipients.
     pub route: Route,
-    /// The object's bytes: a map, not yet judged.
+    /// The encoded publication: a CBOR map whose contents are not yet validated.
     pub publication: &'a [u8],
 }
 
-/// What became of a publication.
+/// The station's answer to a [`Publish`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// Of the publish.
+    /// The id of the [`Publish`].
     pub id: u64,
-    /// The bound that was met; only beside a reason.
+    /// The value of the limit that was reached. Requires `reason`.
     pub limit: Option<u64>,
-    /// Exactly when the outcome is `refused`.
+    /// Present exactly when the outcome is `refused`.
     pub reason: Option<PublishRefusal>,
     /// `routed`, `no_subscriber` or `refused`.
     pub outcome: OutcomeCode,
-    /// The interests reached; 0 unless `routed`.
+    /// The number of matching subscriptions. Zero unless the outcome is `routed`.
     pub subscribers: u64,
 }
 
-/// A publication is delivered.
+/// Carries a publication to a subscriber.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event<'a> {
-    /// Of the subscribe.
+    /// The id of the [`Subscribe`].
     pub id: u64,
-    /// How it came.
+    /// How the publication reached the station.
     pub via: Via,
-    /// Its offset in the realm here; 0 for anycast.
+    /// The offset in the station's log of the realm, or 0 for anycast.
     pub offset: u64,
-    /// The object's bytes: a map, not yet judged.
+    /// The encoded publication: a CBOR map whose contents are not yet validated.
     pub publication: &'a [u8],
 }
 
-/// Everything up to `offset` was written.
+/// Confirms that the station has sent every matching publication up to `offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Of the subscribe.
+    /// The id of the [`Subscribe`].
     pub id: u64,
     /// The realm's offset.
     pub offset: u64,
-    /// How long ago it was admitted, in milliseconds; 0 when level.
+    /// The age of that offset in milliseconds, or 0 if the subscriber has caught up.
     pub behind_ms: u64,
 }
 
-/// Publications were given up at this place.
+/// Reports publications that the station will not send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skipped {
-    /// Of the subscribe.
+    /// The id of the [`Subscribe`].
     pub id: u64,
-    /// Age of the youngest, in milliseconds.
+    /// The age of the newest skipped publication, in milliseconds.
     pub to: u64,
-    /// Age of the oldest, in milliseconds; `to` at least.
+    /// The age of the oldest, in milliseconds. At least `to`.
     pub from: u64,
-    /// Exactly with `peer_interrupted`: which station.
+    /// The unreachable station. Present exactly when the reason is `peer_interrupted`.
     pub peer: Option<NodeId>,
-    /// How many; 0 when unknown.
+    /// The number of skipped publications, or 0 if unknown.
     pub count: u64,
-    /// Why.
+    /// The reason they were skipped.
     pub reason: SkipReason,
 }
 
 /// The sender ends the link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Goodbye<'a> {
-    /// More about it, at most 256 bytes; read by people.
+    /// A human-readable explanation of at most 256 bytes.
     pub detail: &'a str,
-    /// Why; never a local-only code.
+    /// The reason, which must not be a local-only code.
     pub reason: CloseReason,
 }
 
-/// What a station's clients want, as a difference.
+/// A change to the set of topics and filters that a station's clients subscribe to.
 #[derive(Clone, Copy, Debug)]
 pub struct Interest<'a> {
-    /// What is wanted now.
+    /// The entries to add.
     pub add: InterestEntries<'a>,
-    /// What no longer is.
+    /// The entries to remove.
     pub remove: InterestEntries<'a>,
-    /// The version this makes.
+    /// The set's version after the change.
     pub to_version: u64,
-    /// The version it starts from; 0 replaces everything.
+    /// The version that the change applies to. Zero replaces the whole set.
     pub from_version: u64,
 }
 
-/// Where a link is, for what may come next.
+/// The handshake phase of a link, which determines the frames it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Phase {
-    /// A dialler waits for the challenge, or for a refusal in its place.
+    /// The dialler expects `challenge` or a refusal.
     Challenge,
-    /// An answerer waits for the connect.
+    /// The station expects `connect`.
     Connect,
-    /// The handshake is over.
+    /// The handshake is complete.
     Established,
-    /// A dialler waits for the hello.
+    /// The dialler expects `hello`.
     Hello,
-    /// An answerer waits for the opener.
+    /// The station expects `opener`.
     Opener,
 }
 
@@ -336,7 +333,7 @@ pub enum Frame<'a> {
     Skipped(Skipped),
     Subscribe(Subscribe<'a>),
     Subscribed(Subscribed),
-    /// A type this version does not know, to be read past and counted. Never encoded.
+    /// An unknown frame type. Receivers count and ignore it.
     Unknown(&'a str),
     /// Ends the subscription with this id.
     Unsubscribe(u64),

@@ -1,7 +1,4 @@
-//! Framing: a length and a body (WIRE.md section 1).
-//!
-//! Decides: where a frame ends and whether its length is allowed. Leaves to others: the body. Believes: no clock. Bounded by: the cap the
-//! caller hands in; a length above it is refused from its four bytes.
+//! Length-prefixed framing (WIRE.md section 1).
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
@@ -10,50 +7,51 @@ use core::fmt;
 #[cfg(feature = "alloc")]
 use super::frames::{Route, Via};
 
-/// The bytes of a length.
+/// The size of the length prefix, in bytes.
 pub const PREFIX: usize = 4;
 
-/// The longest body before the handshake has ended.
+/// The maximum body length during the handshake.
 pub const HANDSHAKE_CAP: u32 = 4096;
 
-/// The least `max_frame` a side may announce.
+/// The smallest `max_frame` a peer may announce.
 pub const MIN_MAX_FRAME: u32 = 512;
 
-/// The `max_frame` a side announces unless told otherwise.
+/// The default `max_frame`.
 pub const DEFAULT_MAX_FRAME: u32 = 1_048_576;
 
-/// The greatest `max_frame` a side may announce.
+/// The largest `max_frame` a peer may announce.
 pub const MAX_MAX_FRAME: u32 = 0xff_ffff;
 
-/// The longest body of an `event` or `publish` without its publication: a sender leaves so much room for it.
+/// The bytes a sender reserves in an `event` or `publish` body for fields other than the
+/// publication.
 pub const MAX_HEAD: usize = 128;
 
-/// The most bytes of an `event` between its id and its publication.
+/// The maximum number of bytes between an `event`'s id and its publication.
 #[cfg(feature = "alloc")]
 pub(crate) const EVENT_REST: usize = 65;
 
-/// What stands at the front of a read buffer.
+/// The result of looking for a frame at the start of a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(
     clippy::exhaustive_enums,
-    reason = "a reader handles whole and not whole, and there is no third"
+    reason = "a frame is either complete or incomplete"
 )]
 pub enum FrameSplit<'a> {
-    /// A whole frame: its body, and how many bytes of the buffer it takes, its length included.
+    /// A complete frame.
     Frame {
         /// The body.
         body: &'a [u8],
-        /// The bytes to take off the buffer.
+        /// The number of bytes to consume, including the length prefix.
         taken: usize,
     },
-    /// Not whole yet: so many bytes more, at least.
+    /// The frame needs at least this many more bytes.
     More(usize),
 }
 
 /// A length above the cap: `frame_too_large`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameFault {
-    /// The length declared.
+    /// The declared body length.
     pub length: u32,
 }
 
@@ -65,10 +63,10 @@ impl fmt::Display for FrameFault {
 
 impl core::error::Error for FrameFault {}
 
-/// The frame at the front of `buffered`, if it is whole. `cap` is the longest body allowed now.
+/// Splits the first frame off `buffered`.
 ///
 /// # Errors
-/// When the declared length is above `cap`, from its four bytes.
+/// The declared body length exceeds `cap`. The prefix alone is enough to detect this.
 pub fn next_frame(buffered: &[u8], cap: u32) -> Result<FrameSplit<'_>, FrameFault> {
     let Some((prefix, after)) = buffered.split_first_chunk::<PREFIX>() else {
         return Ok(FrameSplit::More(PREFIX - buffered.len()));
@@ -87,7 +85,8 @@ pub fn next_frame(buffered: &[u8], cap: u32) -> Result<FrameSplit<'_>, FrameFaul
     })
 }
 
-/// The body of the frame at the front of `buffered`, and what is behind it, if it is whole and allowed.
+/// Returns the first frame's body and the remaining bytes, if the frame is complete and within
+/// `cap`.
 #[cfg(feature = "alloc")]
 #[inline(always)]
 pub(crate) fn whole_frame(buffered: &[u8], cap: u32) -> Option<(&[u8], &[u8])> {
@@ -98,7 +97,8 @@ pub(crate) fn whole_frame(buffered: &[u8], cap: u32) -> Option<(&[u8], &[u8])> {
         .filter(|_| length <= cap)
 }
 
-/// Leaves room for a length at the end of `out`; what is appended after is the body. Hand the mark to [`end_frame`].
+/// Reserves a length prefix in `out`. Append the body, then pass the returned mark to
+/// [`end_frame`].
 #[cfg(feature = "alloc")]
 #[must_use]
 pub fn begin_frame(out: &mut Vec<u8>) -> usize {
@@ -107,7 +107,7 @@ pub fn begin_frame(out: &mut Vec<u8>) -> usize {
     mark
 }
 
-/// Writes the length of what was appended since `mark`.
+/// Fills in the length prefix reserved at `mark`.
 #[cfg(feature = "alloc")]
 pub fn end_frame(out: &mut [u8], mark: usize) {
     let length = out.len().saturating_sub(mark.saturating_add(PREFIX)) as u32;
@@ -116,7 +116,8 @@ pub fn end_frame(out: &mut [u8], mark: usize) {
     }
 }
 
-/// Appends everything of an `event` frame before its publication; `publication_len` bytes of publication object follow it on the wire.
+/// Appends an `event` frame up to its publication. The caller must send `publication_len` bytes
+/// after it.
 #[cfg(feature = "alloc")]
 pub fn event_head(out: &mut Vec<u8>, id: u64, via: Via, offset: u64, publication_len: usize) {
     split_frame(out, publication_len, |out| {
@@ -124,11 +125,12 @@ pub fn event_head(out: &mut Vec<u8>, id: u64, via: Via, offset: u64, publication
     });
 }
 
-/// The longest of an [`EventStart`], its length aside: four bytes of text and a number.
+/// The maximum encoded size of the map head, the `id` key and its value.
 #[cfg(feature = "alloc")]
 const EVENT_ID: usize = 13;
 
-/// The beginning of the `event` frames of one subscription: what differs from link to link. Encoded once, as there are many.
+/// The pre-encoded start of a subscription's `event` frames. The rest of each frame is the same for
+/// all subscribers.
 #[cfg(feature = "alloc")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EventStart {
@@ -138,7 +140,7 @@ pub(crate) struct EventStart {
 
 #[cfg(feature = "alloc")]
 impl EventStart {
-    /// The most bytes [`put`](Self::put) appends.
+    /// The maximum number of bytes that [`put`](Self::put) appends.
     pub(crate) const MOST: usize = PREFIX + EVENT_ID;
 
     pub(crate) fn new(id: u64) -> Self {
@@ -151,23 +153,24 @@ impl EventStart {
         Self { id, len }
     }
 
-    /// Appends it. `rest` bytes follow it on the wire, of [`event_rest`] and the publication.
+    /// Appends the length prefix and the id. `rest` is the length of [`event_rest`] plus the
+    /// publication.
     #[inline]
     pub(crate) fn put(&self, out: &mut Vec<u8>, rest: usize) {
         let len = usize::from(self.len);
         out.extend_from_slice(&((len + rest) as u32).to_be_bytes());
-        // A copy of fixed size is two moves; what is too much of it goes again.
+        // A fixed-size copy and a truncation avoid a call to `memcpy`.
         let end = out.len() + len;
         out.extend_from_slice(&self.id);
         out.truncate(end);
     }
 
-    /// The bytes of its id and what comes before that, lengths aside.
+    /// Returns the encoded length, excluding the length prefix.
     pub(crate) fn len(&self) -> usize {
         usize::from(self.len)
     }
 
-    /// Puts it into each of the whole frames in `frames`, whose starts are as long.
+    /// Overwrites the id of every frame in `frames`. The old ids must have the same encoded length.
     #[inline]
     pub(crate) fn put_right(&self, mut frames: &mut [u8]) {
         let id = self.id.get(..self.len()).unwrap_or_default();
@@ -184,13 +187,14 @@ impl EventStart {
     }
 }
 
-/// Appends what stands between that and the publication, at most [`EVENT_REST`] bytes.
+/// Appends the fields between the id and the publication, at most [`EVENT_REST`] bytes.
 #[cfg(feature = "alloc")]
 pub(crate) fn event_rest(out: &mut Vec<u8>, via: Via, offset: u64) {
     super::frames::event_rest(out, via, offset);
 }
 
-/// Appends everything of a `publish` frame before its publication; `publication_len` bytes of publication object follow it on the wire.
+/// Appends a `publish` frame up to its publication. The caller must send `publication_len` bytes
+/// after it.
 #[cfg(feature = "alloc")]
 pub fn publish_head(out: &mut Vec<u8>, id: u64, route: Route, publication_len: usize) {
     split_frame(out, publication_len, |out| {

@@ -1,7 +1,4 @@
-//! Signed objects (WIRE.md section 5).
-//!
-//! Decides: the exact shape, and how one is signed and verified. Leaves to others: what `tbs` holds, and whose key is trusted. Believes:
-//! no clock. Bounded by: the bytes handed in; views borrow from them.
+//! Signed objects and their domain separation labels (WIRE.md section 5).
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
@@ -10,19 +7,19 @@ use super::cbor::{Reader, Sink, Strict, Writer};
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey, SEPARATOR, SignError, Signer};
 
-/// Signs publications.
+/// The signature label for publications.
 pub const PUBLICATION_LABEL: &str = "TIDINGS-PUBLICATION-V1";
-/// Signs the dialling side's proof.
+/// The signature label for the dialling side's handshake proof.
 pub const CONNECT_PROOF_LABEL: &str = "TIDINGS-CONNECT-PROOF-V1";
-/// Signs the answering side's proof.
+/// The signature label for the accepting side's handshake proof.
 pub const HELLO_PROOF_LABEL: &str = "TIDINGS-HELLO-PROOF-V1";
-/// Signs records.
+/// The signature label for records.
 pub const RECORD_LABEL: &str = "TIDINGS-RECORD-V1";
-/// Signs requests.
+/// The signature label for requests.
 pub const REQUEST_LABEL: &str = "TIDINGS-REQUEST-V1";
-/// Signs replies.
+/// The signature label for replies.
 pub const REPLY_LABEL: &str = "TIDINGS-REPLY-V1";
-/// Signs grants.
+/// The signature label for grants.
 pub const GRANT_LABEL: &str = "TIDINGS-GRANT-V1";
 
 /// A signed object's three parts, not yet verified.
@@ -30,20 +27,19 @@ pub const GRANT_LABEL: &str = "TIDINGS-GRANT-V1";
 pub struct Object<'a> {
     /// The whole map.
     pub bytes: &'a [u8],
-    /// The signer's key as carried.
+    /// The signer's encoded public key.
     pub key: &'a [u8],
-    /// What is signed.
+    /// The signed bytes ("to be signed").
     pub tbs: &'a [u8],
     /// The signature.
     pub signature: &'a [u8],
 }
 
 impl<'a> Object<'a> {
-    /// Takes a map of exactly `key`, `tbs` and `signature`, each a byte string, apart. Keeps the CBOR rule on its own: no other encoding
-    /// of such a map passes.
+    /// Parses a canonical map of exactly three byte strings: `key`, `tbs` and `signature`.
     ///
     /// # Errors
-    /// `malformed` for anything else.
+    /// `malformed` for any other input.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ObjectFault> {
         let object = Self::usual(bytes).or_else(|| Self::split_any(bytes));
         object.ok_or(ObjectFault::Malformed)
@@ -89,10 +85,10 @@ impl<'a> Object<'a> {
         })
     }
 
-    /// The key as carried and the signature, where they have the sizes they must have in a publication.
+    /// Checks the lengths of the key and the signature.
     ///
     /// # Errors
-    /// `bad_key_form`, `malformed`.
+    /// `bad_key_form` for the key, `malformed` for the signature.
     #[inline]
     pub(crate) fn key_and_signature(&self) -> Result<(&'a [u8; 32], &'a [u8; 64]), ObjectFault> {
         let key = self.key.try_into().ok().ok_or(ObjectFault::BadKeyForm)?;
@@ -100,7 +96,7 @@ impl<'a> Object<'a> {
         Ok((key, signature.ok_or(ObjectFault::Malformed)?))
     }
 
-    /// The key in its carried form.
+    /// Decodes the signer's key.
     ///
     /// # Errors
     /// `bad_key_form`.
@@ -111,17 +107,17 @@ impl<'a> Object<'a> {
             .ok_or(ObjectFault::BadKeyForm)
     }
 
-    /// Every check of section 5 up to the signature, in order; gives the key that signed.
+    /// Verifies the signature and returns the signer's key.
     ///
     /// # Errors
-    /// `bad_key_form`, `malformed` for a signature that is not 64 bytes, `signature_invalid`.
+    /// In order: `bad_key_form`, `malformed` if the signature is not 64 bytes, `signature_invalid`.
     pub fn verify(&self, profile: Profile, label: &str) -> Result<PublicKey, ObjectFault> {
         let key = self.decode_key(profile)?;
         self.verify_with(&key, label)?;
         Ok(key)
     }
 
-    /// The same with the key that is carried, decoded before.
+    /// Verifies the signature. `key` must be the decoded form of `self.key`.
     pub(crate) fn verify_with(&self, key: &PublicKey, label: &str) -> Result<(), ObjectFault> {
         let signature = self.signature.try_into().ok();
         let signature = signature.ok_or(ObjectFault::Malformed)?;
@@ -131,11 +127,11 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// Every check of section 5: those of [`verify`](Self::verify), then `tbs` is a map under the rule whose `alg` names the profile's
-    /// own algorithm.
+    /// Runs [`verify`](Self::verify), then checks that `tbs` is a canonical map whose `alg` matches
+    /// the profile.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the first check that fails.
     pub fn open(&self, profile: Profile, label: &str) -> Result<PublicKey, ObjectFault> {
         let key = self.verify(profile, label)?;
         if super::cbor::check(self.tbs, false).is_err() {
@@ -170,7 +166,7 @@ pub fn write_object<S: Sink + ?Sized>(
     w.text("signature").bytes(signature);
 }
 
-/// Appends the object whose `tbs` is written by `tbs`, signing it where it stands. `tbs_len` is its length.
+/// Appends a signed object. The `tbs` closure must append exactly `tbs_len` bytes.
 #[cfg(feature = "alloc")]
 pub(crate) fn sign_object<E: From<SignError>>(
     out: &mut Vec<u8>,

@@ -1,12 +1,11 @@
-//! Payloads: any serde value in the one deterministic form.
+//! Conversion between serde values and canonical CBOR payloads.
 //!
-//! Decides: how a Rust value is written and read under the CBOR rule. Leaves to others: publishing it. Believes: no clock. Bounded by: 63
-//! levels, 131,008 items; reading borrows from the bytes.
-//!
-//! Structs and maps are maps, their keys sorted; enums are tagged from outside (`"Unit"`, `{"Variant": …}`); `None` and `()` are `null`, so
-//! that `Some(())` comes back as `None`; `char` is text; floats are binary64. Integers travel as i64, and a value that does not fit, or a
-//! float that is not finite, is refused on this side. Types that tell readers for people from readers for machines are written for
-//! machines.
+//! - Structs and maps become maps with sorted keys.
+//! - Enums are externally tagged: `"Unit"` or `{"Variant": …}`.
+//! - `None` and `()` become `null`, so `Some(())` decodes as `None`.
+//! - A `char` becomes text.
+//! - Floats become binary64 and must be finite. Integers must fit in `i64`.
+//! - `is_human_readable` is false.
 
 mod de;
 mod ser;
@@ -18,43 +17,44 @@ use serde::{Deserialize, Serialize};
 
 use super::cbor::{Bounds, CborFault, MAX_DEPTH, MAX_ITEMS, Simples, walk};
 
-/// The deepest nesting of a payload: it rides inside one map.
+/// The maximum nesting depth of a payload. The enclosing publication uses one level.
 pub const MAX_PAYLOAD_DEPTH: usize = MAX_DEPTH - 1;
 
-/// The most items of a payload this side sends; the rest is for what surrounds it.
+/// The maximum number of items in an outgoing payload. The rest are reserved for the enclosing
+/// publication.
 pub const MAX_PAYLOAD_ITEMS: u32 = MAX_ITEMS - 64;
 
-/// Why a value cannot travel, or bytes are not the value asked for.
+/// The reason a payload cannot be encoded or decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum PayloadError {
-    /// The bytes break the CBOR rule: write them with [`to_payload`].
+    /// The bytes are not canonical CBOR. Encode them with [`to_payload`].
     Cbor(CborFault),
-    /// The type itself refused, while reading or writing.
+    /// The type's `Serialize` or `Deserialize` implementation failed.
     Custom,
     /// A field occurs twice while reading.
     DuplicateField(&'static str),
-    /// Two keys of a map are written alike: make them differ.
+    /// Two map keys have the same encoding.
     DuplicateKey,
-    /// A float that is not finite: send something else for it.
+    /// A float is NaN or infinite.
     Float,
-    /// An integer outside the range of i64: send it as text or bytes.
+    /// An integer does not fit in `i64`. Send it as text or bytes.
     IntegerRange,
-    /// More or fewer items than the type holds.
+    /// The number of items does not match the type.
     InvalidLength,
-    /// Another kind of value than the type wants.
+    /// The CBOR type does not match the Rust type.
     InvalidType,
-    /// The right kind, but not a value of the type.
+    /// The value is out of range for the type.
     InvalidValue,
-    /// A map key that is neither text nor integer: use keys that are.
+    /// A map key is neither text nor an integer.
     KeyKind,
-    /// A field the type needs is not there.
+    /// A required field is missing.
     MissingField(&'static str),
-    /// Over 63 levels: flatten it.
+    /// The value is nested more than 63 levels deep.
     TooDeep,
-    /// Over 131,008 items: send less at once.
+    /// The value has more than 131,008 items.
     TooManyItems,
-    /// A field the type does not know and refuses.
+    /// The type rejects an unknown field.
     UnknownField,
     /// An enum variant the type does not know.
     UnknownVariant,
@@ -84,27 +84,27 @@ impl fmt::Display for PayloadError {
 
 impl core::error::Error for PayloadError {}
 
-/// Writes a value as a payload.
+/// Encodes a value as a payload.
 ///
 /// # Errors
-/// What the wire cannot carry.
+/// The value cannot be represented on the wire.
 pub fn to_payload<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadError> {
     ser::to_vec(value)
 }
 
-/// Reads a payload as a value, which may borrow text and bytes from it. The bytes are checked first.
+/// Validates and decodes a payload. The result may borrow from `bytes`.
 ///
 /// # Errors
-/// When the bytes break the rule or are not such a value.
+/// The bytes are not canonical CBOR or do not match `T`.
 pub fn from_payload<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, PayloadError> {
     check_received(bytes).map_err(PayloadError::Cbor)?;
     de::from_checked(bytes)
 }
 
-/// Whether bytes may be sent as a payload: one value under the rule, within 63 levels and 131,008 items.
+/// Checks that `bytes` is one canonical value within 63 levels and 131,008 items.
 ///
 /// # Errors
-/// The first thing that breaks the rule.
+/// Returns the first violation.
 pub fn check_payload(bytes: &[u8]) -> Result<(), CborFault> {
     walk(
         bytes,
@@ -116,7 +116,7 @@ pub fn check_payload(bytes: &[u8]) -> Result<(), CborFault> {
     )
 }
 
-/// What was received may use the items a sender of ours leaves free.
+/// Other implementations may use the items that [`MAX_PAYLOAD_ITEMS`] reserves.
 fn check_received(bytes: &[u8]) -> Result<(), CborFault> {
     walk(
         bytes,

@@ -1,7 +1,4 @@
-//! Committed positions: what a node exports and a later run imports (WIRE.md section 11).
-//!
-//! Decides: their one encoding. Leaves to others: what is committed when. Believes: no clock. Bounded by: the bytes handed in, and their
-//! 131,072 items; 16 ranges a lane.
+//! Encoding of the positions from which a subscriber resumes after a restart (WIRE.md section 11).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -15,24 +12,25 @@ use crate::inbound::order::UNTOLD;
 use crate::time::WallMs;
 use crate::topic::check_topic;
 
-/// How far one publisher's numbering of one topic was delivered.
+/// The delivery position in one publisher's sequence on one topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LanePosition {
-    /// Whose numbering.
+    /// The publisher.
     pub publisher: NodeId,
-    /// Of which topic.
+    /// The topic.
     pub topic: Box<str>,
-    /// Which numbering.
+    /// The sequence's epoch.
     pub epoch: u64,
-    /// All up to this one was delivered or told of, but what is in `untold`; 0 when none was.
+    /// Every number up to this one was delivered or reported, except those in `untold`. Zero if
+    /// there is none.
     pub seq: u64,
-    /// Ranges `(first, last)` of numbers from 1 to `seq` that were neither delivered nor told of, since the node heard the numbering only from
-    /// its middle. They rise and do not touch; 16 at most.
+    /// Inclusive ranges in `1..=seq` that were neither delivered nor reported, because the node
+    /// joined mid-sequence. At most 16, ascending and not adjacent.
     pub untold: Vec<(u64, u64)>,
 }
 
 impl LanePosition {
-    /// Items of CBOR it takes when `untold` is empty; each range takes two more.
+    /// The number of CBOR items in a lane with empty `untold`. Each range adds two.
     pub(crate) const ITEMS: usize = 11;
 
     fn order(&self) -> (&NodeId, &str, u64) {
@@ -44,16 +42,17 @@ impl LanePosition {
     }
 }
 
-/// Where one station's stream was read up to.
+/// The read position at one station.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StationPosition {
-    /// Which station.
+    /// The station.
     pub station: NodeId,
-    /// Its mesh.
+    /// The station's mesh id.
     pub mesh: [u8; 32],
-    /// Up to where.
+    /// The position to resume from.
     pub position: Position,
-    /// All it admitted before this was read: where a gap begins that it cannot close.
+    /// Everything the station accepted before this time was received. If resuming fails, the gap
+    /// starts here.
     pub from: WallMs,
 }
 
@@ -63,26 +62,26 @@ impl StationPosition {
     }
 }
 
-/// Why bytes are no committed positions: they are not those that were exported.
+/// The reason saved positions cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum PositionsFault {
-    /// A value of the wrong kind, shape or range; or lanes or stations that are not sorted, or stand twice.
+    /// A value has the wrong type or range, or a list is unsorted or has duplicates.
     BadField,
-    /// Another version than 1.
+    /// The version is not 1.
     BadVersion,
-    /// They break the CBOR rule.
+    /// The bytes are not canonical CBOR.
     Cbor(CborFault),
     /// A key is missing.
     MissingField,
-    /// They are no map.
+    /// The top-level value is not a map.
     NotAMap,
-    /// A key that is none of the three.
+    /// The map has an unknown key.
     UnknownField,
 }
 
 impl PositionsFault {
-    /// Its text, as in WIRE.md.
+    /// Returns the code used in WIRE.md.
     pub const fn text(self) -> &'static str {
         match self {
             Self::BadField => "bad_field",
@@ -103,7 +102,7 @@ impl fmt::Display for PositionsFault {
 
 impl core::error::Error for PositionsFault {}
 
-/// Lanes and stations, sorted and without doubles.
+/// Lane and station positions, sorted and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Positions {
     lanes: Vec<LanePosition>,
@@ -111,7 +110,8 @@ pub struct Positions {
 }
 
 impl Positions {
-    /// Sorts both; of lanes that occur twice the one further on stays, of stations the later one.
+    /// Sorts and deduplicates both lists. The furthest position wins for a lane, and the later one
+    /// for a station.
     pub fn new(mut lanes: Vec<LanePosition>, mut stations: Vec<StationPosition>) -> Self {
         lanes.sort_unstable_by(|a, b| a.order().cmp(&b.order()).then(b.seq.cmp(&a.seq)));
         lanes.dedup_by(|later, earlier| later.order() == earlier.order());
@@ -131,8 +131,8 @@ impl Positions {
         &self.stations
     }
 
-    /// They are used when the wall shows that. Where one says that it was read later, the wall was set back since, by who knows how much: then
-    /// nothing is known of when any was read.
+    /// Clears all read times if any lies after `wall`. The clock was then set back by an unknown
+    /// amount.
     pub(crate) fn read_at(&mut self, wall: WallMs) {
         if self.stations.iter().any(|of| of.from > wall) {
             for of in &mut self.stations {
@@ -141,7 +141,7 @@ impl Positions {
         }
     }
 
-    /// The bytes to keep.
+    /// Encodes the positions for storage.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(64 + 160 * (self.lanes.len() + self.stations.len()));
         let w = &mut Writer::new(&mut out);
@@ -167,10 +167,10 @@ impl Positions {
         out
     }
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// When it is not that.
+    /// The bytes are corrupt or have another version.
     pub fn decode(bytes: &[u8]) -> Result<Self, PositionsFault> {
         cbor::check(bytes, false).map_err(PositionsFault::Cbor)?;
         let entries = Reader::new(bytes).entries();
@@ -226,7 +226,7 @@ fn items<T>(value: Value<'_>, read: fn(Value<'_>) -> Option<T>) -> Option<Vec<T>
         .collect()
 }
 
-/// What was neither delivered nor told of up to `seq`.
+/// Decodes and validates [`LanePosition::untold`].
 fn untold(value: Value<'_>, seq: u64) -> Option<Vec<(u64, u64)>> {
     let numbers = items(value, fields::id)?;
     let (ranges, []) = numbers.as_chunks() else {
@@ -251,7 +251,7 @@ fn lane(value: Value<'_>) -> Option<LanePosition> {
                 check_topic(text).ok()?;
                 topic = Some(text.into());
             }
-            // It sorts behind `seq`.
+            // `untold` sorts after `seq`, so `seq` is already known.
             (b"untold", value) => ranges = Some(untold(value, seq?)?),
             (b"publisher", value) => publisher = Some(NodeId::new(*value.array_of()?)),
             _ => return None,

@@ -1,7 +1,4 @@
-//! Publications (WIRE.md section 6).
-//!
-//! Decides: their shape, identity and life. Leaves to others: matching, order, and everything that needs memory. Believes: the wall clock
-//! handed to [`Publication::freshness`], in two-sided differences. Bounded by: the bytes handed in; a view borrows from them.
+//! Parsing, signing and expiry of publications (WIRE.md section 6).
 
 mod read;
 mod sealed;
@@ -18,38 +15,38 @@ use crate::crypto::{SignError, Signer};
 use crate::{NodeId, PublicationHash, RealmId, WallMs};
 use read::Fields;
 
-/// Numbers of the wire are below this: 2^53.
+/// The exclusive upper bound of protocol numbers: 2^53.
 pub const NUMBER_LIMIT: u64 = 1 << 53;
 
-/// The longest life a publication may ask for, in milliseconds.
+/// The maximum time to live, in milliseconds.
 pub const MAX_TTL_MS: u32 = 3_600_000;
 
-/// The life of a publication that asks for none, in milliseconds.
+/// The time to live of a publication without `ttl_ms`, in milliseconds.
 pub const DEFAULT_TTL_MS: u32 = 600_000;
 
-/// How far clocks may be apart, in milliseconds.
+/// The tolerated clock skew, in milliseconds.
 pub const SKEW_MS: u64 = 300_000;
 
-/// What a publication carries.
+/// The content of a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Body<'a> {
-    /// One CBOR value in the clear.
+    /// One unencrypted CBOR value.
     Payload(&'a [u8]),
-    /// Something only a group can open.
+    /// A payload encrypted for a group.
     Sealed(Sealed<'a>),
 }
 
 /// A sealed body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sealed<'a> {
-    /// The ciphertext with its tag: 16 bytes at least.
+    /// The ciphertext followed by its 16-byte tag.
     pub ct: &'a [u8],
     /// The nonce.
     pub nonce: &'a [u8; 12],
-    /// Which key opens it.
+    /// The id of the key period.
     pub key_id: &'a [u8; 8],
-    /// 1 or 2.
+    /// 1 for AES-256-GCM, 2 for ChaCha20-Poly1305.
     pub scheme: u8,
 }
 
@@ -58,46 +55,48 @@ pub struct Sealed<'a> {
 pub struct Publication<'a> {
     /// The whole object, as it is forwarded.
     pub bytes: &'a [u8],
-    /// The publisher's key as carried.
+    /// The publisher's encoded public key.
     pub key: &'a [u8; 32],
-    /// What is signed.
+    /// The signed bytes ("to be signed").
     pub tbs: &'a [u8],
     /// The signature.
     pub signature: &'a [u8; 64],
-    /// In which realm.
+    /// The realm.
     pub realm: RealmId,
-    /// On which topic.
+    /// The topic.
     pub topic: &'a str,
-    /// Who says to have signed it.
+    /// The claimed publisher.
     pub publisher: NodeId,
-    /// When its numbering began, in wall microseconds.
+    /// The start of the publisher's sequence, in Unix microseconds.
     pub epoch: Option<u64>,
-    /// Its number, 1 at least.
+    /// The sequence number, starting at 1.
     pub seq: u64,
-    /// When it was signed.
+    /// The time of signing.
     pub published_at: WallMs,
-    /// The life it asks for, in milliseconds.
+    /// The time to live in milliseconds. `None` means [`DEFAULT_TTL_MS`].
     pub ttl_ms: Option<u32>,
-    /// Whether it is for one subscriber only.
+    /// Whether the publication goes to a single subscriber (anycast).
     pub one: bool,
-    /// What it carries.
+    /// The content.
     pub body: Body<'a>,
-    /// `realm` and `publisher` where they stand in `tbs`.
+    /// The slices of `tbs` that hold `realm` and `publisher`.
     pub(crate) ids: [&'a [u8; 32]; 2],
     profile: Profile,
 }
 
 impl<'a> Publication<'a> {
-    /// Reads an object as a publication: its shape, the sizes of key and signature, the CBOR rule and the table of section 6 over `tbs`,
-    /// and `alg`. Neither the key's form nor the signature is judged; see [`PublicKey::decode`] and [`verify`](Self::verify).
+    /// Parses a publication and validates its encoding, fields and `alg`.
+    ///
+    /// This checks only the lengths of the key and the signature. Use [`PublicKey::decode`] and
+    /// [`verify`](Self::verify) for the rest.
     ///
     /// # Errors
-    /// `malformed`, `bad_key_form` (a key that is not 32 bytes) or `alg_mismatch`.
+    /// `malformed`, `bad_key_form` (the key is not 32 bytes) or `alg_mismatch`.
     pub fn parse(object_bytes: &'a [u8], profile: Profile) -> Result<Self, ObjectFault> {
         Self::of_object(&Object::parse(object_bytes)?, profile)
     }
 
-    /// [`Publication::parse`] of an object that was taken apart.
+    /// Like [`Publication::parse`], for an object that is already split.
     #[inline]
     pub(crate) fn of_object(object: &Object<'a>, profile: Profile) -> Result<Self, ObjectFault> {
         let (key, signature) = object.key_and_signature()?;
@@ -127,10 +126,12 @@ impl<'a> Publication<'a> {
         })
     }
 
-    /// Every check of section 6 for a publication taken alone, in its order, freshness apart. Gives the key as well.
+    /// Parses and verifies a publication, and returns it with the decoded key.
+    ///
+    /// This runs every check of WIRE.md section 6 in order, except freshness.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the first check that fails.
     pub fn open(
         object_bytes: &'a [u8],
         profile: Profile,
@@ -147,37 +148,38 @@ impl<'a> Publication<'a> {
         Ok((publication, key))
     }
 
-    /// Whether `publisher` is the id of `key`. Costs one SHA-256; a decoded key knows its id already.
+    /// Returns whether `publisher` is the id of `key`. This costs one SHA-256, which
+    /// [`PublicKey::node_id`] avoids.
     pub fn publisher_matches_key(&self) -> bool {
         NodeId::of_key(self.profile.name(), self.key) == self.publisher
     }
 
-    /// Whether the signature holds under `key`, which the caller decoded from [`key`](Self::key) or found by it.
+    /// Returns whether `key` matches [`key`](Self::key) and the signature is valid.
     pub fn verify(&self, key: &PublicKey) -> bool {
         key.as_bytes() == self.key && key.verify(PUBLICATION_LABEL, self.tbs, self.signature)
     }
 
-    /// Its identity: SHA-384 of `tbs` as received.
+    /// Returns the publication's identity: SHA-384 of `tbs` as received.
     pub fn hash(&self) -> PublicationHash {
         PublicationHash::of_tbs(self.tbs)
     }
 
-    /// The last moment it is live, the allowance for skew included.
+    /// Returns the last valid time, including the tolerated clock skew.
     pub fn expires_at(&self) -> WallMs {
         let ttl = u64::from(self.ttl_ms.unwrap_or(DEFAULT_TTL_MS));
         self.published_at.saturating_add(ttl + SKEW_MS)
     }
 
-    /// Whether it is live at `wall`; both ends are.
+    /// Checks that `wall` lies in the validity period. Both ends are inclusive.
     ///
     /// # Errors
-    /// `not_yet_valid` or `expired`, with how far beyond the end it is, in milliseconds.
+    /// `not_yet_valid` or `expired`, with the distance from the period in milliseconds.
     pub fn freshness(&self, wall: WallMs) -> Result<(), (ObjectFault, u64)> {
         freshness(self.published_at, self.expires_at(), wall)
     }
 }
 
-/// [`Publication::freshness`] of these two times.
+/// See [`Publication::freshness`].
 pub(crate) fn freshness(
     published_at: WallMs,
     expires_at: WallMs,
@@ -195,26 +197,27 @@ pub(crate) fn freshness(
     Ok(())
 }
 
-/// A publication to be written. The caller has validated its parts: numbers below 2^53, a topic, a checked payload.
+/// An unsigned publication. The caller must validate the topic and payload, and keep numbers below
+/// 2^53.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Draft<'a> {
-    /// In which realm.
+    /// The realm.
     pub realm: RealmId,
-    /// On which topic.
+    /// The topic.
     pub topic: &'a str,
     /// The signer's node id.
     pub publisher: NodeId,
-    /// When the numbering began, in wall microseconds.
+    /// The start of the publisher's sequence, in Unix microseconds.
     pub epoch: Option<u64>,
-    /// Its number, 1 at least.
+    /// The sequence number, starting at 1.
     pub seq: u64,
-    /// Now.
+    /// The current time.
     pub published_at: WallMs,
-    /// The life it asks for, in milliseconds.
+    /// The time to live in milliseconds. `None` means [`DEFAULT_TTL_MS`].
     pub ttl_ms: Option<u32>,
-    /// Whether it is for one subscriber only.
+    /// Whether the publication goes to a single subscriber (anycast).
     pub one: bool,
-    /// What it carries.
+    /// The content.
     pub body: Body<'a>,
 }
 
@@ -236,7 +239,7 @@ impl Draft<'_> {
         self.encode_back(payload, out);
     }
 
-    /// What stands before the body.
+    /// Encodes the fields that sort before `sealed`.
     fn encode_front<S: Sink + ?Sized>(&self, profile: Profile, out: &mut S) {
         let optionals = usize::from(self.one)
             + usize::from(self.epoch.is_some())
@@ -254,7 +257,7 @@ impl Draft<'_> {
         w.text("topic").text(self.topic);
     }
 
-    /// What stands behind a sealed body, or around a payload.
+    /// Encodes the fields that sort after `sealed`.
     fn encode_back<S: Sink + ?Sized>(&self, payload: Option<&[u8]>, out: &mut S) {
         let w = &mut Writer::new(out);
         if let Some(ttl) = self.ttl_ms {
@@ -275,10 +278,10 @@ impl Draft<'_> {
         object_len(tbs.0)
     }
 
-    /// Signs it and appends the whole object. `tbs` is written once and signed where it stands.
+    /// Appends the signed object to `out`.
     ///
     /// # Errors
-    /// When the signer cannot sign; nothing is appended then.
+    /// The signer failed. `out` is unchanged.
     #[cfg(feature = "alloc")]
     pub fn sign(&self, signer: &dyn Signer, out: &mut Vec<u8>) -> Result<(), SignError> {
         let profile = signer.profile();

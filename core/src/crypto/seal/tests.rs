@@ -31,7 +31,7 @@ fn place(topic: &str) -> SealContext<'_> {
     }
 }
 
-/// Seals and answers nonce and ciphertext with its tag.
+/// Returns the nonce and the ciphertext with its tag.
 fn sealed(subkey: &Subkey, place: &SealContext<'_>, text: &[u8]) -> ([u8; 12], Vec<u8>) {
     let mut ct = text.to_vec();
     let (nonce, tag) = subkey.seal(place, &[7; 32], &mut ct).unwrap();
@@ -70,7 +70,7 @@ fn a_subkey_is_the_one_worked_out_in_wire_md() {
 }
 
 #[test]
-fn the_longest_place_fits_and_one_byte_more_is_refused_unchanged() {
+fn the_longest_context_fits_and_a_longer_one_is_refused() {
     let longest = "a".repeat(MAX_TOPIC_BYTES);
     let widest = SealContext {
         epoch: Some(u64::MAX),
@@ -104,7 +104,7 @@ fn the_longest_place_fits_and_one_byte_more_is_refused_unchanged() {
 }
 
 #[test]
-fn what_does_not_open_stays_as_it_was() {
+fn failed_decryption_leaves_the_buffer_unchanged() {
     let subkey = Subkey::derive(&period(1), &place("a").publisher);
     let (nonce, ct) = sealed(&subkey, &place("a"), b"a payload");
     for len in 0..ct.len() {
@@ -204,7 +204,7 @@ impl Owned {
 }
 
 prop_compose! {
-    fn any_place()(
+    fn any_context()(
         realm: [u8; 32],
         topic in "[a-z/]{1,40}",
         publisher: [u8; 32],
@@ -219,10 +219,10 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn what_was_sealed_opens_at_its_place_and_nowhere_else(
+    fn a_ciphertext_opens_only_in_its_context(
         secret: [u8; 32],
-        here in any_place(),
-        there in any_place(),
+        here in any_context(),
+        there in any_context(),
         take in 0usize..7,
         text in proptest::collection::vec(any::<u8>(), 0..300),
         flip: prop::sample::Index,
@@ -234,7 +234,7 @@ proptest! {
         let mut whole = ct.clone();
         prop_assert_eq!(&*subkey.open(&here.place(), &nonce, &mut whole).unwrap(), &text[..]);
 
-        // One field of another place.
+        // Change one field of the context.
         let mut moved = here.clone();
         match take {
             0 => moved.realm = there.realm,
@@ -259,7 +259,7 @@ proptest! {
         changed[flip.index(32)] ^= 1;
         let wrong = Subkey::derive(&PeriodKey::new(here.key_id, changed), &here.place().publisher);
         prop_assert!(wrong.open(&here.place(), &nonce, &mut ct.clone()).is_err());
-        // Any bit.
+        // Flip one bit.
         let bit = flip.index(ct.len() * 8);
         let mut flipped = ct.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
@@ -271,7 +271,7 @@ proptest! {
     }
 
     #[test]
-    fn two_places_never_share_their_associated_data(one in any_place(), other in any_place()) {
+    fn different_contexts_have_different_associated_data(one in any_context(), other in any_context()) {
         let write = |owned: &Owned| {
             let mut aad = Vec::new();
             owned.place().encode_aad(&mut aad);

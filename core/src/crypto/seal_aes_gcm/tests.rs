@@ -1,4 +1,4 @@
-//! What keeps the two schemes apart. Against the vector its system published it is held in `tests/published.rs`.
+//! Domain separation between the two schemes. The published vectors cover the cipher itself.
 
 use alloc::vec::Vec;
 

@@ -42,7 +42,8 @@ struct Case {
     signature: [u8; 64],
 }
 
-/// s such that s·B = R + k·A holds but for torsion: what a signer with a mixed-order key or nonce can make.
+/// Chooses s so that s·B = R + k·A holds up to torsion, as a signer with a mixed-order key or nonce
+/// can.
 fn fitted(key: [u8; 32], r: [u8; 32], secret: Scalar, nonce: Scalar, message: [u8; 8]) -> Case {
     let hash: [u8; 64] = Sha512::new()
         .chain_update(r)
@@ -82,9 +83,9 @@ fn cases() -> Vec<Case> {
                 let message = (round * 64 + (i * 8 + j) as u64).to_be_bytes();
                 let (key, r) = (encode(a + ta), encode(r + tr));
                 cases.push(fitted(key, r, secret, nonce, message));
-                // R of small order alone: the signer's nonce is nothing.
+                // Small-order R with a zero nonce.
                 cases.push(fitted(key, encode(*tr), secret, Scalar::ZERO, message));
-                // A of small order alone: the signer has no secret.
+                // Small-order A with a zero secret.
                 cases.push(fitted(encode(*ta), r, Scalar::ZERO, nonce, message));
             }
         }
@@ -138,13 +139,13 @@ fn plus_order(mut signature: [u8; 64]) -> [u8; 64] {
 }
 
 #[test]
-fn the_fast_form_gives_the_verdicts_of_the_strict_one() {
+fn verification_agrees_with_verify_strict() {
     let (mut accepted, mut plain_only, mut all) = (0, 0, 0);
     for case in cases() {
         let signature = Signature::from_bytes(&case.signature);
         let canonical = is_reduced(&case.key);
         let reference = VerifyingKey::from_bytes(&case.key).is_ok_and(|key| {
-            // The carried form is canonical; verify_strict itself does not ask for that.
+            // The wire requires canonical keys, which `verify_strict` does not check.
             canonical && key.verify_strict(&case.message, &signature).is_ok()
         });
         let plain = VerifyingKey::from_bytes(&case.key)
@@ -177,7 +178,7 @@ fn a_key_is_canonical_and_not_of_small_order() {
     }
     assert_eq!(decode(&SMALL_ORDER[4]).err(), Some(KeyError::SmallOrder));
     assert_eq!(decode(&[0xff; 32]).err(), Some(KeyError::NotCanonical));
-    // Canonical decodings come back as the same bytes.
+    // Accepted keys encode back to the same bytes.
     let mut rng = Seed::new([8; 32]).fork("keys");
     let mut decoded = 0;
     for _ in 0..500 {

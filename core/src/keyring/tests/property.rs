@@ -1,4 +1,4 @@
-//! A keyring held against a naive model: lists, linear search, and everything worked out anew at each step.
+//! Compares the keyring with a naive model that recomputes everything at each step.
 
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ struct Held {
     id: u64,
     issued_at: u64,
     publish_until: u64,
-    /// By mono, in ms.
+    /// Monotonic time in milliseconds.
     taken_at: u64,
     taken_wall: u64,
     over: bool,
@@ -43,7 +43,7 @@ type Clocks = (u64, u64);
 impl Model {
     fn new() -> Self {
         let mut rng = Seed::new([5; 32]).fork("keyring");
-        // Two numbers went to the cache of subkeys.
+        // The subkey cache consumed two random numbers.
         for _ in 0..2 {
             rng.next_u64();
         }
@@ -298,7 +298,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn it_does_what_the_model_does(steps in steps()) {
+    fn the_keyring_matches_the_model(steps in steps()) {
         let mut keyring = keyring(16, 512);
         keyring.join(at(0));
         let mut model = Model::new();

@@ -1,27 +1,25 @@
-//! The one walk that decides whether bytes keep the rule.
-//!
-//! Decides: the first thing that breaks it. Leaves to others: meaning. Believes: no clock. Bounded by: 64 levels on the stack, one pass
-//! (values deeper than eight levels are begun a second time, with the large stack).
+//! Validation of canonical CBOR, without recursion or allocation.
 
 use super::major::{ARRAY, BYTES, MAP, NEGATIVE, OTHER, TAG, TEXT, UNSIGNED};
 use super::{CborFault, MAX_DEPTH, MAX_ITEMS};
 
-/// Where `false`, `true` and `null` may stand.
+/// Where `false`, `true` and `null` are allowed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Simples {
-    /// Anywhere: a payload of its own.
+    /// For a standalone payload.
     Anywhere,
-    /// Nowhere: frames.
+    /// For frames.
     Nowhere,
-    /// Inside the value of the top map's key `payload`: `tbs` of a publication.
+    /// Only under the top-level key `payload`, for a publication's `tbs`.
     InPayload,
 }
 
-/// Checks `bytes` against the rule: one whole value and nothing after it. `simples` says whether `false`, `true` and `null` may stand in
-/// it, as they may in a payload.
+/// Checks that `bytes` is exactly one canonical value.
+///
+/// `simples` allows `false`, `true` and `null`, which are valid in payloads.
 ///
 /// # Errors
-/// The first thing, from the front, that breaks the rule.
+/// Returns the first violation in the input.
 pub fn check(bytes: &[u8], simples: bool) -> Result<(), CborFault> {
     let simples = if simples {
         Simples::Anywhere
@@ -31,7 +29,7 @@ pub fn check(bytes: &[u8], simples: bool) -> Result<(), CborFault> {
     walk(bytes, simples, Bounds::WHOLE)
 }
 
-/// How deep and how long a value may be.
+/// Limits on a value's nesting depth and item count.
 #[derive(Clone, Copy)]
 pub(crate) struct Bounds {
     pub(crate) depth: usize,
@@ -39,7 +37,7 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// A value of its own.
+    /// The limits for a top-level value.
     pub(crate) const WHOLE: Self = Self {
         depth: MAX_DEPTH,
         items: MAX_ITEMS,
@@ -60,10 +58,10 @@ struct StackFull;
 
 #[derive(Clone, Copy)]
 struct Level<'a> {
-    /// Items still to come, keys and values alike.
+    /// The number of remaining items. Keys and values count separately.
     left: u64,
     map: bool,
-    /// The encoded key before the one to come.
+    /// The previous key, encoded.
     previous: &'a [u8],
 }
 
@@ -110,7 +108,7 @@ fn walk_with<const N: usize>(
         }
         let is_key = level.map && level.left & 1 == 0;
         level.left -= 1;
-        // What the payload may hold, the key after it may not.
+        // A top-level key ends the payload.
         let top_key = is_key && depth == 1 && simples == Simples::InPayload;
         if top_key {
             allowed = false;
@@ -190,7 +188,8 @@ fn walk_with<const N: usize>(
                 depth += 1;
                 let map = kind == MAP;
                 level = Level {
-                    // A count that saturates cannot be reached by any input; even, because its parity tells keys from values.
+                    // Keep a saturated count even: parity distinguishes keys from values. No input
+                    // is long enough to reach that count.
                     left: if map {
                         argument.saturating_mul(2) & !1
                     } else {
@@ -203,7 +202,7 @@ fn walk_with<const N: usize>(
             _ => {}
         }
         if is_key {
-            // What was consumed of `item` is the encoded key.
+            // The consumed part of `item` is the encoded key.
             let length = item.len() - rest.len();
             let key = item.get(..length).unwrap_or(item);
             if !level.previous.is_empty() && key <= level.previous {
@@ -220,7 +219,7 @@ fn walk_with<const N: usize>(
     }
 }
 
-/// Most texts are short and ASCII.
+/// Validates UTF-8, with a fast path for ASCII.
 pub(crate) fn is_text(bytes: &[u8]) -> bool {
     bytes.is_ascii() || core::str::from_utf8(bytes).is_ok()
 }

@@ -1,11 +1,10 @@
-//! Pulling values out of bytes that were checked.
+//! A pull reader for validated CBOR.
 //!
-//! Decides: nothing. Leaves to others: the rule (`check.rs`). Believes: no clock. Bounded by: the bytes; on bytes that were never checked
-//! every answer is `None` or wrong, never a panic and never a step back.
+//! On unvalidated input the reader may return wrong values, but it never panics or loops.
 
 use super::major::{ARRAY, BYTES, MAP, NEGATIVE, OTHER, TAG, TEXT, UNSIGNED};
 
-/// One item; containers are given whole, as their bytes.
+/// One CBOR item. Containers hold their complete encoding.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value<'a> {
@@ -75,12 +74,12 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Over bytes that [`check`](super::check()) accepted.
+    /// Creates a reader over bytes that [`check`](super::check()) accepted.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// What is not yet read.
+    /// Returns the unread bytes.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -142,12 +141,12 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The next item as an unsigned integer; nothing is consumed when it is none.
+    /// Reads an unsigned integer. Consumes nothing on a type mismatch.
     pub fn unsigned(&mut self) -> Option<u64> {
         self.counted(UNSIGNED)
     }
 
-    /// The next item as a byte string; nothing is consumed when it is none.
+    /// Reads a byte string. Consumes nothing on a type mismatch.
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let mut ahead = *self;
         let len = ahead.counted(BYTES)?;
@@ -156,7 +155,7 @@ impl<'a> Reader<'a> {
         Some(bytes)
     }
 
-    /// The next item as text; nothing is consumed when it is none.
+    /// Reads a text string. Consumes nothing on a type mismatch.
     pub fn text(&mut self) -> Option<&'a str> {
         let mut ahead = *self;
         let len = ahead.counted(TEXT)?;
@@ -165,29 +164,29 @@ impl<'a> Reader<'a> {
         Some(text)
     }
 
-    /// The bytes of the next item's text, not judged again; for comparing keys.
+    /// Reads a text key as bytes, without validating UTF-8 again.
     pub(crate) fn key(&mut self) -> Option<&'a [u8]> {
         let len = self.counted(TEXT)?;
         self.take(len)
     }
 
-    /// The next item's head as a map of so many entries; nothing is consumed when it is none.
+    /// Reads a map head and returns the entry count. Consumes nothing on a type mismatch.
     pub fn map(&mut self) -> Option<u64> {
         self.counted(MAP)
     }
 
-    /// The next item's head as an array of so many items; nothing is consumed when it is none.
+    /// Reads an array head and returns the item count. Consumes nothing on a type mismatch.
     pub fn array(&mut self) -> Option<u64> {
         self.counted(ARRAY)
     }
 
-    /// The next item as a map with text keys, to be walked entry by entry.
+    /// Reads a map head and returns a cursor over its entries.
     pub fn entries(mut self) -> Option<Entries<'a>> {
         let left = self.map()?;
         Some(Entries { reader: self, left })
     }
 
-    /// Passes over the next item, contents and all, and gives its bytes.
+    /// Skips the next item, including its contents, and returns its encoding.
     pub fn skip(&mut self) -> Option<&'a [u8]> {
         let whole = self.rest;
         let mut pending = 1u64;
@@ -206,7 +205,7 @@ impl<'a> Reader<'a> {
         whole.get(..whole.len() - self.rest.len())
     }
 
-    /// The next item.
+    /// Reads the next item.
     pub fn value(&mut self) -> Option<Value<'a>> {
         let whole = self.rest;
         let mut ahead = *self;
@@ -247,7 +246,7 @@ pub struct Entries<'a> {
 }
 
 impl<'a> Entries<'a> {
-    /// The next key, as the bytes of its text, and its value: `None` at the end, `Some(None)` when the key is no text.
+    /// Returns the next key and value, `None` at the end, or `Some(None)` if the key is not text.
     pub fn next_entry(&mut self) -> Option<Option<(&'a [u8], Value<'a>)>> {
         self.left = self.left.checked_sub(1)?;
         Some(self.entry())

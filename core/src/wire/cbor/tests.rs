@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::check::{Bounds, Simples, walk};
 use super::*;
 
-/// The rule as one recursive walk, written without regard for speed.
+/// A recursive reference implementation of the validator.
 struct Naive<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -182,7 +182,7 @@ proptest! {
     }
 
     #[test]
-    fn the_reader_never_panics_on_bytes_nobody_checked(
+    fn the_reader_never_panics_on_unvalidated_bytes(
         bytes in prop::collection::vec(any::<u8>(), 0..60),
     ) {
         let mut reader = Reader::new(&bytes);
@@ -259,7 +259,7 @@ fn the_item_after_the_last_allowed_one_is_refused() {
         check(&array(MAX_ITEMS), false),
         Err(CborFault::TooManyItems)
     );
-    // A count is never believed: three bytes declare four billion items.
+    // A short input declares four billion items.
     assert_eq!(
         check(b"\x9a\xff\xff\xff\xff", false),
         Err(CborFault::Truncated)

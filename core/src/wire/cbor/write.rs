@@ -1,21 +1,19 @@
-//! Writing values under the rule.
-//!
-//! Decides: shortest heads. Leaves to others: the order of keys, which the caller writes sorted. Believes: no clock. Bounded by: the sink.
+//! A CBOR writer that emits the shortest heads. The caller must write map keys in canonical order.
 
 use core::fmt;
 
 use super::major::{ARRAY, BYTES, MAP, NEGATIVE, TEXT, UNSIGNED};
 
-/// Where bytes go.
+/// A destination for encoded bytes.
 pub trait Sink {
-    /// Takes all of `bytes`.
+    /// Appends all of `bytes`.
     fn put(&mut self, bytes: &[u8]);
 }
 
-/// A sink that can hand out what it takes, to be filled where it stands.
+/// A sink whose storage the caller can fill in place.
 pub trait RoomSink: Sink {
-    /// Takes `len` bytes and hands them out; what they hold is the caller's to write. `None` when there is not that much room, or when
-    /// bytes are counted only.
+    /// Appends `len` bytes and returns them for the caller to fill. Returns `None` if the sink is
+    /// full or only counts.
     fn room(&mut self, len: usize) -> Option<&mut [u8]>;
 }
 
@@ -41,7 +39,7 @@ impl<S: Sink + ?Sized> Sink for &mut S {
     }
 }
 
-/// Counts and keeps nothing.
+/// A sink that only counts bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counter(pub(crate) usize);
 
@@ -58,10 +56,10 @@ impl RoomSink for Counter {
     }
 }
 
-/// A slice that was too short; nothing in it is meant to be used.
+/// The output slice was too short. Its contents are unspecified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooSmall {
-    /// How many bytes would have been enough.
+    /// The required length in bytes.
     pub needed: usize,
 }
 
@@ -77,7 +75,8 @@ impl fmt::Display for TooSmall {
 
 impl core::error::Error for TooSmall {}
 
-/// A sink over a slice. Counts on past its end, so that the caller learns how much was needed.
+/// A sink that writes to a slice. It keeps counting after an overflow to report the required
+/// length.
 #[derive(Debug)]
 pub struct SliceSink<'a> {
     slice: &'a mut [u8],
@@ -201,20 +200,20 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         self
     }
 
-    /// A float, as binary64. Not finite is not allowed by the rule; the caller checks.
+    /// A float, as binary64. The caller must check that it is finite.
     pub fn float(&mut self, value: f64) -> &mut Self {
         let [a, b, c, d, e, f, g, h] = value.to_bits().to_be_bytes();
         self.0.put(&[0xfb, a, b, c, d, e, f, g, h]);
         self
     }
 
-    /// `false` or `true`; inside payloads alone.
+    /// `false` or `true`, valid only in payloads.
     pub fn bool(&mut self, value: bool) -> &mut Self {
         self.0.put(&[if value { 0xf5 } else { 0xf4 }]);
         self
     }
 
-    /// `null`; inside payloads alone.
+    /// `null`, valid only in payloads.
     pub fn null(&mut self) -> &mut Self {
         self.0.put(&[0xf6]);
         self

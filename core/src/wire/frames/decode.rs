@@ -1,7 +1,4 @@
-//! Bodies into frames, in the order of WIRE.md section 3.
-//!
-//! Decides: the first reason a body is refused for. Leaves to others: objects inside. Believes: no clock. Bounded by: three passes over
-//! the top map, the first of them over everything.
+//! Frame decoding. Errors are reported in the order of WIRE.md section 3.
 
 use super::{
     Challenge, Connect, Event, Frame, Goodbye, Hello, Interest, InterestEntries, Opener, Phase,
@@ -17,10 +14,11 @@ use crate::wire::object::Object;
 use crate::wire::publication::NUMBER_LIMIT;
 
 impl<'a> Frame<'a> {
-    /// Reads a body as the frame it is. A type this version does not know is [`Frame::Unknown`] once the handshake is over.
+    /// Decodes a frame body. After the handshake, an unknown type yields [`Frame::Unknown`].
     ///
     /// # Errors
-    /// The first rule the body breaks, in WIRE.md's order. Faults inside a `publication` are not judged here.
+    /// Returns the first violation, in WIRE.md's order. The contents of a `publication` are
+    /// validated separately.
     pub fn decode(body: &'a [u8], phase: Phase) -> Result<Self, LinkError> {
         if phase == Phase::Established
             && let Some((event, _)) = plain_event(body)
@@ -132,18 +130,18 @@ fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a
         "subscribed" => subscribed(entries),
         "unsubscribe" => {
             fields!(entries; id: b"id" => read::id);
-            Ok(Frame::Unsubscribe(need(id)?))
+            Ok(Frame::Unsubscribe(required(id)?))
         }
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
 }
 
-fn need<T>(field: Option<T>) -> Result<T, LinkError> {
+fn required<T>(field: Option<T>) -> Result<T, LinkError> {
     field.ok_or(LinkError::MissingField)
 }
 
-fn tied(holds: bool) -> Result<(), LinkError> {
+fn require(holds: bool) -> Result<(), LinkError> {
     if holds {
         Ok(())
     } else {
@@ -156,8 +154,8 @@ fn opener(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         last: b"last" => read::version_number,
         first: b"first" => read::version_number,
     );
-    let (last, first) = (need(last)?, need(first)?);
-    tied(first <= last)?;
+    let (last, first) = (required(last)?, required(first)?);
+    require(first <= last)?;
     Ok(Frame::Opener(Opener { first, last }))
 }
 
@@ -172,13 +170,13 @@ fn challenge(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         capabilities: b"capabilities" => read::uint,
     );
     Ok(Frame::Challenge(Challenge {
-        key: need(key)?,
-        mesh: need(mesh)?,
-        nonce: need(nonce)?,
-        profile: need(profile)?,
-        wall: need(wall)?,
-        max_frame: need(max_frame)?,
-        capabilities: need(capabilities)?,
+        key: required(key)?,
+        mesh: required(mesh)?,
+        nonce: required(nonce)?,
+        profile: required(profile)?,
+        wall: required(wall)?,
+        max_frame: required(max_frame)?,
+        capabilities: required(capabilities)?,
     }))
 }
 
@@ -193,13 +191,13 @@ fn connect(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         capabilities: b"capabilities" => read::uint,
     );
     Ok(Frame::Connect(Connect {
-        key: need(key)?,
-        role: need(role)?,
-        nonce: need(nonce)?,
-        proof: need(proof)?,
-        profile: need(profile)?,
-        max_frame: need(max_frame)?,
-        capabilities: need(capabilities)?,
+        key: required(key)?,
+        role: required(role)?,
+        nonce: required(nonce)?,
+        proof: required(proof)?,
+        profile: required(profile)?,
+        max_frame: required(max_frame)?,
+        capabilities: required(capabilities)?,
     }))
 }
 
@@ -224,12 +222,12 @@ fn subscribe(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         options: b"options" => read::empty_map,
     );
     let frame = Subscribe {
-        id: need(id)?,
-        realm: RealmId::new(*need(realm)?),
-        filter: need(filter)?,
+        id: required(id)?,
+        realm: RealmId::new(*required(realm)?),
+        filter: required(filter)?,
         resume,
     };
-    need(options)?;
+    required(options)?;
     Ok(Frame::Subscribe(frame))
 }
 
@@ -240,9 +238,9 @@ fn subscribed(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         position: b"position" => read::position,
     );
     Ok(Frame::Subscribed(Subscribed {
-        id: need(id)?,
-        resume: need(resume)?,
-        position: need(position)?,
+        id: required(id)?,
+        resume: required(resume)?,
+        position: required(position)?,
     }))
 }
 
@@ -253,9 +251,9 @@ fn refused(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         reason: b"reason" => read::subscribe_refusal,
     );
     Ok(Frame::Refused(Refused {
-        id: need(id)?,
+        id: required(id)?,
         limit,
-        reason: need(reason)?,
+        reason: required(reason)?,
     }))
 }
 
@@ -266,9 +264,9 @@ fn publish(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         publication: b"publication" => read::object,
     );
     Ok(Frame::Publish(Publish {
-        id: need(id)?,
-        route: need(route)?,
-        publication: need(publication)?,
+        id: required(id)?,
+        route: required(route)?,
+        publication: required(publication)?,
     }))
 }
 
@@ -281,15 +279,15 @@ fn published(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         subscribers: b"subscribers" => read::uint,
     );
     let frame = Published {
-        id: need(id)?,
+        id: required(id)?,
         limit,
         reason,
-        outcome: need(outcome)?,
-        subscribers: need(subscribers)?,
+        outcome: required(outcome)?,
+        subscribers: required(subscribers)?,
     };
-    tied(reason.is_some() == (frame.outcome == OutcomeCode::Refused))?;
-    tied(limit.is_none() || reason.is_some())?;
-    tied(frame.subscribers == 0 || frame.outcome == OutcomeCode::Routed)?;
+    require(reason.is_some() == (frame.outcome == OutcomeCode::Refused))?;
+    require(limit.is_none() || reason.is_some())?;
+    require(frame.subscribers == 0 || frame.outcome == OutcomeCode::Routed)?;
     Ok(Frame::Published(frame))
 }
 
@@ -301,10 +299,10 @@ fn event(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         publication: b"publication" => read::object,
     );
     Ok(Frame::Event(Event {
-        id: need(id)?,
-        via: need(via)?,
-        offset: need(offset)?,
-        publication: need(publication)?,
+        id: required(id)?,
+        via: required(via)?,
+        offset: required(offset)?,
+        publication: required(publication)?,
     }))
 }
 
@@ -315,9 +313,9 @@ fn progress(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         behind_ms: b"behind_ms" => read::uint,
     );
     Ok(Frame::Progress(Progress {
-        id: need(id)?,
-        offset: need(offset)?,
-        behind_ms: need(behind_ms)?,
+        id: required(id)?,
+        offset: required(offset)?,
+        behind_ms: required(behind_ms)?,
     }))
 }
 
@@ -331,21 +329,21 @@ fn skipped(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         reason: b"reason" => read::skip_reason,
     );
     let frame = Skipped {
-        id: need(id)?,
-        to: need(to)?,
-        from: need(from)?,
+        id: required(id)?,
+        to: required(to)?,
+        from: required(from)?,
         peer: peer.map(|peer| NodeId::new(*peer)),
-        count: need(count)?,
-        reason: need(reason)?,
+        count: required(count)?,
+        reason: required(reason)?,
     };
-    tied(frame.from >= frame.to)?;
-    tied(peer.is_some() == (frame.reason == SkipReason::PeerInterrupted))?;
+    require(frame.from >= frame.to)?;
+    require(peer.is_some() == (frame.reason == SkipReason::PeerInterrupted))?;
     Ok(Frame::Skipped(frame))
 }
 
 fn nonce(entries: Entries<'_>) -> Result<&[u8; 16], LinkError> {
     fields!(entries; nonce: b"nonce" => read::bytes);
-    need(nonce)
+    required(nonce)
 }
 
 fn goodbye(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
@@ -354,8 +352,8 @@ fn goodbye(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         reason: b"reason" => read::close_reason,
     );
     Ok(Frame::Goodbye(Goodbye {
-        detail: need(detail)?,
-        reason: need(reason)?,
+        detail: required(detail)?,
+        reason: required(reason)?,
     }))
 }
 
@@ -367,9 +365,9 @@ fn interest(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         from_version: b"from_version" => read::uint,
     );
     Ok(Frame::Interest(Interest {
-        add: need(add)?,
-        remove: need(remove)?,
-        to_version: need(to_version)?,
-        from_version: need(from_version)?,
+        add: required(add)?,
+        remove: required(remove)?,
+        to_version: required(to_version)?,
+        from_version: required(from_version)?,
     }))
 }

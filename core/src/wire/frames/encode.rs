@@ -1,7 +1,4 @@
-//! Frames into bodies: keys in wire order, shortest heads.
-//!
-//! Decides: the order of keys. Leaves to others: whether the values are allowed, which their types mostly say. Believes: no clock.
-//! Bounded by: the sink.
+//! Frame encoding, with keys in canonical order. Values are not validated.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
@@ -14,7 +11,7 @@ use crate::code::ResumeCode;
 use crate::wire::cbor::{Counter, Sink, SliceSink, TooSmall, Writer};
 
 impl Frame<'_> {
-    /// Its name on the wire.
+    /// Returns the value of the `frame_type` field.
     pub const fn frame_type(&self) -> &str {
         match self {
             Self::Challenge(_) => "challenge",
@@ -39,7 +36,7 @@ impl Frame<'_> {
         }
     }
 
-    /// Appends the body. [`Frame::Unknown`] becomes a frame of that type without keys of its own.
+    /// Appends the body. [`Frame::Unknown`] is written with only `version` and `frame_type`.
     pub fn encode<S: Sink + ?Sized>(&self, out: &mut S) {
         let w = &mut Writer::new(out);
         match self {
@@ -126,16 +123,16 @@ impl Frame<'_> {
         crate::wire::framing::end_frame(out, mark);
     }
 
-    /// Hands the frame, length and body, to any sink.
+    /// Writes the length prefix and the body to a sink.
     pub fn encode_framed_to<S: Sink + ?Sized>(&self, out: &mut S) {
         out.put(&(self.encoded_len() as u32).to_be_bytes());
         self.encode(out);
     }
 
-    /// Writes the frame, length and body, to the front of a slice and says how long it is.
+    /// Writes the length prefix and the body to the start of `out`, and returns the total length.
     ///
     /// # Errors
-    /// When the slice is too short; what it holds then is not to be used.
+    /// `out` is too short. Its contents are then unspecified.
     pub fn encode_framed_slice(&self, out: &mut [u8]) -> Result<usize, TooSmall> {
         let mut sink = SliceSink::new(out);
         self.encode_framed_to(&mut sink);
@@ -151,7 +148,7 @@ fn frame_type<S: Sink + ?Sized>(w: &mut Writer<'_, S>, name: &str) {
     w.text("frame_type").text(name);
 }
 
-/// `version` and `frame_type`, where nothing stands between them.
+/// Writes `version` and `frame_type`, for frames with no key that sorts between them.
 fn base<S: Sink + ?Sized>(w: &mut Writer<'_, S>, name: &str) {
     version(w);
     frame_type(w, name);
@@ -263,8 +260,8 @@ fn entries<S: Sink + ?Sized>(w: &mut Writer<'_, S>, entries: InterestEntries<'_>
     }
 }
 
-/// Everything of an `event` before its publication. A station writes one for every link and publication, so all but the numbers is encoded
-/// here, once.
+/// Writes an `event` up to its publication. The constant parts are pre-encoded, because a station
+/// writes them for every subscriber.
 pub(in crate::wire) fn event_entries<S: Sink + ?Sized>(
     out: &mut S,
     id: u64,
@@ -275,14 +272,14 @@ pub(in crate::wire) fn event_entries<S: Sink + ?Sized>(
     event_rest(out, via, offset);
 }
 
-/// What differs from link to link.
+/// Writes the part that differs between subscribers.
 #[inline]
 pub(in crate::wire) fn event_id<S: Sink + ?Sized>(out: &mut S, id: u64) {
     out.put(b"\xa6\x62id");
     Writer::new(out).unsigned(id);
 }
 
-/// What is the same for all links.
+/// Writes the part that all subscribers share.
 pub(in crate::wire) fn event_rest<S: Sink + ?Sized>(out: &mut S, via: Via, offset: u64) {
     match via {
         Via::Direct => out.put(b"\x63via\x66direct\x66offset"),
@@ -292,10 +289,10 @@ pub(in crate::wire) fn event_rest<S: Sink + ?Sized>(out: &mut S, via: Via, offse
     out.put(b"\x67version\x01\x6aframe_type\x65event\x6bpublication");
 }
 
-// What stands in the text above.
+// The pre-encoded bytes above contain the version.
 const _: () = assert!(VERSION == 1);
 
-/// Everything of a `publish` before its publication.
+/// Writes a `publish` up to its publication.
 pub(in crate::wire) fn publish_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route) {
     let w = &mut Writer::new(out);
     w.map(5).text("id").unsigned(id);

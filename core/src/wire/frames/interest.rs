@@ -1,7 +1,4 @@
 //! The entries of an `interest` frame.
-//!
-//! Decides: their two shapes. Leaves to others: versions, and whether a filter has wildcards. Believes: no clock. Bounded by: the body;
-//! entries are read from it one by one.
 
 use sha2::{Digest, Sha256};
 
@@ -9,13 +6,13 @@ use crate::RealmId;
 use crate::topic;
 use crate::wire::cbor::{Reader, Sink, Value, Writer};
 
-/// One thing a station's clients want.
+/// A topic or filter that a station's clients subscribe to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum InterestEntry<'a> {
     /// A filter with wildcards.
     Filter {
-        /// In which realm.
+        /// The realm.
         realm: RealmId,
         /// The filter.
         filter: &'a str,
@@ -72,7 +69,7 @@ impl<'a> InterestEntry<'a> {
     }
 }
 
-/// Entries, read one by one from a body, or lent by the writer of a frame.
+/// An iterator over entries, borrowed from a frame body or a slice.
 #[derive(Clone, Copy, Debug)]
 pub struct InterestEntries<'a>(Source<'a>);
 
@@ -83,12 +80,12 @@ enum Source<'a> {
 }
 
 impl<'a> InterestEntries<'a> {
-    /// Lends entries to a frame that is to be written.
+    /// Borrows entries for encoding.
     pub const fn lend(entries: &'a [InterestEntry<'a>]) -> Self {
         Self(Source::Lent(entries))
     }
 
-    /// Every entry is looked at once here, so that iterating cannot fail.
+    /// Validates all entries, so that iteration cannot fail.
     pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let Value::Array(bytes) = value else {
             return None;
@@ -102,7 +99,7 @@ impl<'a> InterestEntries<'a> {
         Some(whole)
     }
 
-    /// How many are left.
+    /// Returns the number of remaining entries.
     pub fn count_left(&self) -> usize {
         match self.0 {
             Source::Body { left, .. } => usize::try_from(left).unwrap_or(usize::MAX),

@@ -47,7 +47,7 @@ fn pick<T: Copy>(parts: &Parts, all: &[T]) -> T {
     all[parts.pick % all.len()]
 }
 
-/// Every frame that may be written, made of `parts`; `lend` holds what an `interest` lends.
+/// Builds one frame of each kind from `parts`. The `interest` frame borrows `lend`.
 fn frames<'a>(parts: &'a Parts, lend: &'a [InterestEntry<'a>]) -> Vec<(Phase, Frame<'a>)> {
     let [a, b, c, _] = parts.numbers;
     let id = a.max(1);
@@ -249,7 +249,7 @@ const PHASES: [Phase; 5] = [
 
 proptest! {
     #[test]
-    fn every_frame_comes_back_as_it_was_written(parts in parts()) {
+    fn every_frame_round_trips(parts in parts()) {
         let lend = lend(&parts);
         for (phase, frame) in frames(&parts, &lend) {
             let body = encoded(&frame);
@@ -290,7 +290,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(body in prop::collection::vec(any::<u8>(), 0..80)) {
+    fn arbitrary_bytes_never_panic(body in prop::collection::vec(any::<u8>(), 0..80)) {
         for phase in PHASES {
             if let Err(LinkError::Cbor(fault)) = Frame::decode(&body, phase) {
                 prop_assert_eq!(cbor::check(&body, false), Err(fault));
@@ -309,7 +309,7 @@ proptest! {
         let (mut heads, mut whole) = (Vec::new(), Vec::new());
         event_head(&mut heads, id, Via::Direct, offset, publication.len());
         heads.extend(&publication);
-        // What is the same for all links is written once.
+        // The shared part is encoded separately from the id.
         let (mut rest, mut parts) = (Vec::new(), Vec::new());
         event_rest(&mut rest, Via::Direct, offset);
         prop_assert!(rest.len() <= EVENT_REST);
@@ -346,7 +346,7 @@ const VERSION_1: (&str, &[u8]) = ("version", b"\x01");
 const UNSUBSCRIBE: (&str, &[u8]) = ("frame_type", b"\x6bunsubscribe");
 
 #[test]
-fn the_first_reason_is_told_in_the_order_of_the_document() {
+fn errors_follow_the_specified_order() {
     let open = |body: &[u8]| Frame::decode(body, Phase::Established).unwrap_err();
     assert_eq!(open(b""), LinkError::Cbor(cbor::CborFault::Truncated));
     assert_eq!(open(b"\x80"), LinkError::NotAMap);
@@ -381,7 +381,7 @@ fn the_first_reason_is_told_in_the_order_of_the_document() {
 }
 
 #[test]
-fn an_unknown_type_is_read_past_after_the_handshake_alone() {
+fn unknown_types_are_ignored_only_after_the_handshake() {
     let body = map(&[("anything", b"\x00"), ("frame_type", b"\x64next")]);
     assert!(matches!(
         Frame::decode(&body, Phase::Established),
@@ -430,7 +430,7 @@ fn numbers_from_two_to_the_fifty_third_are_out_of_range() {
 }
 
 #[test]
-fn what_ties_keys_together_is_judged() {
+fn constraints_between_fields_are_checked() {
     let bad = [
         Frame::Published(Published {
             id: 1,
@@ -536,7 +536,7 @@ fn a_length_above_the_cap_is_refused_from_its_four_bytes() {
     assert_eq!(next_frame(b"\0\0\0\0rest", 512), Ok(empty));
 }
 
-/// An event in one go is the event that is read rule by rule, and nothing else is one.
+/// The fast path and the general decoder agree on every single-byte mutation of an event.
 #[test]
 fn a_plain_event_keeps_every_rule() {
     let mut object = Vec::new();
@@ -561,7 +561,7 @@ fn a_plain_event_keeps_every_rule() {
                     Ok(Frame::Event(event)) => Some(event),
                     _ => None,
                 };
-                // Other maps than objects are events too, on the long way.
+                // Only the general decoder accepts a map that is not a signed object.
                 let objects =
                     judged.filter(|event| crate::wire::Object::parse(event.publication).is_ok());
                 assert_eq!(plain, objects, "at {at}");

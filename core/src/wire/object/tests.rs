@@ -48,7 +48,7 @@ fn a_signature_holds_under_its_own_label_and_profile_alone() {
 }
 
 #[test]
-fn what_is_signed_but_not_under_the_rule_is_malformed() {
+fn non_canonical_tbs_is_malformed() {
     let signer = SecretKey::from_seed([1; 32]);
     let open = |tbs: &[u8]| {
         let mut bytes = Vec::new();
@@ -86,7 +86,7 @@ proptest! {
         prop_assert_eq!((object.key, object.tbs), ([1; 32].as_slice(), tbs.as_slice()));
         let at = at.index(bytes.len());
         bytes[at] = byte;
-        // What still has the shape is still under the rule.
+        // Any accepted object is canonical CBOR.
         if Object::parse(&bytes).is_ok() {
             prop_assert_eq!(check(&bytes, false), Ok(()));
         }
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert!(Object::parse(&bytes).is_err() || check(&bytes, false).is_ok());
     }
 }

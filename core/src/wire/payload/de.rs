@@ -1,6 +1,4 @@
-//! Reading, from bytes that were checked.
-//!
-//! Decides: which kinds a type may be read from. Leaves to others: the rule. Believes: no clock. Bounded by: the 63 levels of the bytes.
+//! A serde deserialiser for validated payloads. Validation limits recursion to 63 levels.
 
 use core::fmt::Display;
 
@@ -54,7 +52,7 @@ impl de::Error for PayloadError {
 
 struct Source<'de>(Reader<'de>);
 
-/// For bytes that were checked this cannot happen; it is an answer all the same.
+/// The error for truncated input, which validation has already ruled out.
 const SHORT: PayloadError = PayloadError::InvalidLength;
 
 impl<'de> Source<'de> {
@@ -110,7 +108,7 @@ impl<'de> Deserializer<'de> for &mut Source<'de> {
         }
     }
 
-    /// A number that is finite as carried stays finite, or is none.
+    /// Rejects values that overflow to infinity as `f32`.
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, PayloadError> {
         let mut ahead = self.0;
         match ahead.value() {
@@ -151,7 +149,7 @@ impl<'de> Deserializer<'de> for &mut Source<'de> {
         visitor.visit_enum(Variant { from: self, unit })
     }
 
-    /// Names are text: an integer key is never taken for the number of a field.
+    /// Accepts only text, so an integer key is never treated as a field index.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, PayloadError> {
         let name = self.0.text().ok_or(PayloadError::InvalidType)?;
         visitor.visit_borrowed_str(name)
@@ -185,7 +183,7 @@ impl Items<'_, '_> {
         Ok(value)
     }
 
-    /// The bytes were checked, so a count is no more than the bytes that are left.
+    /// After validation, a count cannot exceed the remaining bytes.
     fn hint(&self) -> Option<usize> {
         usize::try_from(self.left).ok()
     }

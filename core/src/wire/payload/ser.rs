@@ -1,7 +1,4 @@
-//! Writing.
-//!
-//! Decides: the order of keys, by sorting what was written. Leaves to others: the heads (`cbor::Writer`). Believes: no clock. Bounded by: the
-//! two bounds of a payload, kept while writing.
+//! A serde serialiser that sorts map keys and enforces the payload limits.
 
 use alloc::vec::Vec;
 use core::fmt::Display;
@@ -36,7 +33,7 @@ struct To {
 }
 
 impl To {
-    /// Counts one item and lends the writer for it.
+    /// Counts one item and returns a writer for it.
     fn item(&mut self) -> Result<Writer<'_, Vec<u8>>, PayloadError> {
         self.items += 1;
         if self.items > MAX_PAYLOAD_ITEMS {
@@ -277,14 +274,14 @@ impl<'a> Serializer for &'a mut To {
     }
 }
 
-/// An array being written, its head a guess until the end.
+/// An array being written. Its head is corrected at the end if the length hint was wrong.
 pub(super) struct Array<'a> {
     to: &'a mut To,
     start: usize,
     contents: usize,
     expected: usize,
     count: usize,
-    /// Whether a variant's map closes with it.
+    /// Whether the array is the content of an enum variant.
     variant: bool,
 }
 

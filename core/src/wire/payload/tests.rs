@@ -69,7 +69,7 @@ fn everything() -> impl Strategy<Value = Everything> {
 
 proptest! {
     #[test]
-    fn a_value_comes_back_and_its_bytes_keep_the_rule(value in everything()) {
+    fn values_round_trip_as_canonical_cbor(value in everything()) {
         let bytes = to_payload(&value).unwrap();
         prop_assert_eq!(check_payload(&bytes), Ok(()));
         prop_assert_eq!(from_payload::<Everything>(&bytes), Ok(value));
@@ -84,7 +84,7 @@ proptest! {
         let mut changed = to_payload(&value).unwrap();
         let at = at.index(changed.len());
         changed[at] ^= bytes.first().copied().unwrap_or(1) | 1;
-        // What is still a value of the type is written back; integers may stand for floats.
+        // Any decoded value must encode again. Integers are accepted for floats.
         if let Ok(read) = from_payload::<Everything>(&changed) {
             prop_assert!(to_payload(&read).is_ok());
         }
@@ -123,7 +123,7 @@ fn the_form_is_the_deterministic_one() {
     );
 }
 
-/// A byte string for serde, as its users bring one.
+/// Serialises as a byte string, like `serde_bytes`.
 struct Bytes(&'static [u8]);
 
 impl Serialize for Bytes {
@@ -147,7 +147,7 @@ fn keys_are_sorted_by_their_encoded_bytes() {
 }
 
 #[test]
-fn what_the_wire_cannot_carry_is_refused_with_its_reason() {
+fn unrepresentable_values_are_refused() {
     assert_eq!(to_payload(&f64::NAN), Err(PayloadError::Float));
     assert_eq!(to_payload(&vec![f32::INFINITY]), Err(PayloadError::Float));
     assert_eq!(to_payload(&u64::MAX), Err(PayloadError::IntegerRange));
@@ -183,7 +183,7 @@ fn what_the_wire_cannot_carry_is_refused_with_its_reason() {
 }
 
 #[test]
-fn heads_guessed_wrong_are_set_right() {
+fn wrong_length_hints_are_corrected() {
     struct Unknown(usize);
     impl Serialize for Unknown {
         fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -257,7 +257,7 @@ fn a_value_of_another_type_is_refused_with_its_reason() {
 }
 
 #[test]
-fn every_small_type_comes_back() {
+fn small_types_round_trip() {
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     struct Unit;
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

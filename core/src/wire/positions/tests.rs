@@ -29,7 +29,7 @@ fn station(id: u8, offset: u64) -> StationPosition {
 }
 
 #[test]
-fn doubles_are_merged_the_further_one_stays() {
+fn duplicates_keep_the_furthest_position() {
     let positions = Positions::new(
         vec![
             lane(2, "a", 1, 3),
@@ -45,7 +45,7 @@ fn doubles_are_merged_the_further_one_stays() {
 }
 
 #[test]
-fn what_is_not_sorted_is_refused() {
+fn unsorted_lists_are_refused() {
     let unsorted = Positions {
         lanes: vec![lane(2, "a", 1, 1), lane(1, "a", 1, 1)],
         stations: Vec::new(),
@@ -66,7 +66,7 @@ fn what_is_not_sorted_is_refused() {
 
 proptest! {
     #[test]
-    fn positions_come_back_as_they_were_written(
+    fn positions_round_trip(
         lanes in prop::collection::vec((any::<u8>(), "[a-c]{1,3}", 1u64..1 << 53, 40u64..1 << 53), 0..20),
         untold in prop::collection::vec(1u64..40, 0..20),
         stations in prop::collection::vec((any::<u8>(), 0u64..1 << 53), 0..5),
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(
+    fn arbitrary_bytes_never_panic(
         bytes in prop::collection::vec(any::<u8>(), 0..80), at in any::<prop::sample::Index>(),
     ) {
         if let Ok(positions) = Positions::decode(&bytes) {

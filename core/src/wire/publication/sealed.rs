@@ -1,7 +1,4 @@
-//! Sealed bodies, written and read (WIRE.md section 6.1).
-//!
-//! Decides: what a ciphertext is bound to, and that what it held is a payload. Leaves to others: the cipher (`crypto`), and which key is due.
-//! Believes: no clock. Bounded by: the caller's buffer; a payload is copied there once and sealed where it stands.
+//! Encoding and decryption of sealed publications (WIRE.md section 6.1).
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
@@ -18,7 +15,7 @@ use crate::wire::cbor::{Counter, RoomSink, Strict, Writer};
 use crate::wire::object::PUBLICATION_LABEL;
 
 impl Draft<'_> {
-    /// Where its payload belongs once it is sealed under the key of this id.
+    /// Returns the context that the ciphertext is bound to under `key_id`.
     pub fn place(&self, key_id: [u8; 8]) -> SealContext<'_> {
         SealContext {
             realm: self.realm,
@@ -31,10 +28,10 @@ impl Draft<'_> {
         }
     }
 
-    /// Appends `tbs` with its payload sealed. A body that is sealed already is written as it is.
+    /// Appends `tbs` with the payload encrypted. An already sealed body is written unchanged.
     ///
     /// # Errors
-    /// [`SealError::TooLong`]; what was appended is of no use then.
+    /// [`SealError::TooLong`]. Discard the appended bytes.
     pub fn encode_sealed_tbs<S: RoomSink + ?Sized>(
         &self,
         profile: Profile,
@@ -47,7 +44,7 @@ impl Draft<'_> {
         })
     }
 
-    /// The length of the whole object once its payload is sealed and it is signed.
+    /// Returns the length of the sealed and signed object.
     pub fn sealed_object_len(&self, profile: Profile) -> usize {
         object_len(self.sealed_tbs_len(profile))
     }
@@ -60,10 +57,10 @@ impl Draft<'_> {
         }
     }
 
-    /// Seals its payload, signs it and appends the whole object. The payload is copied once, sealed and signed where it stands.
+    /// Appends the sealed and signed object. The payload is copied once and encrypted in place.
     ///
     /// # Errors
-    /// [`SealError`]; nothing is appended then.
+    /// Sealing or signing failed. `out` is unchanged.
     #[cfg(feature = "alloc")]
     pub fn sign_sealed(
         &self,
@@ -78,7 +75,7 @@ impl Draft<'_> {
         })
     }
 
-    /// `seal` is handed the payload where it stands; a sink that gives no room is written zeros.
+    /// `seal` encrypts the payload in place. It is skipped if the sink provides no buffer.
     fn encode_sealed<S: RoomSink + ?Sized>(
         &self,
         profile: Profile,
@@ -109,7 +106,7 @@ impl Draft<'_> {
 }
 
 impl<'a> Publication<'a> {
-    /// What is sealed and where it belongs; `None` for a body in the clear.
+    /// Returns the sealed body and its context, or `None` for an unsealed publication.
     pub fn sealed(&self) -> Option<(Sealed<'a>, SealContext<'a>)> {
         let Body::Sealed(sealed) = self.body else {
             return None;
@@ -126,25 +123,28 @@ impl<'a> Publication<'a> {
         Some((sealed, place))
     }
 
-    /// Opens a sealed body into `text`, which is as long as the ciphertext at least, and answers the payload: one value that could have
-    /// stood in the clear. `subkey` is the publisher's in the period `key_id` names. Verify first: this says who could read, not who spoke.
+    /// Decrypts the body into `text` and returns the validated payload.
+    ///
+    /// `text` must be at least as long as the ciphertext. `subkey` is the publisher's subkey for
+    /// the period named by `key_id`. Verify the signature first: any group member can produce a
+    /// valid ciphertext.
     ///
     /// # Errors
-    /// [`OpenError`]. What `text` holds then is of no use.
+    /// See [`OpenError`]. The contents of `text` are then unspecified.
     pub fn unseal<'t>(&self, subkey: &Subkey, text: &'t mut [u8]) -> Result<&'t [u8], OpenError> {
         let (sealed, place) = self.sealed().ok_or(OpenError::NotSealed)?;
         if sealed.scheme != SEAL_SCHEME {
             return Err(OpenError::OtherScheme);
         }
-        let ct = copied(&sealed, text)?;
+        let ct = copy_ciphertext(&sealed, text)?;
         let plain = subkey.open(&place, sealed.nonce, ct)?;
         self.payload_of(plain)
     }
 
-    /// Opens what is sealed under a scheme that this build knows beside [`SEAL_SCHEME`], as [`unseal`](Self::unseal) does.
+    /// Like [`unseal`](Self::unseal), for schemes other than [`SEAL_SCHEME`].
     ///
     /// # Errors
-    /// [`OpenError`]; `OtherScheme` in a build that knows none.
+    /// See [`OpenError`]. Always `OtherScheme` without the `aes-gcm` feature.
     #[cfg_attr(
         not(feature = "aes-gcm"),
         expect(unused_variables, reason = "no other scheme is known")
@@ -159,13 +159,13 @@ impl<'a> Publication<'a> {
             && sealed.scheme == crate::crypto::SEAL_SCHEME_1
         {
             let subkey = crate::crypto::AesSubkey::derive(period, &self.publisher);
-            let plain = subkey.open(&place, sealed.nonce, copied(&sealed, text)?)?;
+            let plain = subkey.open(&place, sealed.nonce, copy_ciphertext(&sealed, text)?)?;
             return self.payload_of(plain);
         }
         Err(OpenError::OtherScheme)
     }
 
-    /// What was sealed, if it could have stood in the clear.
+    /// Applies the rules for unsealed payloads to the plaintext.
     fn payload_of<'t>(&self, plain: &'t [u8]) -> Result<&'t [u8], OpenError> {
         let optional = [self.one, self.epoch.is_some(), self.ttl_ms.is_some()];
         let optional = optional.iter().filter(|there| **there).count();
@@ -175,8 +175,8 @@ impl<'a> Publication<'a> {
     }
 }
 
-/// A ciphertext at the beginning of a buffer.
-fn copied<'t>(sealed: &Sealed<'_>, text: &'t mut [u8]) -> Result<&'t mut [u8], OpenError> {
+/// Copies the ciphertext to the start of `text`.
+fn copy_ciphertext<'t>(sealed: &Sealed<'_>, text: &'t mut [u8]) -> Result<&'t mut [u8], OpenError> {
     let needed = sealed.ct.len();
     let ct = text.get_mut(..needed);
     let ct = ct.ok_or(OpenError::TooSmall { needed })?;

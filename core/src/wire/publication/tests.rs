@@ -58,7 +58,7 @@ fn br_54_skew_is_two_sided() {
         freshness(u64::MAX, None, NOW),
         Err((ObjectFault::Malformed, 0))
     );
-    // Clocks at either end of time give an answer too.
+    // Extreme clock values do not overflow.
     assert_eq!(
         freshness(NOW, None, 0).unwrap_err().0,
         ObjectFault::NotYetValid
@@ -277,7 +277,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn a_draft_comes_back_as_it_was_signed(
+    fn a_signed_draft_round_trips(
         topic in "[a-z]{1,9}(/[a-z]{1,9}){0,15}", epoch in prop::option::of(1..NUMBER_LIMIT),
         seq in 1..NUMBER_LIMIT, published_at in 0..NUMBER_LIMIT,
         ttl_ms in prop::option::of(0..=MAX_TTL_MS), one in any::<bool>(),
@@ -307,14 +307,14 @@ proptest! {
     }
 
     #[test]
-    fn any_tbs_is_judged_without_a_panic(tbs in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_tbs_never_panics(tbs in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut bytes = Vec::new();
         super::super::object::write_object(&mut bytes, &[9; 32], &tbs, &[1; 64]);
         prop_assert!(Publication::parse(&bytes, Profile::ED25519).is_err());
     }
 }
 
-/// `tbs` with every choice of what may be left out, and payloads of many kinds.
+/// Builds a `tbs`. The bits of `choice` select the optional fields and the payload.
 fn any_tbs(choice: u32) -> Vec<u8> {
     let signer = SecretKey::from_seed([1; 32]);
     let sealed = Sealed {
@@ -369,7 +369,7 @@ fn one_pass_reads_what_the_plain_reading_reads() {
         let whole = around(&tbs);
         assert!(plain::read(&whole).is_ok());
         assert_eq!(one_pass(&whole), plain::read(&whole));
-        // Every byte in turn: changed a little, changed much, left out, doubled, the end of it all.
+        // Truncate, delete, duplicate and corrupt each byte in turn.
         for at in 0..tbs.len() {
             let (before, after) = (&tbs[..at], &tbs[at + 1..]);
             let mut others = vec![before.to_vec(), [before, after].concat()];

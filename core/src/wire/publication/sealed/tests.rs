@@ -88,7 +88,7 @@ fn a_topic_that_is_too_long_is_refused_and_nothing_is_appended() {
 }
 
 #[test]
-fn a_slice_takes_what_a_vector_takes_and_one_byte_less_is_too_small() {
+fn a_slice_needs_exactly_the_encoded_length() {
     let signer = SecretKey::from_seed([1; 32]);
     let draft = draft(&signer, b"\x65hello");
     let subkey = subkey_of(&signer);
@@ -109,14 +109,14 @@ fn a_slice_takes_what_a_vector_takes_and_one_byte_less_is_too_small() {
             Ok(needed)
         };
         assert_eq!(sink.finish(), told);
-        // Nothing readable is left in what was too small.
+        // The short buffer contains no plaintext.
         assert!(!buffer[..len].windows(5).any(|five| five == b"hello"));
     }
     assert_eq!(buffer[..wanted.len()], wanted);
 }
 
 #[test]
-fn what_is_sealed_already_is_written_as_it_is() {
+fn a_sealed_body_is_written_unchanged() {
     let signer = SecretKey::from_seed([1; 32]);
     let object = sign(&draft(&signer, b"\x01"), &signer);
     let (publication, _) = Publication::open(&object, Profile::ED25519).unwrap();
@@ -129,7 +129,7 @@ fn what_is_sealed_already_is_written_as_it_is() {
 }
 
 #[test]
-fn what_cannot_be_opened_says_why() {
+fn unseal_errors_name_the_cause() {
     let signer = SecretKey::from_seed([1; 32]);
     let mut clear = Vec::new();
     draft(&signer, b"\x01").sign(&signer, &mut clear).unwrap();
@@ -156,7 +156,7 @@ fn what_cannot_be_opened_says_why() {
     assert_eq!(unseal(&object, &signer), Err(OpenError::OtherScheme));
 }
 
-/// A payload of so many items: an array of zeros.
+/// An array of zeros with `count` items in total.
 fn items(count: usize) -> Vec<u8> {
     let mut out = Vec::new();
     crate::wire::cbor::Writer::new(&mut out).array(count - 1);
@@ -165,9 +165,9 @@ fn items(count: usize) -> Vec<u8> {
 }
 
 #[test]
-fn what_was_sealed_keeps_the_bounds_of_what_is_clear() {
+fn sealed_payloads_have_the_same_limits() {
     let signer = SecretKey::from_seed([1; 32]);
-    // Beside the payload stand the map, eight keys and seven values.
+    // The map, eight keys and seven other values also count.
     let most = crate::wire::cbor::MAX_ITEMS as usize - 16;
     for count in [most, most + 1] {
         let payload = items(count);
