@@ -9,8 +9,7 @@ use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::aead::consts::{U12, U16};
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use hkdf::Hkdf;
-use sha2::Sha384;
-use sha2::block_api::compress256;
+use sha2::{Digest, Sha256, Sha384};
 use zeroize::Zeroize;
 
 use super::SignError;
@@ -100,11 +99,7 @@ impl Drop for PeriodKey {
 
 impl fmt::Debug for PeriodKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PeriodKey(")?;
-        self.id
-            .iter()
-            .try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        f.write_str(")")
+        write!(f, "PeriodKey({:x})", base16ct::HexDisplay(&self.id))
     }
 }
 
@@ -143,47 +138,19 @@ impl SealContext<'_> {
         self.epoch.unwrap_or(0)
     }
 
-    /// Fresh bytes alone would do; with the numbers mixed in, a machine that was put back to an earlier state, and draws the same bytes
-    /// again, still makes another nonce for another publication.
+    /// Derives the nonce from fresh entropy and the publication's numbers.
     ///
-    /// The 56 bytes that are hashed, and SHA-256's padding of as many.
-    fn nonce_blocks(&self, entropy: &[u8; 32]) -> [[u8; 64]; 2] {
-        let mut blocks = [[0; 64]; 2];
-        let [text, end] = &mut blocks;
-        text[..32].copy_from_slice(entropy);
-        let published_at = self.published_at.as_millis();
-        let numbers = [self.epoch_number(), self.seq, published_at];
-        for (context, number) in text[32..].chunks_exact_mut(8).zip(numbers) {
-            context.copy_from_slice(&number.to_be_bytes());
-        }
-        text[56] = 0x80;
-        end[56..].copy_from_slice(&(56 * u64::from(u8::BITS)).to_be_bytes());
-        blocks
+    /// The numbers keep nonces distinct if a restored snapshot repeats the entropy.
+    fn nonce(&self, entropy: &[u8; 32]) -> [u8; 12] {
+        let hash = Sha256::new()
+            .chain_update(entropy)
+            .chain_update(self.epoch_number().to_be_bytes())
+            .chain_update(self.seq.to_be_bytes())
+            .chain_update(self.published_at.as_millis().to_be_bytes())
+            .finalize();
+        core::array::from_fn(|at| hash[at])
     }
 }
-
-/// The first bytes of the hash of these blocks.
-fn nonce(blocks: &[[u8; 64]; 2]) -> [u8; 12] {
-    let mut state = SHA256_START;
-    compress256(&mut state, blocks);
-    let mut nonce = [0; 12];
-    for (context, word) in nonce.chunks_exact_mut(4).zip(state) {
-        context.copy_from_slice(&word.to_be_bytes());
-    }
-    nonce
-}
-
-/// The words SHA-256 begins with (FIPS 180-4, 5.3.3).
-const SHA256_START: [u32; 8] = [
-    0x6a09_e667,
-    0xbb67_ae85,
-    0x3c6e_f372,
-    0xa54f_f53a,
-    0x510e_527f,
-    0x9b05_688c,
-    0x1f83_d9ab,
-    0x5be0_cd19,
-];
 
 /// One publisher's encryption key for one period. It is wiped on drop and hidden from `Debug`
 /// output.
@@ -218,10 +185,9 @@ impl Subkey {
         entropy: &[u8; 32],
         text: &mut [u8],
     ) -> Result<([u8; 12], [u8; SEAL_TAG]), SealError> {
-        let blocks = context.nonce_blocks(entropy);
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
-        let nonce = nonce(&blocks);
+        let nonce = context.nonce(entropy);
         let sealed = self
             .cipher()
             .encrypt_inout_detached(&nonce.into(), aad, text.into());
