@@ -4,6 +4,7 @@
 //! small-order keys. Verification rejects the eight canonical small-order encodings of R. No
 //! non-canonical R can pass, because ed25519-dalek compares R's bytes with a canonical encoding.
 
+use curve25519_dalek::Scalar;
 use ed25519_dalek::ed25519::signature::MultipartVerifier;
 use ed25519_dalek::{Signature, VerifyingKey};
 
@@ -64,11 +65,20 @@ pub(super) fn decode(bytes: &[u8; 32]) -> Result<VerifyingKey, KeyError> {
     Ok(key)
 }
 
+/// Returns whether s is below the group order L and R is not of small order.
+///
+/// ed25519-dalek skips its own check of s if any crate in the build enables its
+/// `legacy_compatibility` feature. Anyone could then turn s into a second valid signature, s + L.
+fn is_well_formed(signature: &Signature) -> bool {
+    let canonical = Scalar::from_canonical_bytes(*signature.s_bytes()).is_some();
+    bool::from(canonical) && !SMALL_ORDER.contains(signature.r_bytes())
+}
+
 // Speed varies with code placement, so all callers share one copy.
 #[inline(never)]
 pub(super) fn verify(key: &VerifyingKey, parts: &[&[u8]], signature: &[u8; 64]) -> bool {
     let signature = Signature::from_bytes(signature);
-    !SMALL_ORDER.contains(signature.r_bytes()) && key.multipart_verify(parts, &signature).is_ok()
+    is_well_formed(&signature) && key.multipart_verify(parts, &signature).is_ok()
 }
 
 #[cfg(test)]

@@ -193,3 +193,15 @@ fn a_key_is_canonical_and_not_of_small_order() {
     }
     assert!(decoded > 100, "{decoded}");
 }
+
+/// Tests the check directly, because ed25519-dalek's default features would mask its absence.
+#[test]
+fn s_must_be_below_the_group_order() {
+    let accepts = |bytes: [u8; 64]| is_well_formed(&Signature::from_bytes(&bytes));
+    let r = ED25519_BASEPOINT_POINT.compress().to_bytes();
+    for s in [Scalar::ZERO, Scalar::ONE, -Scalar::ONE] {
+        let signature = Signature::from_components(r, s.to_bytes()).to_bytes();
+        assert!(accepts(signature), "{s:?}");
+        assert!(!accepts(plus_order(signature)), "{s:?} + L");
+    }
+}
