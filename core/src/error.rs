@@ -19,7 +19,7 @@ macro_rules! link_error {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum LinkError {
-            $(#[doc = $means] #[doc = ""] #[doc = concat!("Do: ", $advice, ".")] $variant,)+
+            $(#[doc = $means] #[doc = ""] #[doc = concat!("Action: ", $advice, ".")] $variant,)+
             /// The peer sent invalid or non-canonical CBOR.
             Cbor(CborFault),
             /// This side refused the handshake.
@@ -47,10 +47,10 @@ macro_rules! link_error {
                 match self {
                     $(Self::$variant => [$means, $advice],)+
                     Self::Cbor(_) => [
-                        "a body that breaks the CBOR rule of the wire",
-                        "report it: the other implementation is wrong",
+                        "a frame's body is not canonical CBOR",
+                        "report a bug in the peer's implementation",
                     ],
-                    Self::Refused(_) => ["this side refused the other", "see the refusal"],
+                    Self::Refused(_) => ["this side refused the peer", "see the refusal"],
                     Self::RefusedByStation(_) => ["the station refused this side", "see the refusal"],
                 }
             }
@@ -59,29 +59,75 @@ macro_rules! link_error {
 }
 
 link_error! {
-    BadField, "bad_field", "a field of the wrong kind, shape or range", "report it: the other implementation is wrong";
-    BadKeyForm, "bad_key_form", "a key that is not canonical or of small order", "have the other side make a new key";
-    BadVersion, "bad_version", "a frame of another version than 1", "update the older side";
-    FrameTimeout, "frame_timeout", "a frame that was not whole 30 s after its first byte", "dial again";
-    FrameTooLarge, "frame_too_large", "a frame longer than this side announced", "report it: the other implementation is wrong";
-    HandshakeTimeout, "handshake_timeout", "the handshake took longer than 30 s", "check the address, dial again";
-    IdReused, "id_reused", "a subscribe or publish whose id is not above all before it", "report it: the other implementation is wrong";
-    KeyMismatch, "key_mismatch", "the key of the handshake is not the one the transport proved: the other side has two identities", "give it one";
-    LivenessLost, "liveness_lost", "two probes in a row were not answered, or one after this side slept", "dial again";
-    LocalNotAllowed, "local_not_allowed", "a link without channel binding where the configuration allows none", "use TLS, or allow local links";
-    MissingField, "missing_field", "a frame without its required keys", "report it: the other implementation is wrong";
-    NoFrameType, "no_frame_type", "a frame without a textual `frame_type`", "report it: the other implementation is wrong";
-    NotAMap, "not_a_map", "a body that is no map", "report it: the other implementation is wrong";
-    OwnLink, "own_link", "both ends have one identity", "check the address, or give each its own key";
-    ProfileMismatch, "profile_mismatch", "the other side has another signature profile", "use one on both sides";
-    ProofInvalid, "proof_invalid", "a proof that does not verify: someone stands between the two, or the bindings differ", "check the address, and what is on the way";
-    SignerFailed, "signer_failed", "this side's signer could not sign", "look after the key's home";
-    UnexpectedFrame, "unexpected_frame", "a frame that may not come now", "report it: the other implementation is wrong";
-    UnknownField, "unknown_field", "a key the frame does not have", "report it: the other implementation is newer without saying so, or wrong";
-    UnknownId, "unknown_id", "an answer or event for an id this side never gave out", "report it: the other implementation is wrong";
-    UnsupportedVersion, "unsupported_version", "no common version of the wire", "update the older side";
-    WriteStalled, "write_stalled", "bytes waited for three probe intervals and the transport took none of them: the other side does not read", "look after the other side";
-    WrongStation, "wrong_station", "the station is not the one that was dialled", "check the address and the expected id";
+    BadField, "bad_field",
+        "a field has the wrong type or is out of range",
+        "report a bug in the peer's implementation";
+    BadKeyForm, "bad_key_form",
+        "the peer's key is not canonical or has small order",
+        "generate a new key for the peer";
+    BadVersion, "bad_version",
+        "a frame's version is not 1",
+        "update the older side";
+    FrameTimeout, "frame_timeout",
+        "a frame was still incomplete 30 s after its first byte",
+        "reconnect";
+    FrameTooLarge, "frame_too_large",
+        "a frame exceeds the size limit that this side announced",
+        "report a bug in the peer's implementation";
+    HandshakeTimeout, "handshake_timeout",
+        "the handshake took longer than 30 s",
+        "check the address, then reconnect";
+    IdReused, "id_reused",
+        "a subscribe or publish id is not greater than all earlier ids",
+        "report a bug in the peer's implementation";
+    KeyMismatch, "key_mismatch",
+        "the peer used different keys for the transport and the link handshake",
+        "configure the peer with a single key";
+    LivenessLost, "liveness_lost",
+        "the peer missed two probes in a row, or one after this host was suspended",
+        "reconnect";
+    LocalNotAllowed, "local_not_allowed",
+        "the link has no channel binding, and local links are not allowed",
+        "use TLS, or allow local links";
+    MissingField, "missing_field",
+        "a frame lacks a required field",
+        "report a bug in the peer's implementation";
+    NoFrameType, "no_frame_type",
+        "a frame's `frame_type` is missing or not text",
+        "report a bug in the peer's implementation";
+    NotAMap, "not_a_map",
+        "a frame's body is not a map",
+        "report a bug in the peer's implementation";
+    OwnLink, "own_link",
+        "both ends of the link use the same key",
+        "check the address, or give each its own key";
+    ProfileMismatch, "profile_mismatch",
+        "the peer uses a different signature profile",
+        "use the same profile on both sides";
+    ProofInvalid, "proof_invalid",
+        "the handshake proof is invalid: the connection is intercepted or the channel bindings differ",
+        "check the address and any proxy on the path";
+    SignerFailed, "signer_failed",
+        "this side's signer could not sign",
+        "check the device or service that holds the key";
+    UnexpectedFrame, "unexpected_frame",
+        "the peer sent a frame that is not allowed at this point",
+        "report a bug in the peer's implementation";
+    UnknownField, "unknown_field",
+        "a frame has an unknown field",
+        "report a bug in the peer's implementation";
+    UnknownId, "unknown_id",
+        "the peer referred to an id that this side never used",
+        "report a bug in the peer's implementation";
+    UnsupportedVersion, "unsupported_version",
+        "the peers have no protocol version in common",
+        "update the older side";
+    WriteStalled, "write_stalled",
+        "the peer read nothing for three probe intervals while output was waiting",
+        "check the peer";
+    WrongStation, "wrong_station",
+        "the station's id differs from the configured id",
+        "check the address and the expected id";
 }
 
 impl LinkError {

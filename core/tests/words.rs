@@ -50,10 +50,13 @@ fn a_refused_call_says_what_to_do() {
             Refusal::BadTopic(TopicFault::EmptySegment),
             "bad topic: empty_segment",
         ),
-        (Refusal::Closed, "closed: make a new one"),
+        (
+            Refusal::Closed,
+            "already closed: create a new client or station",
+        ),
         (
             Refusal::EpochNotKept { epoch: 7 },
-            "epoch 7 is not kept: write it down first",
+            "epoch 7 is not persisted: save it and call epochs_kept",
         ),
         (
             Refusal::NoSources,
@@ -67,17 +70,14 @@ fn a_refused_call_says_what_to_do() {
             Refusal::PublisherEnded,
             "the publisher was ended: open another",
         ),
-        (
-            Refusal::Signer,
-            "the signer failed: try again when it works",
-        ),
+        (Refusal::Signer, "the signer failed: check it and retry"),
         (
             Refusal::SystemTopic,
-            "a topic that begins with _ belongs to the system: choose another",
+            "topics that begin with _ are reserved: choose another",
         ),
         (
             Refusal::TooLarge { limit: 512 },
-            "too large: at most 512 bytes; publish less at once",
+            "too large: at most 512 bytes; publish a smaller payload",
         ),
         (
             Refusal::TooManyPublishers,
@@ -101,18 +101,18 @@ fn a_refused_call_says_what_to_do() {
         assert_eq!(refused.request, 7);
     }
     for (misuse, text) in [
-        (Misuse::DeadHandle, "that handle has ended"),
+        (Misuse::DeadHandle, "the handle is no longer valid"),
         (
             Misuse::LocalNotAllowed,
             "local links are not allowed by the configuration",
         ),
         (
             Misuse::NotCommittable,
-            "not the last fact that was handed out, or the stream has to say first what is missing",
+            "cannot commit here: read the pending items, then commit the last fact",
         ),
         (
             Misuse::NotCommitting,
-            "that subscription was made without committing",
+            "cannot commit: create the subscription with `committing`",
         ),
         (Misuse::NotDialled, "that station was not dialled"),
         (Misuse::TooManyLinks, "too many links"),
@@ -177,7 +177,10 @@ fn errors_of_bytes_and_names_say_which_rule_was_broken() {
         reads(OpenError::OtherScheme),
         "the body is sealed under another scheme"
     );
-    assert_eq!(reads(OpenError::TagInvalid), "the ciphertext does not open");
+    assert_eq!(
+        reads(OpenError::TagInvalid),
+        "the ciphertext cannot be decrypted"
+    );
     assert_eq!(
         reads(OpenError::TooSmall { needed: 17 }),
         "the buffer is too small, 17 bytes are needed"
@@ -201,39 +204,33 @@ fn payload_errors_name_the_field() {
     for (error, text) in [
         (
             PayloadError::Cbor(CborFault::Truncated),
-            "the bytes break the CBOR rule: truncated",
+            "not canonical CBOR: truncated",
         ),
         (PayloadError::DuplicateField("a"), "field `a` occurs twice"),
         (PayloadError::MissingField("a"), "field `a` is missing"),
-        (PayloadError::Custom, "refused by the type"),
         (
-            PayloadError::DuplicateKey,
-            "two keys of a map are written alike",
+            PayloadError::Custom,
+            "the type's serde implementation failed",
         ),
+        (PayloadError::DuplicateKey, "duplicate map key"),
         (
             PayloadError::IntegerRange,
             "an integer outside the range of i64",
         ),
         (
             PayloadError::InvalidLength,
-            "more or fewer items than the type holds",
+            "wrong number of items for the type",
         ),
-        (
-            PayloadError::InvalidType,
-            "another kind of value than the type wants",
-        ),
-        (PayloadError::InvalidValue, "not a value of the type"),
+        (PayloadError::InvalidType, "the value has the wrong type"),
+        (PayloadError::InvalidValue, "invalid value for the type"),
         (
             PayloadError::KeyKind,
             "a map key that is neither text nor integer",
         ),
         (PayloadError::TooDeep, "over 63 levels deep"),
         (PayloadError::TooManyItems, "over 131008 items"),
-        (PayloadError::UnknownField, "a field the type does not know"),
-        (
-            PayloadError::UnknownVariant,
-            "a variant the type does not know",
-        ),
+        (PayloadError::UnknownField, "unknown field"),
+        (PayloadError::UnknownVariant, "unknown enum variant"),
     ] {
         assert_eq!(reads(error), text);
     }

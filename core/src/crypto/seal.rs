@@ -303,7 +303,7 @@ impl fmt::Display for OpenError {
         f.write_str(match self {
             Self::NotSealed => "the body is not sealed",
             Self::OtherScheme => "the body is sealed under another scheme",
-            Self::TagInvalid => "the ciphertext does not open",
+            Self::TagInvalid => "the ciphertext cannot be decrypted",
             Self::TooSmall { needed } => {
                 return write!(f, "the buffer is too small, {needed} bytes are needed");
             }

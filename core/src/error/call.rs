@@ -100,26 +100,26 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::BadFilter(fault) => write!(f, "bad filter: {fault}"),
-            Self::BadGroup => f.write_str("bad group: its prefix does not cover this"),
+            Self::BadGroup => f.write_str("bad group: use a prefix of two or more segments that covers the topic, in the same realm"),
             Self::BadPayload(fault) => write!(f, "bad payload: {fault}"),
             Self::BadTopic(fault) => write!(f, "bad topic: {fault}"),
-            Self::Closed => f.write_str("closed: make a new one"),
+            Self::Closed => f.write_str("already closed: create a new client or station"),
             Self::EpochNotKept { epoch } => {
-                write!(f, "epoch {epoch} is not kept: write it down first")
+                write!(f, "epoch {epoch} is not persisted: save it and call epochs_kept")
             }
             Self::Group { group, reason } => {
-                write!(f, "no key of group {group}: {reason}")
+                write!(f, "no key for group {group}: {reason}")
             }
             Self::GroupHeld { group } => {
                 write!(
                     f,
-                    "in the clear under the prefix of group {group}: publish under it"
+                    "group {group} covers this topic: publish through the group, or leave it"
                 )
             }
             Self::GroupPending { group } => {
                 write!(
                     f,
-                    "the keys of group {group} were asked for: try again when they are there"
+                    "the keys of group {group} have not arrived yet: retry later"
                 )
             }
             Self::BadOrg => {
@@ -128,12 +128,12 @@ impl fmt::Display for Refusal {
             Self::NoSources => f.write_str("no sources: name publishers, or choose open"),
             Self::NoStation => f.write_str("no station: no link is up; wait for one"),
             Self::PublisherEnded => f.write_str("the publisher was ended: open another"),
-            Self::Signer => f.write_str("the signer failed: try again when it works"),
+            Self::Signer => f.write_str("the signer failed: check it and retry"),
             Self::SystemTopic => {
-                f.write_str("a topic that begins with _ belongs to the system: choose another")
+                f.write_str("topics that begin with _ are reserved: choose another")
             }
             Self::TooLarge { limit } => {
-                write!(f, "too large: at most {limit} bytes; publish less at once")
+                write!(f, "too large: at most {limit} bytes; publish a smaller payload")
             }
             Self::TooManyGroups => f.write_str("too many groups: leave one, or raise the limit"),
             Self::TooManyPublishers => {
@@ -177,15 +177,15 @@ pub enum Misuse {
 impl fmt::Display for Misuse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::DeadHandle => "that handle has ended",
+            Self::DeadHandle => "the handle is no longer valid",
             Self::NotCommittable => {
-                "not the last fact that was handed out, or the stream has to say first what is missing"
+                "cannot commit here: read the pending items, then commit the last fact"
             }
-            Self::NotCommitting => "that subscription was made without committing",
+            Self::NotCommitting => "cannot commit: create the subscription with `committing`",
             Self::LocalNotAllowed => "local links are not allowed by the configuration",
             Self::NotDialled => "that station was not dialled",
             Self::TooManyLinks => "too many links",
-            Self::WrongAnswer => "an answer to another kind of question",
+            Self::WrongAnswer => "the answer does not match the kind of question",
         })
     }
 }

@@ -113,11 +113,11 @@ impl KeysFault {
 impl fmt::Display for KeysFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Acceptance => "a period is not accepted for 65 minutes after its end",
-            Self::Count => "not one or two periods, or not the one asked for alone",
-            Self::Malformed => "it is no answer about this group",
+            Self::Acceptance => "accept_until is not 65 minutes after publish_until",
+            Self::Count => "the answer has the wrong number of periods",
+            Self::Malformed => "the answer is malformed or belongs to another group",
             Self::NotContiguous => "the second period does not follow the first",
-            Self::NotAsked => "not what was asked for",
+            Self::NotAsked => "the answer matches no pending request",
             Self::NotNow => "the period does not cover the present",
             Self::Rotation => "a period is shorter than a minute or longer than a day",
         })

@@ -63,21 +63,21 @@ pub enum PayloadError {
 impl fmt::Display for PayloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Cbor(fault) => return write!(f, "the bytes break the CBOR rule: {fault}"),
+            Self::Cbor(fault) => return write!(f, "not canonical CBOR: {fault}"),
             Self::DuplicateField(name) => return write!(f, "field `{name}` occurs twice"),
             Self::MissingField(name) => return write!(f, "field `{name}` is missing"),
-            Self::Custom => "refused by the type",
-            Self::DuplicateKey => "two keys of a map are written alike",
+            Self::Custom => "the type's serde implementation failed",
+            Self::DuplicateKey => "duplicate map key",
             Self::Float => "a float that is not finite",
             Self::IntegerRange => "an integer outside the range of i64",
-            Self::InvalidLength => "more or fewer items than the type holds",
-            Self::InvalidType => "another kind of value than the type wants",
-            Self::InvalidValue => "not a value of the type",
+            Self::InvalidLength => "wrong number of items for the type",
+            Self::InvalidType => "the value has the wrong type",
+            Self::InvalidValue => "invalid value for the type",
             Self::KeyKind => "a map key that is neither text nor integer",
             Self::TooDeep => "over 63 levels deep",
             Self::TooManyItems => "over 131008 items",
-            Self::UnknownField => "a field the type does not know",
-            Self::UnknownVariant => "a variant the type does not know",
+            Self::UnknownField => "unknown field",
+            Self::UnknownVariant => "unknown enum variant",
         })
     }
 }
