@@ -1,0 +1,163 @@
+//! The limits of a client, and the memory that they allow.
+
+use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
+use crate::inbound::sources::SourceLimits;
+
+/// The limits of a [`crate::Client`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientLimits {
+    /// Concurrent links. Default 16. Each has a publish window, and buffers in the driver.
+    pub links: usize,
+    /// Local subscriptions. Default 1024.
+    pub subscriptions: usize,
+    /// Lanes over all subscriptions. Default 4096. A lane is one publisher on one topic in one
+    /// subscription.
+    pub lanes: usize,
+    /// Idle lanes, which keep only the state that prevents a second delivery. Default 16,384, at
+    /// most 200 bytes each.
+    pub resting_lanes: usize,
+    /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
+    /// table grows as needed.
+    pub dedup_entries: usize,
+    /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
+    /// MiB. One publisher may use a quarter. Notices count against the length of their stream
+    /// instead.
+    pub held_bytes: usize,
+    /// Items in one stream before `on_full` applies. Default 1024.
+    pub queue_capacity: usize,
+    /// Facts that one lane buffers behind a gap before it skips the gap early. Default 1024.
+    pub order_max_buffer: usize,
+    /// Unanswered publications per link. Default 256.
+    pub publish_window: usize,
+    /// Unsettled publications. Default 1024. At the limit, publishing would block.
+    pub tickets: usize,
+    /// Open publishers ([`crate::Client::open_publisher`]). Default 256. The same number of
+    /// announcements is allowed in addition to `tickets`.
+    pub open_publishers: usize,
+    /// Topics with their own sequence numbers. Default 65,536. At the limit, the least recently
+    /// used sequence is dropped and later restarts in a new epoch.
+    pub counters: usize,
+    /// Signature checks that the driver has not answered. Default 1024. At most 16 are for
+    /// differently signed copies of one publication.
+    pub pending_verifications: usize,
+    /// Cached decoded public keys. Default 4096, at most 400 bytes each.
+    pub publishers: usize,
+    /// Unsent answers per link. Default 64. At the limit, the client stops reading the link.
+    pub answers: usize,
+    /// Limits for publisher lookups and for the facts that wait for them.
+    pub sources: SourceLimits,
+    /// Joined sealed groups. Default 64, about 110 KB each. At the limit, joining is refused.
+    pub groups: usize,
+    /// Key periods held per group. Default 96, because the fastest rotation keeps 72 valid at once.
+    /// At the limit, the period that ends first is evicted.
+    pub group_periods: usize,
+    /// Pending or remembered requests for specific key periods, per group. Default 256. At the
+    /// limit, a fact is reported as `Unopened { unknown_period }`.
+    pub group_pulls: usize,
+    /// Cached subkeys per group, one for each publisher and period. Default 1024, at most 65,535.
+    /// An evicted subkey is derived again when needed.
+    pub group_publishers: usize,
+}
+
+impl Default for ClientLimits {
+    fn default() -> Self {
+        Self {
+            links: 16,
+            subscriptions: 1024,
+            lanes: 4096,
+            resting_lanes: 16_384,
+            dedup_entries: 1 << 20,
+            held_bytes: 64 << 20,
+            queue_capacity: 1024,
+            order_max_buffer: 1024,
+            publish_window: 256,
+            tickets: 1024,
+            open_publishers: 256,
+            counters: 65_536,
+            pending_verifications: 1024,
+            publishers: 4096,
+            answers: 64,
+            sources: SourceLimits::default(),
+            groups: 64,
+            group_periods: 96,
+            group_pulls: 256,
+            group_publishers: 1024,
+        }
+    }
+}
+
+/// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
+pub(crate) const CLEAR_RUNS: usize = 64;
+
+impl ClientLimits {
+    /// The number of facts that may wait for lookups. Each is longer than its key and signature.
+    pub(crate) fn held_facts(&self) -> usize {
+        let lookups = self.sources.max_publishers;
+        let most = lookups.saturating_mul(self.sources.held_per_key as usize);
+        most.min(self.held_bytes / 4 / 128)
+    }
+
+    /// The most bytes that [`crate::Client::memory`] can report, saturating at `usize::MAX`.
+    ///
+    /// A subscription with a queue longer than `queue_capacity` adds 1152 bytes per extra item.
+    pub fn worst_case_bytes(&self) -> usize {
+        // The sizes allow for storage that grows by doubling.
+        let link = sum(&[
+            (1, 4096),
+            (self.publish_window, 256),
+            (self.subscriptions, 256),
+            (self.answers, 128),
+        ]);
+        // A stream has room for as many notices as items, and for at least 256.
+        let items = self
+            .queue_capacity
+            .saturating_add(self.queue_capacity.max(256));
+        // Each item may be a notice.
+        let weight = 256 + TOPIC;
+        let subscription = sum(&[
+            (1, 4096),
+            (items, 384 + weight),
+            (self.lanes, 16),
+            // A carrier, a position and a pending answer.
+            (self.links, 1024),
+        ]);
+        // A reorder buffer for each of two epochs.
+        let places = self.order_max_buffer.saturating_add(2).saturating_mul(2);
+        let lane = sum(&[(1, 4096 + TOPIC), (places, 768)]);
+        let topics = self.lanes.saturating_add(self.resting_lanes);
+        // Both the keyring and the client track a pending request.
+        let group = sum(&[
+            (1, 1024 + 4 * TOPIC),
+            (self.group_periods, 128),
+            (self.group_pulls.saturating_add(1), 192),
+            (self.group_publishers, 96),
+        ]);
+        sum(&[
+            (1, 12 * FLOOR + DEDUP_COUNTERS),
+            (self.links, link),
+            (self.subscriptions, subscription),
+            (self.lanes, lane),
+            (topics, 2 * TOPIC + 512),
+            (self.resting_lanes, 512),
+            (self.dedup_entries, 160),
+            (1, self.held_bytes),
+            (self.lanes.saturating_mul(2).min(1 << 16), 768),
+            (self.publishers, 1024),
+            (self.pending_verifications, 256),
+            (self.tickets, 1024),
+            (self.open_publishers, 1024 + 512 + 2 * TOPIC),
+            (self.counters, 2 * TOPIC + 512),
+            (self.sources.slots(), 512),
+            (self.held_facts(), 512),
+            // The lookup rate limits of each realm.
+            (self.subscriptions, 512),
+            (self.subscriptions.saturating_mul(self.links), 32),
+            (self.groups, group),
+            // Refused unsealed facts.
+            (CLEAR_RUNS, 128 + TOPIC),
+            // Each lane may wait for a key.
+            (self.lanes, 64),
+        ])
+    }
+}

@@ -1,0 +1,131 @@
+//! The limits of a station, and the memory that they allow.
+
+use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
+
+/// The limits of a [`crate::Station`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StationLimits {
+    /// Concurrent links. Default 16,384.
+    pub links: usize,
+    /// Realms with subscriptions, not counting pinned realms. Default 1000. One node may open a
+    /// quarter of them.
+    pub subscribed_realms: usize,
+    /// Topics with a ring, over all realms. Default 10,000. This also limits the filters that
+    /// linger after their last subscription.
+    pub topics: usize,
+    /// Subscriptions per topic or filter. Default 10,000.
+    pub subscribers_per_topic: usize,
+    /// Subscriptions per link. Default 1024.
+    pub subscriptions_per_link: usize,
+    /// Filters with wildcards per link. Default 64.
+    pub filters_per_link: usize,
+    /// Publications per ring. Default 10,000.
+    pub ring_items: usize,
+    /// Bytes in all rings. Default 256 MiB. The largest ring evicts its oldest publication first.
+    pub ring_bytes: usize,
+    /// Publications remembered for deduplication. Default 4,194,304, at most 80 bytes each.
+    pub dedup_entries: usize,
+    /// Unanswered publications per link. Default 1024.
+    pub publish_window: usize,
+    /// Cached decoded public keys. Default 65,536, at most 400 bytes each.
+    pub publishers: usize,
+    /// Unsent answers per link. Default 4096. At the limit, the station stops reading the link.
+    pub answers: usize,
+    /// Anycast publications queued per link. Default 64. A link with a full queue is passed over.
+    /// All queues together may use an additional eighth of `ring_bytes`.
+    pub ones_per_link: usize,
+    /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
+    /// Default 64 MiB.
+    ///
+    /// A frame is counted as soon as its length is known. If it does not fit, its link waits
+    /// ([`crate::Intake::Later`]). The driver buffers these bytes, and may allocate twice as much.
+    pub read_bytes: usize,
+    /// The longest accepted publication object, in bytes. Default 1,048,000.
+    pub publication_bytes: usize,
+}
+
+impl Default for StationLimits {
+    fn default() -> Self {
+        Self {
+            links: 16_384,
+            subscribed_realms: 1000,
+            topics: 10_000,
+            subscribers_per_topic: 10_000,
+            subscriptions_per_link: 1024,
+            filters_per_link: 64,
+            ring_items: 10_000,
+            ring_bytes: 256 << 20,
+            dedup_entries: 1 << 22,
+            publish_window: 1024,
+            publishers: 65_536,
+            answers: 4096,
+            ones_per_link: 64,
+            read_bytes: 64 << 20,
+            publication_bytes: 1_048_000,
+        }
+    }
+}
+
+impl StationLimits {
+    /// Realms that the subscriptions of one node may open.
+    pub(crate) fn realms_per_node(&self) -> usize {
+        self.subscribed_realms.div_ceil(4)
+    }
+
+    /// The limit on the bytes in all anycast queues.
+    pub(crate) fn ones_bytes(&self) -> usize {
+        self.ring_bytes / 8
+    }
+
+    /// The most bytes that [`crate::Station::memory`] can report with `pinned` pinned realms,
+    /// saturating at `usize::MAX`.
+    pub fn worst_case_bytes(&self, pinned: usize) -> usize {
+        let link = sum(&[
+            (1, 4096),
+            (self.answers.saturating_add(1), 1024),
+            (self.ones_per_link, 128),
+            (self.subscriptions_per_link, 256),
+            (self.topics, 16),
+        ]);
+        // A subscription has a position in every matching topic. Only wildcards match several.
+        let subscriptions = self.links.saturating_mul(self.subscriptions_per_link);
+        let wide = self
+            .links
+            .saturating_mul(self.filters_per_link)
+            .saturating_mul(self.topics);
+        // Answers that back-pressure delays.
+        let waiting = self.links.saturating_mul(self.publish_window);
+        let topic = sum(&[(1, 1024 + 2 * TOPIC), (self.ring_items, 160)]);
+        let realms = self.subscribed_realms.saturating_add(pinned);
+        sum(&[
+            (1, 12 * FLOOR + DEDUP_COUNTERS),
+            (self.links, link),
+            (subscriptions, 1024 + TOPIC),
+            (wide, 256),
+            (self.topics, topic),
+            (waiting, 128),
+            (1, self.ring_bytes.saturating_add(self.ones_bytes())),
+            (1, self.read_bytes),
+            (self.links, 64),
+            // Cached batches of frames.
+            (4, 20 * 1024),
+            // Lingering filters.
+            (self.topics, 2 * TOPIC + 512),
+            (self.dedup_entries, 160),
+            (1 << 16, 256),
+            (self.publishers, 1024),
+            (realms, 512),
+            // Each segment of a filter may be a trie node.
+            (
+                subscriptions.saturating_add(self.topics),
+                16 * 512 + 3 * TOPIC,
+            ),
+            // Deadlines of links, subscriptions, topics and realms.
+            (self.links, 96),
+            (subscriptions, 96),
+            (self.topics, 96),
+            (realms, 96),
+        ])
+    }
+}
