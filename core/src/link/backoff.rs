@@ -1,22 +1,17 @@
-//! When a station is dialled again.
-//!
-//! Decides: the wait after each end, spread by the seed. Leaves to others: dialling, what ended the link. Believes: no clock; it is told how
-//! long the last link lived. Bounded by: 250 ms and 30 s.
+//! The delay before a station is dialled again: between 250 ms and 30 s.
 
 use core::time::Duration;
 
 use crate::rng::Rng;
 
-/// The shortest wait.
-const LEAST: Duration = Duration::from_millis(250);
-/// The shortest when the station asked for others to be preferred, and there are others.
-const LEAST_AWAY: Duration = Duration::from_secs(5);
-/// The longest.
-const MOST: Duration = Duration::from_secs(30);
-/// How far a wait may go beyond the last one.
+const MIN_DELAY: Duration = Duration::from_millis(250);
+/// The shortest delay if the station is full or draining and another station is connected.
+const MIN_DELAY_UNAVAILABLE: Duration = Duration::from_secs(5);
+const MAX_DELAY: Duration = Duration::from_secs(30);
+/// The largest ratio between a delay and the previous one.
 const GROWTH: u64 = 3;
 
-/// The waits of one station: decorrelated jitter, from a generator of its own.
+/// Backoff with decorrelated jitter. Each station has its own random generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Backoff {
     jitter: Rng,
@@ -27,20 +22,25 @@ impl Backoff {
     pub(crate) const fn new(jitter: Rng) -> Self {
         Self {
             jitter,
-            wait: LEAST,
+            wait: MIN_DELAY,
         }
     }
 
-    /// The wait after a link that lived so long, zero when none came up. One that lived as long as the wait before it is a new beginning. `away`:
-    /// the station is full or going away, and another one is connected.
-    pub(crate) fn after(&mut self, lived: Duration, away: bool) -> Duration {
-        if lived >= self.wait {
-            self.wait = LEAST;
+    /// Returns the next delay. `uptime` is how long the last link was established, or zero.
+    ///
+    /// An uptime at least as long as the previous delay resets the backoff.
+    pub(crate) fn after(&mut self, uptime: Duration, prefer_others: bool) -> Duration {
+        if uptime >= self.wait {
+            self.wait = MIN_DELAY;
         }
-        let least = if away { LEAST_AWAY } else { LEAST };
+        let least = if prefer_others {
+            MIN_DELAY_UNAVAILABLE
+        } else {
+            MIN_DELAY
+        };
         let most = (self.wait.max(least).as_millis() as u64).saturating_mul(GROWTH);
         let wait = self.jitter.between(least.as_millis() as u64, most);
-        self.wait = Duration::from_millis(wait).min(MOST);
+        self.wait = Duration::from_millis(wait).min(MAX_DELAY);
         self.wait
     }
 }

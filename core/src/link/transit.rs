@@ -1,42 +1,43 @@
-//! How long what one link brings can have been under way.
+//! An upper bound on the one-way delay of a link.
 //!
-//! Decides: after which moment what is read now was said, and what a side did not read though nobody told it so. Leaves to others: what was
-//! said, and whether a side that was away asks who is still there. Believes: mono; the wall where mono stood still. Bounded by: a fixed size.
+//! Data received now was sent later than the last probe that has been answered. Its delay is also
+//! at most one round trip plus the time for which this side has not read since then. The round trip
+//! is that of the last answered probe, or the age of the oldest unanswered one if that is longer. A
+//! probe counts as sent when it is queued, because the time of the actual write is unknown.
 //!
-//! What is read now was said after the probe that was answered last was asked: that is certain. And it was under way for no longer than that
-//! probe and its answer were, or than the oldest has been that is not answered, and than was not read since then: who stands still for a
-//! while makes what comes later by that while, and by no more. A probe is asked when it is handed out: when it was written nobody knows.
-//!
-//! One thing no clock shows: a process that is stopped for less than [`SILENT`] while both of its clocks run and nothing of its own is due
-//! takes what waited for it as just said. A window may begin too late by as much as it was stopped, until a probe asked after that is
-//! answered. To wake up only to be sure of it would cost an idle node its sleep, and to count every pause between two inputs would begin the
-//! windows of an idle node a whole probe's interval early.
+//! The bound misses one case: a process that is stopped for less than [`SILENT`] while both clocks
+//! run and no deadline is due. A gap window can then start too late by the length of the stop,
+//! until the next probe is answered. Detecting this would require an idle node to wake up
+//! regularly. Counting every interval between inputs would start its windows a whole probe interval
+//! early.
 
 use crate::time::{Duration, Instant, Now};
 
-/// A side that is there looks at its clocks so soon after it woke, and after what was due.
+/// The longest time that a running process needs to react to a wake-up or a deadline.
 pub(crate) const PROMPT: Duration = Duration::from_millis(100);
 
-/// After so long without a frame what comes may have been held up on its way: who reads gets something every 10 s.
+/// The silence after which data may have been delayed. A subscriber receives a frame every 10 s.
 pub(crate) const SILENT: Duration = Duration::from_secs(11);
 
-/// Whether so little lies between two inputs, by both clocks alike, that this side was there.
+/// Whether both clocks show that two inputs are too close for a suspension between them.
 pub(crate) fn prompt(before: Now, now: Now) -> bool {
     let waited = now.mono.saturating_since(before.mono);
     let wall = u64::try_from(now.wall.since(before.wall)).map(Duration::from_millis);
     waited <= PROMPT && wall.is_ok_and(|wall| wall <= PROMPT)
 }
 
-/// Time in which a side did not read: while its mono ran, and while it stood still. In microseconds.
+/// Time in which this side did not read, in microseconds, by the state of the monotonic clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct BlindTime {
-    ran: u64,
-    stood: u64,
+    running: u64,
+    stopped: u64,
 }
 
 impl BlindTime {
-    /// What may not have been read between two inputs, as the clocks show it: mono stood still for a part of it, or what was `due` then is
-    /// long past. A wall that was set forward looks like a mono that stood still. `None`: this side was there.
+    /// The blind time between two inputs, or `None` if the process was running normally.
+    ///
+    /// Either the monotonic clock stopped, or the deadline `due` was missed. A forward step of the
+    /// wall clock looks like a stopped monotonic clock.
     pub(crate) fn between(
         before: Now,
         now: Now,
@@ -44,143 +45,143 @@ impl BlindTime {
     ) -> Option<Self> {
         let waited = now.mono.saturating_since(before.mono);
         let wall = u64::try_from(now.wall.since(before.wall)).unwrap_or(0);
-        let stood = Duration::from_millis(wall).saturating_sub(waited);
+        let stopped = Duration::from_millis(wall).saturating_sub(waited);
         let late = |due: Instant| now.mono.saturating_since(due) > PROMPT;
         let late = waited > PROMPT && due().is_some_and(late);
-        let stood = if stood > PROMPT { micros(stood) } else { 0 };
-        let ran = if late { waited } else { waited.min(PROMPT) };
-        (late || stood > 0).then_some(Self {
-            ran: micros(ran),
-            stood,
+        let stopped = if stopped > PROMPT { micros(stopped) } else { 0 };
+        let running = if late { waited } else { waited.min(PROMPT) };
+        (late || stopped > 0).then_some(Self {
+            running: micros(running),
+            stopped,
         })
     }
 }
 
-/// A probe was handed out then, and so much had not been read.
+/// The time at which a probe was queued, and the total blind time by then.
 #[derive(Clone, Copy, Debug)]
-struct Ask {
+struct SentProbe {
     at: Now,
-    unread: BlindTime,
+    blind: BlindTime,
 }
 
-/// What is known of one link.
+/// The delay measurements of one link.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransitTime {
-    /// What is read now was said after that.
+    /// All data that arrives from now on was sent after this time.
     after: Now,
-    /// How long the answer to that took, and what had not been read when it was asked.
-    trip: u64,
+    /// The round trip of the last answered probe, and the total blind time when it was sent.
+    round_trip: u64,
     base: BlindTime,
-    /// The last probe, whose answer alone counts, and the first one since that answer.
-    asked: Ask,
-    oldest: Option<Ask>,
-    /// When a frame was last taken, and for how long mono had run without reading by then.
-    heard: Option<Now>,
-    ran: u64,
-    /// What was not read so far.
-    unread: BlindTime,
+    /// The latest probe, and the oldest unanswered one. Only an answer to the latest counts.
+    latest: SentProbe,
+    oldest: Option<SentProbe>,
+    /// When the last frame arrived, and the value of `blind.running` at that time.
+    last_received: Option<Now>,
+    running: u64,
+    /// The total blind time.
+    blind: BlindTime,
 }
 
 impl TransitTime {
-    /// A transport that came up at that moment.
+    /// Starts measuring a transport that came up at `now`.
     pub(super) const fn new(now: Now) -> Self {
-        const NONE: BlindTime = BlindTime { ran: 0, stood: 0 };
+        const NONE: BlindTime = BlindTime {
+            running: 0,
+            stopped: 0,
+        };
         Self {
             after: now,
-            trip: 0,
+            round_trip: 0,
             base: NONE,
-            asked: Ask {
+            latest: SentProbe {
                 at: now,
-                unread: NONE,
+                blind: NONE,
             },
             oldest: None,
-            heard: None,
-            ran: 0,
-            unread: NONE,
+            last_received: None,
+            running: 0,
+            blind: NONE,
         }
     }
 
-    /// When a frame was last taken.
-    pub(super) const fn heard(&self) -> Option<Now> {
-        self.heard
+    pub(super) const fn last_received(&self) -> Option<Now> {
+        self.last_received
     }
 
-    /// For how long mono ran and this link was not read, so far.
-    pub(super) const fn ran(&self) -> u64 {
-        self.unread.ran
+    /// The total blind time while the monotonic clock was running, in microseconds.
+    pub(super) const fn blind_running(&self) -> u64 {
+        self.blind.running
     }
 
-    /// A frame is taken.
-    pub(super) fn take(&mut self, now: Now) {
-        if let Some(heard) = self.heard.replace(now) {
-            let silence = micros(now.mono.saturating_since(heard.mono));
-            let read = silence.saturating_sub(self.unread.ran.saturating_sub(self.ran));
+    /// Records a frame. A long silence before it counts as blind time.
+    pub(super) fn frame_received(&mut self, now: Now) {
+        if let Some(last_received) = self.last_received.replace(now) {
+            let silence = micros(now.mono.saturating_since(last_received.mono));
+            let read = silence.saturating_sub(self.blind.running.saturating_sub(self.running));
             if read > micros(SILENT) {
-                self.unread.ran = self.unread.ran.max(self.ran.saturating_add(silence));
-                // A probe that is asked as the silence ends is asked behind it.
-                let asked = self.oldest.as_mut().into_iter().chain([&mut self.asked]);
-                asked
-                    .filter(|ask| ask.at == now)
-                    .for_each(|ask| ask.unread = self.unread);
+                self.blind.running = self.blind.running.max(self.running.saturating_add(silence));
+                // A probe that is sent as the silence ends was not delayed by it.
+                let latest = self.oldest.as_mut().into_iter().chain([&mut self.latest]);
+                latest
+                    .filter(|probe| probe.at == now)
+                    .for_each(|probe| probe.blind = self.blind);
             }
         }
-        self.ran = self.unread.ran;
+        self.running = self.blind.running;
     }
 
-    /// This side would not read for so long until now; `ran` had been counted when it began.
-    pub(super) fn stand_still(&mut self, ran: u64, time: Duration) {
-        self.unread.ran = self.unread.ran.max(ran.saturating_add(micros(time)));
+    /// Records a finished read pause. `running` is [`Self::blind_running`] at its start.
+    pub(super) fn add_pause(&mut self, running: u64, time: Duration) {
+        self.blind.running = self.blind.running.max(running.saturating_add(micros(time)));
     }
 
-    /// This side was away.
-    pub(super) fn miss(&mut self, unread: BlindTime) {
-        self.unread.ran = self.unread.ran.saturating_add(unread.ran);
-        self.unread.stood = self.unread.stood.saturating_add(unread.stood);
+    pub(super) fn add_blind_time(&mut self, blind: BlindTime) {
+        self.blind.running = self.blind.running.saturating_add(blind.running);
+        self.blind.stopped = self.blind.stopped.saturating_add(blind.stopped);
     }
 
-    /// A probe is handed out.
-    pub(super) fn ask(&mut self, now: Now) {
-        self.asked = Ask {
+    pub(super) fn probe_sent(&mut self, now: Now) {
+        self.latest = SentProbe {
             at: now,
-            unread: self.unread,
+            blind: self.blind,
         };
-        self.oldest.get_or_insert(self.asked);
+        self.oldest.get_or_insert(self.latest);
     }
 
-    /// The last probe is answered, and with it all before it.
-    pub(super) fn answer(&mut self, now: Now) {
-        self.trip = self.since(now, &self.asked);
-        self.base = self.asked.unread;
-        self.after = self.asked.at;
+    /// Records the answer to the latest probe, which also covers all earlier probes.
+    pub(super) fn probe_answered(&mut self, now: Now) {
+        self.round_trip = self.since(now, &self.latest);
+        self.base = self.latest.blind;
+        self.after = self.latest.at;
         self.oldest = None;
     }
 
-    /// The handshake is over, which answers its beginning; what comes is said after it.
-    pub(super) fn rise(&mut self, now: Now) {
-        self.answer(now);
+    /// Records the end of the handshake, which serves as the first round trip.
+    pub(super) fn established(&mut self, now: Now) {
+        self.probe_answered(now);
         self.after = now;
-        self.base.stood = self.unread.stood;
+        self.base.stopped = self.blind.stopped;
     }
 
-    /// How long ago a probe was asked, less what was not read since.
-    fn since(&self, now: Now, ask: &Ask) -> u64 {
-        let waited = micros(now.mono.saturating_since(ask.at.mono));
-        waited.saturating_sub(self.unread.ran.saturating_sub(ask.unread.ran))
+    /// The age of a probe, without the blind time since it was sent.
+    fn since(&self, now: Now, probe: &SentProbe) -> u64 {
+        let waited = micros(now.mono.saturating_since(probe.at.mono));
+        waited.saturating_sub(self.blind.running.saturating_sub(probe.blind.running))
     }
 
-    /// The moment at or after which what is read now was said.
-    pub(super) fn said(&self, now: Now) -> Now {
-        let waits = self.oldest.map_or(0, |ask| self.since(now, &ask));
-        let ran = self.unread.ran.saturating_sub(self.base.ran);
-        let ran = self.trip.max(waits).saturating_add(ran);
-        let stood = self.unread.stood.saturating_sub(self.base.stood);
-        let mono = now.before(Duration::from_micros(ran)).mono;
-        let all = Duration::from_micros(ran.saturating_add(stood));
-        let said = Now::new(mono, now.before(all).wall);
-        if self.after.mono > said.mono {
+    /// The earliest time at which the peer can have sent the data that arrives now.
+    pub(super) fn sent_after(&self, now: Now) -> Now {
+        let waits = self.oldest.map_or(0, |probe| self.since(now, &probe));
+        let running = self.blind.running.saturating_sub(self.base.running);
+        let running = self.round_trip.max(waits).saturating_add(running);
+        let stopped = self.blind.stopped.saturating_sub(self.base.stopped);
+        let mono = now.before(Duration::from_micros(running)).mono;
+        let all = Duration::from_micros(running.saturating_add(stopped));
+        let sent_after = Now::new(mono, now.before(all).wall);
+        if self.after.mono > sent_after.mono {
             self.after
         } else {
-            said
+            sent_after
         }
     }
 }
@@ -198,7 +199,7 @@ mod tests {
         Now::new(Instant::from_millis(mono), WallMs::new(1_000_000 + wall))
     }
 
-    /// Both clocks, of a side that was always there.
+    /// A time at which both clocks agree.
     fn both(ms: u64) -> Now {
         at(ms, ms)
     }
@@ -207,127 +208,130 @@ mod tests {
         Some(Instant::from_millis(mono))
     }
 
-    /// Up since 1,000, after a handshake of 40 ms.
-    fn way() -> TransitTime {
-        let mut way = TransitTime::new(both(960));
-        way.take(both(1000));
-        way.rise(both(1000));
-        way
+    /// A link established at 1,000 ms, after a handshake of 40 ms.
+    fn transit() -> TransitTime {
+        let mut transit = TransitTime::new(both(960));
+        transit.frame_received(both(1000));
+        transit.established(both(1000));
+        transit
     }
 
-    fn probed(way: &mut TransitTime, asked: Now, heard: Now) {
-        way.ask(asked);
-        way.take(heard);
-        way.answer(heard);
+    fn probed(transit: &mut TransitTime, latest: Now, last_received: Now) {
+        transit.probe_sent(latest);
+        transit.frame_received(last_received);
+        transit.probe_answered(last_received);
     }
 
     #[test]
-    fn what_is_read_was_under_way_for_one_round_trip_and_said_after_what_was_answered() {
-        let mut way = way();
-        assert_eq!(way.said(both(5000)), both(4960));
-        assert_eq!(way.said(both(1010)), both(1000));
-        probed(&mut way, both(6000), both(6007));
-        assert_eq!(way.said(both(6100)), both(6093));
-        assert_eq!(way.said(both(6001)), both(6000));
-        // One that waits for its answer shows that it takes longer by now.
-        way.ask(both(9000));
-        assert_eq!(way.said(both(9005)), both(8998));
-        assert_eq!(way.said(both(9500)), both(9000));
+    fn delay_is_bounded_by_the_round_trip_and_the_last_answered_probe() {
+        let mut transit = transit();
+        assert_eq!(transit.sent_after(both(5000)), both(4960));
+        assert_eq!(transit.sent_after(both(1010)), both(1000));
+        probed(&mut transit, both(6000), both(6007));
+        assert_eq!(transit.sent_after(both(6100)), both(6093));
+        assert_eq!(transit.sent_after(both(6001)), both(6000));
+        // An unanswered probe shows that the delay has grown.
+        transit.probe_sent(both(9000));
+        assert_eq!(transit.sent_after(both(9005)), both(8998));
+        assert_eq!(transit.sent_after(both(9500)), both(9000));
     }
 
     #[test]
     fn the_oldest_probe_without_an_answer_counts_until_a_later_one_has_its_own() {
-        let mut way = way();
-        way.ask(both(9000));
-        way.stand_still(0, Duration::from_millis(200));
-        way.ask(both(12_000));
-        // Under way for 3,100 ms but for the 200 in which nothing was read, and for those.
-        assert_eq!(way.said(both(12_100)), both(9000));
-        way.answer(both(12_130));
-        assert_eq!(way.said(both(12_200)), both(12_070));
-        assert_eq!(way.said(both(12_100)), both(12_000));
+        let mut transit = transit();
+        transit.probe_sent(both(9000));
+        transit.add_pause(0, Duration::from_millis(200));
+        transit.probe_sent(both(12_000));
+        // The bound is 2,900 ms of waiting plus the pause of 200 ms.
+        assert_eq!(transit.sent_after(both(12_100)), both(9000));
+        transit.probe_answered(both(12_130));
+        assert_eq!(transit.sent_after(both(12_200)), both(12_070));
+        assert_eq!(transit.sent_after(both(12_100)), both(12_000));
     }
 
     #[test]
-    fn what_was_not_read_is_added_until_a_probe_asked_later_is_answered() {
-        let mut way = way();
-        way.stand_still(0, Duration::from_millis(700));
-        assert_eq!(way.said(both(5000)), both(4260));
-        assert_eq!(way.said(both(7000)), both(6260));
-        // It is no part of the probe in which it lies.
-        way.ask(both(8000));
-        let ran = way.ran();
-        way.stand_still(ran, Duration::from_millis(300));
-        way.take(both(8310));
-        way.answer(both(8310));
-        assert_eq!(way.said(both(9000)), both(8690));
-        probed(&mut way, both(9000), both(9010));
-        assert_eq!(way.said(both(9500)), both(9490));
+    fn a_pause_counts_until_a_later_probe_is_answered() {
+        let mut transit = transit();
+        transit.add_pause(0, Duration::from_millis(700));
+        assert_eq!(transit.sent_after(both(5000)), both(4260));
+        assert_eq!(transit.sent_after(both(7000)), both(6260));
+        // A pause does not count towards the round trip that contains it.
+        transit.probe_sent(both(8000));
+        let running = transit.blind_running();
+        transit.add_pause(running, Duration::from_millis(300));
+        transit.frame_received(both(8310));
+        transit.probe_answered(both(8310));
+        assert_eq!(transit.sent_after(both(9000)), both(8690));
+        probed(&mut transit, both(9000), both(9010));
+        assert_eq!(transit.sent_after(both(9500)), both(9490));
     }
 
     #[test]
-    fn a_silence_counts_once_with_what_was_not_read_in_it() {
-        let mut way = way();
+    fn blind_time_within_a_silence_counts_once() {
+        let mut transit = transit();
         let sleep = BlindTime {
-            ran: 9_000_000,
-            stood: 0,
+            running: 9_000_000,
+            stopped: 0,
         };
-        way.miss(sleep);
-        way.take(both(20_999));
-        assert_eq!(way.ran(), 9_000_000, "it was there for less than 11 s");
-        way.miss(sleep);
-        way.take(both(41_000));
-        assert_eq!(way.ran(), 9_000_000 + 20_001_000);
+        transit.add_blind_time(sleep);
+        transit.frame_received(both(20_999));
+        assert_eq!(
+            transit.blind_running(),
+            9_000_000,
+            "it read for less than 11 s"
+        );
+        transit.add_blind_time(sleep);
+        transit.frame_received(both(41_000));
+        assert_eq!(transit.blind_running(), 9_000_000 + 20_001_000);
     }
 
     #[test]
-    fn a_silence_lies_before_the_probe_that_is_asked_as_it_ends() {
-        let mut way = way();
-        way.ask(both(13_000));
-        way.take(both(13_000));
-        assert_eq!(way.said(both(13_000)), both(1000));
-        way.answer(both(13_010));
-        assert_eq!(way.said(both(14_000)), both(13_990));
+    fn a_probe_sent_as_a_silence_ends_excludes_the_silence() {
+        let mut transit = transit();
+        transit.probe_sent(both(13_000));
+        transit.frame_received(both(13_000));
+        assert_eq!(transit.sent_after(both(13_000)), both(1000));
+        transit.probe_answered(both(13_010));
+        assert_eq!(transit.sent_after(both(14_000)), both(13_990));
     }
 
     #[test]
-    fn a_side_was_away_when_mono_stood_still_or_when_what_was_due_is_past() {
+    fn a_stopped_clock_or_a_missed_deadline_is_blind_time() {
         let between = |before, now, due| BlindTime::between(before, now, || due);
         assert!(prompt(both(0), both(100)) && !prompt(both(0), both(101)));
         assert!(!prompt(both(0), at(0, 101)) && !prompt(at(0, 1), both(0)));
         assert_eq!(between(both(0), both(60_000), None), None);
         assert_eq!(between(both(0), both(60_000), ms(59_900)), None);
-        let unread = |ran: u64, stood: u64| {
+        let blind = |running: u64, stopped: u64| {
             Some(BlindTime {
-                ran: ran * 1000,
-                stood: stood * 1000,
+                running: running * 1000,
+                stopped: stopped * 1000,
             })
         };
-        assert_eq!(
-            between(both(0), both(60_000), ms(59_899)),
-            unread(60_000, 0)
-        );
+        assert_eq!(between(both(0), both(60_000), ms(59_899)), blind(60_000, 0));
         assert_eq!(between(both(0), both(100), ms(0)), None, "too soon to tell");
         assert_eq!(between(both(0), at(5000, 5100), None), None);
-        assert_eq!(between(both(0), at(5000, 5101), None), unread(100, 101));
-        assert_eq!(between(both(0), at(50, 3050), None), unread(50, 3000));
-        assert_eq!(between(both(0), at(400, 3400), ms(0)), unread(400, 3000));
-        // A wall that was set back is no sleep.
+        assert_eq!(between(both(0), at(5000, 5101), None), blind(100, 101));
+        assert_eq!(between(both(0), at(50, 3050), None), blind(50, 3000));
+        assert_eq!(between(both(0), at(400, 3400), ms(0)), blind(400, 3000));
+        // A backward step of the wall clock is not a suspension.
         assert_eq!(between(at(0, 9000), at(5000, 0), None), None);
     }
 
     #[test]
-    fn a_suspend_is_taken_off_the_wall_alone() {
-        let mut way = way();
+    fn a_suspension_moves_only_the_wall_clock_bound() {
+        let mut transit = transit();
         let awake = at(2050, 5050);
-        way.miss(BlindTime::between(both(2000), awake, || None).expect("it slept"));
-        // Mono had stood at 2,000 when that was said, or ran for the 50 ms in which it woke.
-        assert_eq!(way.said(awake), at(1960, 1960));
-        assert_eq!(way.said(at(3050, 6050)), at(2960, 2960));
-        // What comes after a handshake was not said in a suspend before its end.
-        let mut way = TransitTime::new(both(960));
-        way.miss(BlindTime::between(both(960), at(970, 3970), || None).expect("it slept"));
-        way.rise(at(1000, 4000));
-        assert_eq!(way.said(at(1050, 4050)), at(1010, 4010));
+        transit.add_blind_time(BlindTime::between(both(2000), awake, || None).expect("it slept"));
+        // The monotonic clock stopped at 2,000 ms and ran for 50 ms during the wake-up.
+        assert_eq!(transit.sent_after(awake), at(1960, 1960));
+        assert_eq!(transit.sent_after(at(3050, 6050)), at(2960, 2960));
+        // A suspension during the handshake does not delay later data.
+        let mut transit = TransitTime::new(both(960));
+        transit.add_blind_time(
+            BlindTime::between(both(960), at(970, 3970), || None).expect("it slept"),
+        );
+        transit.established(at(1000, 4000));
+        assert_eq!(transit.sent_after(at(1050, 4050)), at(1010, 4010));
     }
 }

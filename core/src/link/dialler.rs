@@ -1,0 +1,220 @@
+//! The configured stations, and when to dial each of them.
+//!
+//! A station has at most one dial or one link at a time. Every failure is retried after a backoff.
+
+use alloc::vec::Vec;
+
+use super::backoff::Backoff;
+use super::connection::Ending;
+use crate::action::{Action, StationRef};
+use crate::code::{CloseReason, HandshakeRefusal};
+use crate::deadlines::Deadlines;
+use crate::error::{LinkError, Misuse};
+use crate::rng::Seed;
+use crate::time::{Instant, Now};
+use crate::{LinkId, NodeId};
+
+/// The stage that the connection to a configured station has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DialState {
+    /// The driver is connecting.
+    Dialling,
+    /// The transport is up. The handshake may still be in progress.
+    Connected(LinkId),
+    /// The next attempt starts at this time.
+    Waiting(Instant),
+    /// The dialler is closed and makes no further attempt.
+    Closed,
+}
+
+/// A configured station and its connection history.
+#[derive(Debug)]
+pub(crate) struct ConfiguredStation {
+    /// The identity that the station must prove. `None` accepts any station.
+    expected: Option<NodeId>,
+    backoff: Backoff,
+    established_at: Option<Instant>,
+    pub(crate) state: DialState,
+    /// When the last dial or wait began.
+    pub(crate) since: Now,
+    /// The number of completed handshakes.
+    pub(crate) links: u64,
+    pub(crate) last_end: Option<CloseReason>,
+    /// The last link error. A completed handshake clears it.
+    pub(crate) last_error: Option<LinkError>,
+    /// Why the last dial failed. A successful dial clears it.
+    pub(crate) dial_failure: Option<&'static str>,
+}
+
+impl ConfiguredStation {
+    pub(crate) fn link(&self) -> Option<LinkId> {
+        match self.state {
+            DialState::Connected(link) => Some(link),
+            _ => None,
+        }
+    }
+}
+
+/// Keeps one link to each configured station.
+#[derive(Debug)]
+pub(crate) struct Dialler {
+    stations: Vec<ConfiguredStation>,
+    retries: Deadlines<StationRef>,
+    dials_failed: u64,
+    closed: bool,
+}
+
+impl Dialler {
+    /// Creates a dialler and queues a `Dial` for every station.
+    pub(crate) fn new(
+        now: Now,
+        expected: &[Option<NodeId>],
+        seed: Seed,
+        actions: &mut impl Extend<Action>,
+    ) -> Self {
+        let stations = expected
+            .iter()
+            .enumerate()
+            .map(|(n, expected)| ConfiguredStation {
+                expected: *expected,
+                backoff: Backoff::new(seed.fork(&alloc::format!("redial {n}"))),
+                established_at: None,
+                state: DialState::Dialling,
+                since: now,
+                links: 0,
+                last_end: None,
+                last_error: None,
+                dial_failure: None,
+            });
+        let dialler = Self {
+            stations: stations.collect(),
+            retries: Deadlines::default(),
+            dials_failed: 0,
+            closed: false,
+        };
+        actions.extend(dialler.iter().map(|(station, _)| Action::Dial { station }));
+        dialler
+    }
+
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (StationRef, &ConfiguredStation)> {
+        let stations = self.stations.iter().enumerate();
+        stations.map(|(n, station)| (StationRef(n as u16), station))
+    }
+
+    pub(crate) fn dials_failed(&self) -> u64 {
+        self.dials_failed
+    }
+
+    fn get_mut(&mut self, station: StationRef) -> Option<&mut ConfiguredStation> {
+        self.stations.get_mut(usize::from(station.0))
+    }
+
+    fn dialling(&mut self, station: StationRef) -> Result<&mut ConfiguredStation, Misuse> {
+        self.get_mut(station)
+            .filter(|found| found.state == DialState::Dialling)
+            .ok_or(Misuse::NotDialled)
+    }
+
+    /// Records a successful dial. `open` receives the expected identity and creates the link.
+    pub(crate) fn handle_connected(
+        &mut self,
+        station: StationRef,
+        open: impl FnOnce(Option<NodeId>) -> Result<LinkId, Misuse>,
+    ) -> Result<LinkId, Misuse> {
+        let found = self.dialling(station)?;
+        let link = open(found.expected)?;
+        found.state = DialState::Connected(link);
+        found.dial_failure = None;
+        Ok(link)
+    }
+
+    /// Records a failed dial and schedules the next one.
+    pub(crate) fn handle_dial_failed(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        reason: &'static str,
+    ) -> Result<(), Misuse> {
+        self.dialling(station)?.dial_failure = Some(reason);
+        self.dials_failed += 1;
+        self.schedule_retry(now, station, false);
+        Ok(())
+    }
+
+    /// Records a completed handshake.
+    pub(crate) fn handle_established(&mut self, now: Now, station: StationRef) {
+        if let Some(found) = self.get_mut(station) {
+            found.established_at = Some(now.mono);
+            found.links += 1;
+            found.last_error = None;
+        }
+    }
+
+    /// Records why the link to a station was stopped.
+    pub(crate) fn handle_stopped(&mut self, station: StationRef, ending: Ending) {
+        if let Some(found) = self.get_mut(station) {
+            found.last_end = Some(ending.reason());
+            if let Ending::Error(error) = ending {
+                found.last_error = Some(error);
+            }
+        }
+    }
+
+    /// Schedules the next dial after a transport has closed. `error` is the error of its link.
+    ///
+    /// If another station is connected, a full or draining station is retried later than usual.
+    pub(crate) fn handle_down(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        error: Option<LinkError>,
+        others_connected: bool,
+    ) {
+        use HandshakeRefusal::{Draining, Full};
+        let last_end = self.get_mut(station).and_then(|found| found.last_end);
+        let unavailable = last_end == Some(CloseReason::Draining)
+            || matches!(error, Some(LinkError::RefusedByStation(Full | Draining)));
+        self.schedule_retry(now, station, unavailable && others_connected);
+    }
+
+    fn schedule_retry(&mut self, now: Now, station: StationRef, prefer_others: bool) {
+        let Some(found) = self.stations.get_mut(usize::from(station.0)) else {
+            return;
+        };
+        if self.closed {
+            found.state = DialState::Closed;
+            return;
+        }
+        let established_at = found.established_at.take().unwrap_or(now.mono);
+        let uptime = now.mono.saturating_since(established_at);
+        let at = now
+            .mono
+            .saturating_add(found.backoff.after(uptime, prefer_others));
+        found.state = DialState::Waiting(at);
+        found.since = now;
+        self.retries.insert(at, station);
+    }
+
+    /// Stops dialling. The driver may still report the result of a dial in progress.
+    pub(crate) fn close(&mut self) {
+        self.closed = true;
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.retries.next()
+    }
+
+    /// Handles one due retry, and returns its `Dial`.
+    pub(crate) fn handle_timeout(&mut self, now: Now) -> Option<Action> {
+        let station = self.retries.pop_due(now.mono).filter(|_| !self.closed)?;
+        let found = self.get_mut(station)?;
+        found.state = DialState::Dialling;
+        found.since = now;
+        Some(Action::Dial { station })
+    }
+
+    /// The number of scheduled retries.
+    pub(crate) fn timers(&self) -> usize {
+        self.retries.len()
+    }
+}
