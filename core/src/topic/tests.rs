@@ -74,8 +74,9 @@ fn segment() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn topic_validation_matches_the_rules(topic in "[/*a\u{e4}\u{ff0f}]{0,24}|([a-z]{0,40}/){0,17}[a-z]{0,9}") {
-        let refused = check_shape(&topic).is_err() || topic.contains('*');
-        prop_assert_eq!(is_topic(topic.as_bytes()), !refused);
+        let refused = topic.len() > 512
+            || topic.split('/').count() > 16
+            || topic.split('/').any(|segment| segment.is_empty() || segment.contains('*'));
         prop_assert_eq!(check_topic(&topic).is_err(), refused);
     }
 

@@ -119,7 +119,7 @@ fn failed_decryption_leaves_the_buffer_unchanged() {
 }
 
 fn nonce_of(place: &SealContext<'_>, entropy: &[u8; 32]) -> [u8; 12] {
-    nonce(&place.nonce_blocks(entropy))
+    place.nonce(entropy)
 }
 
 #[test]
