@@ -1,12 +1,8 @@
-//! Addresses as people write them.
+//! Parsing and resolving station and listen addresses.
 //!
-//! Decides: which addresses plain TCP may use: loopback alone, because nothing on the wire is
-//! encrypted and an unpinned station is anybody; that TLS names the station's key; which two name
-//! the same station. Leaves to others: connecting. Believes: no clock. Bounded by: one look-up of a
-//! name at a time and station, as long as the operating system takes for it.
-//!
-//! A station's name is looked up at each dial, so that a node starts before its names mean anything,
-//! and finds a station that has moved.
+//! Plain TCP is limited to loopback, because it is not encrypted. Names are resolved on every
+//! connection attempt, so a node can start before its DNS records exist and can follow a station
+//! that moves.
 
 use core::fmt;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -15,36 +11,38 @@ use std::thread;
 use tidings::NodeId;
 use tidings_tls::{Session, Tls, TlsFault};
 
-/// A station's address: `tls://NODE_ID@HOST:PORT`; on this host also `tcp://HOST:PORT`, or
-/// `tcp://NODE_ID@HOST:PORT` to accept no other station there.
+/// The address of a station: `tls://NODE_ID@HOST:PORT`, or on loopback `tcp://[NODE_ID@]HOST:PORT`.
+///
+/// Without a scheme, an address with a node id uses TLS and any other uses TCP. Case and
+/// surrounding whitespace are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StationAddress {
-    /// As it was given.
+    /// The address as given.
     text: String,
-    /// The name of its host, and the port, where it is to be looked up.
+    /// The host and port to resolve, unless the host is a plain IP address.
     name: Option<(String, u16)>,
-    /// Addresses in the order to try them, for plain TCP loopback alone. Of a name, those it had when it was last looked up.
+    /// Socket addresses in order of preference. For a name, the result of the last lookup.
     pub sockets: Vec<SocketAddr>,
-    /// The station expected there; always there with TLS.
+    /// The expected station. Always set for TLS.
     pub pin: Option<NodeId>,
-    /// Whether TLS is spoken there.
+    /// Whether the station uses TLS.
     pub secure: bool,
 }
 
-/// What a station is to listen on.
+/// The address that a station listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenAddress {
-    /// The address, for plain TCP one of loopback.
+    /// The socket address. Always a loopback address for plain TCP.
     pub socket: SocketAddr,
-    /// Whether TLS is spoken there.
+    /// Whether the station uses TLS.
     pub secure: bool,
 }
 
-/// What is wrong with an address.
+/// Why an address was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// What stands before the `@` is not a node id.
+    /// The part before `@` is not a node id.
     BadNodeId {
         /// The address as given.
         address: String,
@@ -54,7 +52,7 @@ pub enum AddressError {
         /// The address as given.
         address: String,
     },
-    /// TLS is for one station, known by its key, and none is named.
+    /// A TLS address has no node id.
     MissingNodeId {
         /// The address as given.
         address: String,
@@ -64,26 +62,26 @@ pub enum AddressError {
         /// The address as given.
         address: String,
     },
-    /// It names a station that was named already: one station counts once, however it is reached.
+    /// The same station was configured twice, possibly under different addresses.
     NamedTwice {
         /// The address as given.
         address: String,
-        /// The one before it.
+        /// The earlier address of that station.
         before: String,
     },
-    /// It is not on this host, and plain TCP is not for networks.
+    /// A plain TCP address is not a loopback address.
     NotLoopback {
         /// The address as given.
         address: String,
-        /// What it means here.
+        /// The IP address that it resolves to.
         resolved: IpAddr,
     },
-    /// The host's name means nothing here.
+    /// The host name does not resolve.
     UnknownHost {
         /// The address as given.
         address: String,
     },
-    /// The part before `://` is missing or names no transport of this driver.
+    /// The scheme is neither `tls` nor `tcp`.
     UnknownScheme {
         /// The address as given.
         address: String,
@@ -140,10 +138,11 @@ impl fmt::Display for AddressError {
 impl core::error::Error for AddressError {}
 
 impl StationAddress {
-    /// The dialling side of a new channel to it; none where it is reached without.
+    /// Creates a TLS client session for this station. Returns `None` for plain TCP.
     ///
     /// # Errors
-    /// Who is reached over TLS is named, and there is `tls`: `WrongStation` where that is not so. Those of [`Tls::dial`].
+    /// `WrongStation` if a TLS address has no pin or `tls` is `None`, and the errors of
+    /// [`Tls::dial`].
     pub fn session(&self, tls: Option<&Tls>) -> Result<Option<Session>, TlsFault> {
         if !self.secure {
             return Ok(None);
@@ -154,11 +153,11 @@ impl StationAddress {
         }
     }
 
-    /// Reads `text`. A name for plain TCP is looked up at once as well, which blocks: where it leads elsewhere it is refused before
-    /// anything runs.
+    /// Parses an address. For plain TCP this blocks to resolve a host name, so that a remote host
+    /// is rejected at once.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead.
+    /// The address is malformed, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let address = || text.to_owned();
         let (secure, rest) = split_scheme(text)?;
@@ -178,7 +177,7 @@ impl StationAddress {
             Err(_) if secure => (Some((host.to_owned(), port)), Vec::new()),
             Err(_) => (Some((host.to_owned(), port)), look_up(host, port)),
         };
-        on_this_host(text, &sockets, secure)?;
+        require_loopback(text, &sockets, secure)?;
         Ok(Self {
             text: text.to_owned(),
             name,
@@ -188,21 +187,21 @@ impl StationAddress {
         })
     }
 
-    /// Whether it names its host, so that [`look_up`](Self::look_up) comes before each dial.
+    /// Whether each connection attempt needs [`look_up`](Self::look_up) first.
     pub fn is_named(&self) -> bool {
         self.name.is_some()
     }
 
-    /// Looks its name up on a thread of its own, which ends with that, and hands `tell` the addresses there; or in a word why there are
-    /// none. Where there is no thread to be had, `tell` is dropped.
+    /// Resolves the host on a new thread and calls `done` with the addresses or a failure code. If
+    /// the thread cannot start, `done` is dropped.
     pub fn look_up(
         &self,
-        tell: impl FnOnce(Result<Vec<SocketAddr>, &'static str>) + Send + 'static,
+        done: impl FnOnce(Result<Vec<SocketAddr>, &'static str>) + Send + 'static,
     ) {
         let this = self.clone();
         let thread = thread::Builder::new().name("tidings-names".to_owned());
-        // The operating system may take half a minute for it, and cannot be told to stop.
-        thread.spawn(move || tell(this.found())).ok();
+        // A lookup can take half a minute and cannot be cancelled.
+        thread.spawn(move || done(this.found())).ok();
     }
 
     fn found(&self) -> Result<Vec<SocketAddr>, &'static str> {
@@ -210,14 +209,15 @@ impl StationAddress {
             Some((host, port)) => look_up(host, *port),
             None => self.sockets.clone(),
         };
-        match on_this_host(&self.text, &sockets, self.secure) {
+        match require_loopback(&self.text, &sockets, self.secure) {
             Ok(()) if sockets.is_empty() => Err("unknown_host"),
             Ok(()) => Ok(sockets),
             Err(_) => Err("not_loopback"),
         }
     }
 
-    /// That none of `before` names the same station: by its key, or where one of the two names none, by its place.
+    /// Checks that no address in `before` names the same station. Node ids are compared if both
+    /// addresses have one, and otherwise hosts and ports.
     ///
     /// # Errors
     /// [`AddressError::NamedTwice`].
@@ -240,17 +240,17 @@ impl StationAddress {
 }
 
 impl ListenAddress {
-    /// Reads and resolves `text`: `tls://HOST:PORT`, which is what `HOST:PORT` means, or `tcp://HOST:PORT`.
+    /// Parses and resolves `[tls://]HOST:PORT` or `tcp://HOST:PORT`.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead.
+    /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let address = || text.to_owned();
         let (secure, host_port) = split_scheme(text)?;
         let secure = secure.unwrap_or(true);
         let (host, port) = split(text, host_port)?;
         let sockets = look_up(host, port);
-        on_this_host(text, &sockets, secure)?;
+        require_loopback(text, &sockets, secure)?;
         match listen_choice(&sockets) {
             Some(socket) => Ok(Self {
                 socket: *socket,
@@ -306,19 +306,19 @@ fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressEr
     }
 }
 
-/// What a name means now; nothing where it means nothing.
+/// Resolves a host. A failed lookup returns no addresses.
 fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
     let found = (host, port).to_socket_addrs();
     found.map(Iterator::collect).unwrap_or_default()
 }
 
-/// Where there is no TLS, every address is one of this host: a name must not lead out on a bad day.
-fn on_this_host(text: &str, sockets: &[SocketAddr], secure: bool) -> Result<(), AddressError> {
-    let away = |socket: &&SocketAddr| !secure && !socket.ip().to_canonical().is_loopback();
-    match sockets.iter().find(away) {
-        Some(away) => Err(AddressError::NotLoopback {
+/// Requires every address of a plain TCP host to be a loopback address.
+fn require_loopback(text: &str, sockets: &[SocketAddr], secure: bool) -> Result<(), AddressError> {
+    let remote = |socket: &&SocketAddr| !secure && !socket.ip().to_canonical().is_loopback();
+    match sockets.iter().find(remote) {
+        Some(remote) => Err(AddressError::NotLoopback {
             address: text.to_owned(),
-            resolved: away.ip(),
+            resolved: remote.ip(),
         }),
         None => Ok(()),
     }
@@ -398,9 +398,9 @@ mod tests {
     #[test]
     fn tls_goes_anywhere_and_names_its_station() {
         let id = NodeId::new([7; 32]);
-        let away = StationAddress::parse(&format!("tls://{id}@192.0.2.1:7400")).unwrap();
-        assert_eq!(away.sockets, ["192.0.2.1:7400".parse().unwrap()]);
-        assert_eq!((away.pin, away.secure), (Some(id), true));
+        let remote = StationAddress::parse(&format!("tls://{id}@192.0.2.1:7400")).unwrap();
+        assert_eq!(remote.sockets, ["192.0.2.1:7400".parse().unwrap()]);
+        assert_eq!((remote.pin, remote.secure), (Some(id), true));
         for text in ["tls://192.0.2.1:7400", "tls://127.0.0.1:7400"] {
             assert!(matches!(refused(text), AddressError::MissingNodeId { .. }));
         }
@@ -419,10 +419,10 @@ mod tests {
     fn a_name_is_looked_up_when_it_is_dialled_and_one_that_means_nothing_may_come_to() {
         let id = NodeId::new([7; 32]);
         let look_up = |text: &str| {
-            let (tell, told) = std::sync::mpsc::channel();
+            let (done, told) = std::sync::mpsc::channel();
             let address = StationAddress::parse(text).unwrap();
             assert!(address.is_named(), "{text}");
-            address.look_up(move |found| tell.send(found).unwrap());
+            address.look_up(move |found| done.send(found).unwrap());
             told.recv().unwrap()
         };
         // A name with an empty label fails without a DNS query.
@@ -438,7 +438,7 @@ mod tests {
             "{here:?}"
         );
         assert!(!here.is_empty() && here.iter().all(|socket| socket.port() == 7400));
-        // A name that leads elsewhere by then is not followed.
+        // A name that later resolves to a remote host is rejected.
         let mut moved = StationAddress::parse("tcp://localhost:7400").unwrap();
         (moved.name, moved.sockets) = (None, vec!["192.0.2.1:7400".parse().unwrap()]);
         assert_eq!(moved.found(), Err("not_loopback"));
@@ -456,10 +456,10 @@ mod tests {
                 before.is_none_of(slice::from_ref(&address)).is_err()
             );
             if let Err(refused) = &refused {
-                let said = refused.to_string();
+                let message = refused.to_string();
                 assert!(
-                    said.contains(&before.text) && said.contains(&address.text),
-                    "{said}"
+                    message.contains(&before.text) && message.contains(&address.text),
+                    "{message}"
                 );
             }
             refused.is_err()
@@ -477,7 +477,7 @@ mod tests {
             &tls(one, "a.example:7400"),
             &format!("tcp://{one}@127.0.0.1:1")
         ));
-        // Which of two keys answers at one place shows when it is dialled: while a station changes its key both are named.
+        // Two ids at one address are allowed, so that a station can change its key.
         assert!(!twice(
             &tls(one, "192.0.2.1:7400"),
             &tls(other, "192.0.2.1:7400")
@@ -505,17 +505,17 @@ mod tests {
 
     #[test]
     fn plain_tcp_stays_on_this_host() {
-        for away in [
+        for remote in [
             "192.0.2.1",
             "0.0.0.0",
             "[2001:db8::1]",
             "[::]",
             "[::ffff:192.0.2.1]",
         ] {
-            let refused = refused(&format!("tcp://{away}:7400"));
+            let refused = refused(&format!("tcp://{remote}:7400"));
             assert!(
                 matches!(refused, AddressError::NotLoopback { .. }),
-                "{away}"
+                "{remote}"
             );
         }
         assert!(StationAddress::parse("tcp://[::ffff:127.0.0.1]:7400").is_ok());
@@ -530,10 +530,10 @@ mod tests {
             "tcp://192.0.2.1:1",
             "tls://192.0.2.1:1",
         ] {
-            let said = refused(text).to_string();
+            let message = refused(text).to_string();
             assert!(
-                said.contains(text) && said.len() > text.len() + 30,
-                "{said}"
+                message.contains(text) && message.len() > text.len() + 30,
+                "{message}"
             );
         }
     }

@@ -1,14 +1,10 @@
-//! The driver's two clocks.
-//!
-//! Decides: where they are read, which is here alone. Leaves to others: what a time means.
-//! Believes: the operating system. Bounded by: nothing to bound; a wall clock before 1970 reads as
-//! 1970.
+//! The operating system's clocks, as the core takes them.
 
 use std::time::{Duration, Instant as Host};
 
 use tidings::{Instant, Now, WallMs};
 
-/// The monotonic clock since the driver started, and the host's date.
+/// Monotonic time since the driver started, and wall time. Dates before 1970 read as 1970.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Host,
@@ -26,7 +22,7 @@ impl Clock {
         Now::new(Instant::from_micros(mono), wall())
     }
 
-    /// How long from this moment to `deadline`; zero when it is past.
+    /// The time left until `deadline`, or zero if it has passed.
     pub fn until(&self, deadline: Instant) -> Duration {
         deadline.saturating_since(self.now().mono)
     }

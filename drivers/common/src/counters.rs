@@ -1,29 +1,26 @@
-//! What the sockets did.
-//!
-//! Decides: nothing. Leaves to others: what the machine did (`status()`). Believes: no clock.
-//! Bounded by: six numbers.
+//! Socket statistics.
 
-/// Reads and writes of one node or station since it started, all links together.
+/// Totals over all links of a node or station since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct IoCounters {
-    /// Reads that brought bytes.
+    /// Reads that returned data.
     pub reads: u64,
-    /// Bytes they brought.
+    /// Bytes read.
     pub bytes_read: u64,
-    /// Writes that took bytes.
+    /// Writes that sent data.
     pub writes: u64,
-    /// Bytes they took.
+    /// Bytes written.
     pub bytes_written: u64,
-    /// Writes that took only a part of what they were given.
+    /// Writes that the socket accepted only in part.
     pub partial_writes: u64,
-    /// Connections that could not be accepted (out of file descriptors), were turned away at the doors (more than the limits take) or
-    /// came to no link.
+    /// Incoming connections that could not be accepted, exceeded a limit or failed before becoming
+    /// a link.
     pub refused_connections: u64,
 }
 
 impl IoCounters {
-    /// Adds what was counted elsewhere.
+    /// Adds another set of counters.
     pub fn add(&mut self, more: Self) {
         self.reads += more.reads;
         self.bytes_read += more.bytes_read;

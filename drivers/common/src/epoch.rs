@@ -1,8 +1,4 @@
-//! The file that remembers under which epochs a key has published.
-//!
-//! Decides: its form (one line, the number in decimal) and how it is replaced: written whole beside itself, synced, renamed. Leaves to
-//! others: which epoch is needed, and that none is used before it stands here; both are the core's. Believes: no clock. Bounded by: one
-//! number; at most one writing in ten seconds of new topics.
+//! The epoch file: one decimal line with the greatest epoch that a key may have used.
 
 use core::fmt;
 use std::fs::{File, OpenOptions};
@@ -15,26 +11,26 @@ use tidings::{Publish, Refusal, Refused, WallMs};
 
 use crate::{StateFile, StateFileError};
 
-/// So much more than needed is written down, in microseconds: new topics of the next ten seconds need no writing of their own.
+/// Microseconds reserved beyond the needed epoch, so that new topics cost one write per 10 s.
 const AHEAD: u64 = 10_000_000;
-/// No epoch reaches this.
+/// The exclusive upper bound of epochs.
 const LIMIT: u64 = 1 << 53;
-/// More than any number takes.
+/// The most bytes read from the file.
 const MAX_BYTES: u64 = 64;
 /// How long a write waits for other processes that use the file.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why the file of epochs cannot be used.
+/// Why an epoch file cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EpochFileError {
-    /// It holds no epoch: it was cut or changed.
+    /// The file does not hold a valid epoch.
     Corrupt,
-    /// There is one already.
+    /// The file exists already.
     Exists,
-    /// What the operating system said.
+    /// The operating system reported this error.
     Io(io::ErrorKind),
-    /// There is none.
+    /// The file does not exist.
     Missing,
     /// The file cannot be replaced.
     Replace(StateFileError),
@@ -72,19 +68,20 @@ impl From<StateFileError> for EpochFileError {
     }
 }
 
-/// The file that remembers the epochs of one key. A restart goes on above them though the wall clock was set back.
+/// Stores the epochs of one key, so that they increase across restarts even if the clock is set
+/// back. Several processes may share the file. Its folder must be writable.
 #[derive(Debug)]
 pub struct EpochFile {
     path: PathBuf,
-    /// What it says.
+    /// The greatest epoch known to be on disk.
     kept: Mutex<u64>,
 }
 
 impl EpochFile {
-    /// Writes the file of a key that was never used; it must not be there yet.
+    /// Creates the file for a new key.
     ///
     /// # Errors
-    /// [`EpochFileError::Exists`], [`EpochFileError::Io`].
+    /// [`EpochFileError::Exists`] or [`EpochFileError::Io`].
     pub fn create(path: &Path) -> Result<(), EpochFileError> {
         let mut options = OpenOptions::new();
         let mut file =
@@ -101,25 +98,25 @@ impl EpochFile {
             .map_err(|error| EpochFileError::Io(error.kind()))
     }
 
-    /// Reads the file.
+    /// Reads the file. A byte order mark and CRLF are accepted.
     ///
     /// # Errors
-    /// Each of [`EpochFileError`] but `Exists`.
+    /// The file is missing, unreadable or invalid.
     pub fn open(path: PathBuf) -> Result<Self, EpochFileError> {
         let kept = Mutex::new(read(&path)?);
         Ok(Self { path, kept })
     }
 
-    /// The greatest epoch it says.
+    /// The greatest epoch known to be on disk.
     pub fn kept(&self) -> u64 {
         *self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Publishes; where that is refused because its epoch is not written down, writes it down and publishes again. `publish` is told up
-    /// to which epoch there is a record now, to pass on to `Client::epochs_kept` first.
+    /// Calls `publish`. If that fails with `EpochNotKept`, stores the epoch and calls it again with
+    /// the new bound, which `publish` must pass to `Client::epochs_kept`.
     ///
     /// # Errors
-    /// Those of `publish`; `EpochNotKept` where there is no file or it cannot be written.
+    /// The errors of `publish`. `EpochNotKept` remains if there is no writable file.
     pub fn publish<T>(
         epochs: Option<&Self>,
         request: Publish,
@@ -142,14 +139,15 @@ impl EpochFile {
         }
     }
 
-    /// Writes down that this epoch and some more may be used, and answers up to which. It waits for the disk.
+    /// Reserves `epoch` and some beyond it, and returns the new bound. Blocks for the disk, and for
+    /// up to 10 s for the file's lock.
     ///
     /// # Errors
-    /// Each of [`EpochFileError`] but `Exists`; what it said before still stands then.
+    /// The file cannot be locked, read or replaced. The previous bound remains valid.
     pub fn keep(&self, epoch: u64) -> Result<u64, EpochFileError> {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if *kept < epoch {
-            // Another process with this key may have written more: the greater one stays.
+            // Another process with this key may have stored a greater epoch.
             let upto = ahead_of(epoch);
             *kept = self.update(|stored| stored.max(upto))?.max(upto);
         }

@@ -1,7 +1,4 @@
-//! Why a node or a station did not start, and why a wait ended early.
-//!
-//! Decides: nothing. Leaves to others: refused calls (`tidings::Refused`) and the streams' notices.
-//! Believes: no clock. Bounded by: small values.
+//! Errors of the drivers.
 
 use core::fmt;
 use std::io;
@@ -16,37 +13,36 @@ use crate::EpochFileError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The address could not be listened on: choose another.
+    /// The station cannot listen on the address.
     Bind {
-        /// Which address.
+        /// The listen address.
         address: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         kind: io::ErrorKind,
     },
-    /// A setting contradicts another or itself: correct it.
+    /// A setting is invalid or conflicts with another.
     Config(ConfigError),
-    /// The file of epochs that was named cannot be used: it says what to do.
+    /// The epoch file cannot be used.
     EpochFile(EpochFileError),
-    /// The operating system gave no thread, or nothing to wait for sockets with.
+    /// A thread or a poll instance could not be created.
     Io {
-        /// What it said.
+        /// The operating system's error.
         kind: io::ErrorKind,
     },
-    /// The operating system gave no randomness: nothing is safe without it.
+    /// The operating system's random source failed.
     NoRandomness,
-    /// There is no tokio runtime here: call from inside one.
+    /// The call was made outside a tokio runtime.
     NoRuntime,
-    /// No station was named, so there is nobody to connect to: add one.
+    /// The node has no station configured.
     NoStation,
-    /// No address was named to listen on: add one.
+    /// The station has no listen address configured.
     NotListening,
-    /// Another process, or another station of this one, listens there: stop it, or choose another
-    /// port.
+    /// Another socket already listens on the address.
     PortInUse {
-        /// Which address.
+        /// The listen address.
         address: SocketAddr,
     },
-    /// The key cannot be used for TLS: it says why.
+    /// The key cannot be used for TLS.
     Tls(ConfigFault),
 }
 
@@ -102,17 +98,17 @@ impl From<ConfigFault> for StartError {
     }
 }
 
-/// Why a wait ended before what it waited for.
+/// Why waiting for stations failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// The node was closed, or the subscription ended: it cannot come any more.
+    /// The node was closed or the subscription ended.
     Ended,
-    /// The time is over: wait longer, or look at the status for what is missing.
+    /// The timeout expired. The node's status shows the state of each link.
     TimedOut {
-        /// How many there were at the end.
+        /// The number of stations reached.
         reached: usize,
-        /// How many were asked for.
+        /// The number of stations required.
         wanted: usize,
     },
 }

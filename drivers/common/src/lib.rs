@@ -1,47 +1,49 @@
-//! What every driver on an operating system needs, and needs only once.
+//! Shared parts of the tidings drivers: addresses, clocks, timeouts, connection limits, state files
+//! and the I/O of one link.
 //!
-//! Decides: which addresses may be used, how clocks are read, how long a driver is patient, who may come in, when a link reads and writes. Leaves to
-//! others: sockets, threads and tasks, which are the drivers'; what is free of the operating system is `tidings::pump`. Believes: the
-//! operating system's clocks (`clock.rs`). Bounded by: what each module says.
-//!
-//! Applications find what is for them in the driver they use, which exports it again.
+//! Drivers add the sockets, threads and tasks. They re-export the types that applications need.
 
 mod address;
-mod answers;
 mod clock;
+mod connecting;
+mod connection_limits;
+mod connections;
 mod counters;
-mod doors;
+mod deprecated;
 mod epoch;
 mod error;
-mod link;
-mod opening;
-pub mod patience;
+mod link_io;
 mod random;
+mod ready_queue;
 mod report;
+mod resolver;
 mod run;
-mod seats;
 mod settings;
 mod shared_keys;
 mod state_file;
-mod table;
-mod turns;
-mod wire;
+mod static_resolver;
+pub mod timeouts;
+mod transport;
 
 pub use address::{AddressError, ListenAddress, StationAddress};
-pub use answers::{Answerer, Answers, Nobody, Reply};
 pub use clock::Clock;
+pub use connecting::Connecting;
+pub use connection_limits::{
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, LimitReached,
+    RejectedConnections,
+};
+pub use connections::{Connections, Dial, Step};
 pub use counters::IoCounters;
-pub use doors::{Crowd, DoorLimits, DoorStatus, Doors, Guest, TurnedAway};
+pub use deprecated::*;
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};
-pub use link::Link;
-pub use opening::Opening;
+pub use link_io::LinkTask;
 pub use random::{draw, generate_key};
 pub use report::Reporter;
+pub use resolver::{NoResolver, Reply, Resolver, ResolverThread};
 pub use run::{Run, keys_pending};
-pub use seats::{Dial, Did, Seats};
 pub use settings::{NodeParts, NodeSettings, StationParts, StationSettings};
 pub use shared_keys::{SharedKeys, SharedKeysFault};
 pub use state_file::{StateFile, StateFileError, StateFileLock};
-pub use table::Table;
-pub use wire::{Came, MOST_READ, Socket, Went, Wire, dial_failure, not_now};
+pub use static_resolver::StaticResolver;
+pub use transport::{MOST_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, not_now};

@@ -1,19 +1,17 @@
-//! What a driver asks of a machine beside its links.
-//!
-//! Decides: nothing. Leaves to others: the machine. Believes: the `Now` it is handed. Bounded by: the machine.
+//! Calls that a driver makes on a client or station, beyond link I/O.
 
 use tidings::pump::Machine;
 use tidings::{Answer, AskId, Client, GroupId, Now, Station, StationRef};
 
-/// A machine that is run with sockets.
+/// A state machine that a driver can run.
 pub trait Run: Machine {
-    /// Says goodbye and ends what there is to end.
+    /// Closes all links and ends all streams.
     fn close(&mut self, now: Now);
 
-    /// A dial came to nothing, for that reason. Who asks for none hears of none.
+    /// Reports a failed connection attempt. Called only for machines that dial.
     fn dial_failed(&mut self, _now: Now, _station: StationRef, _reason: &'static str) {}
 
-    /// A question was answered. Who asks none hears none.
+    /// Passes on the answer to an `Action::Ask`.
     fn answered(&mut self, _now: Now, _ask: AskId, _answer: Answer) {}
 }
 
@@ -23,12 +21,12 @@ impl Run for Client {
     }
 
     fn dial_failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
-        // It was dialled, or there would be no attempt to report.
+        // This fails only for a station that was not dialled.
         self.handle_dial_failed(now, station, reason).ok();
     }
 
     fn answered(&mut self, now: Now, ask: AskId, answer: Answer) {
-        // One that is given too late is nobody's.
+        // An answer after its deadline is ignored.
         self.answer(now, ask, answer).ok();
     }
 }
@@ -39,7 +37,8 @@ impl Run for Station {
     }
 }
 
-/// Whether a publication that was refused for want of a group's keys may still be taken once their question is answered.
+/// Whether a request for the group's keys is outstanding, so that a refused publication may still
+/// succeed.
 pub fn keys_pending(client: &Client, group: GroupId) -> bool {
     client.group(group).is_some_and(|status| status.pending)
 }

@@ -1,7 +1,4 @@
-//! What a node and a station of any driver are made with.
-//!
-//! Decides: what must fit together before anything starts. Leaves to others: the settings themselves, which are the core's, and where
-//! things run. Believes: no clock. Bounded by: as many stations as `ClientLimits::links`.
+//! Node and station settings shared by all drivers.
 
 use std::path::PathBuf;
 
@@ -11,8 +8,8 @@ use tidings::{Client, ClientConfig, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
 use crate::{
-    AddressError, Answerer, Answers, Clock, DoorLimits, Doors, EpochFile, ListenAddress, Reporter,
-    StartError, StationAddress,
+    AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress, Reporter,
+    Resolver, ResolverThread, StartError, StationAddress,
 };
 
 /// A node's key, its settings and its stations.
@@ -23,23 +20,23 @@ pub struct NodeSettings {
     config: ClientConfig,
     epoch_file: Option<PathBuf>,
     targets: Vec<StationAddress>,
-    answers: Answerer,
+    answers: ResolverThread,
     reporter: Reporter,
 }
 
-/// What a driver starts a node with.
+/// The parts from which a driver starts a node.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct NodeParts {
-    /// The machine.
+    /// The core's state machine.
     pub client: Client,
-    /// The clock it was told first.
+    /// The clock to use for all calls.
     pub clock: Clock,
-    /// Where its stations are, by `StationRef`.
+    /// Station addresses, indexed by `StationRef`.
     pub targets: Vec<StationAddress>,
-    /// What it dials those of them with that are reached over TLS.
+    /// The TLS configuration, if any station uses TLS.
     pub tls: Option<Tls>,
-    /// Where its epochs are kept.
+    /// The epoch file, if one is configured.
     pub epochs: Option<EpochFile>,
     /// Receives its diagnostics.
     pub reporter: Reporter,
@@ -54,24 +51,24 @@ impl NodeSettings {
             key,
             epoch_file: None,
             targets: Vec::new(),
-            answers: Answerer::default(),
+            answers: ResolverThread::default(),
             reporter: Reporter::default(),
         }
     }
 
-    /// Changes the core's settings, all but its stations and its epochs.
+    /// Changes the core's settings, except for stations and epochs.
     pub fn configure(mut self, change: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         self.config = change(self.config);
         self
     }
 
-    /// A station to connect to: `tls://NODE_ID@HOST:PORT`, which is that station and no other; on this host also `tcp://HOST:PORT` or
-    /// `tcp://NODE_ID@HOST:PORT`, which is not encrypted. May be called again for more stations, up to `ClientLimits::links`. A host's
-    /// name is looked up at each dial, and its addresses are tried in turn; for `tcp://` it is also looked up now, which blocks.
+    /// Adds a station, up to `ClientLimits::links`. See [`StationAddress`] for the syntax.
+    ///
+    /// Host names are resolved on every connection attempt. For `tcp://`, this call also resolves
+    /// the name, which blocks.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead. Plain TCP is for loopback alone. A station is named once: two links to
-    /// it would pass for two stations.
+    /// The address is malformed, uses plain TCP beyond loopback, or repeats a station.
     pub fn station(mut self, address: &str) -> Result<Self, AddressError> {
         let target = StationAddress::parse(address)?;
         target.is_none_of(&self.targets)?;
@@ -80,18 +77,18 @@ impl NodeSettings {
         Ok(self)
     }
 
-    /// The file beside the key that remembers under which epochs it has published, made with [`EpochFile::create`] when the key is.
-    /// Nothing is published under an epoch before it is written there. Default: none.
+    /// Sets the key's epoch file, made with [`EpochFile::create`]. Each epoch is stored there
+    /// before its first use. Default: none.
     pub fn epoch_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.epoch_file = Some(path.into());
         self
     }
 
-    /// Who answers what the node asks: the keys of its groups, and whether publishers that have to be looked up may speak. It is asked on a thread of
-    /// its own, so that it may take its time. Default: [`Nobody`](crate::Nobody), so that nothing sealed is opened. In a loop of the application's
-    /// own, questions are handed out as `Action::Ask` instead.
-    pub fn answers(mut self, answers: impl Answers + 'static) -> Self {
-        self.answers = Answerer::new(answers);
+    /// Sets the resolver for group keys and publisher lookups. It runs on its own thread and may
+    /// block. Default: [`NoResolver`](crate::NoResolver). An application that runs its own poll loop
+    /// receives `Action::Ask` instead.
+    pub fn answers(mut self, answers: impl Resolver + 'static) -> Self {
+        self.answers = ResolverThread::new(answers);
         self
     }
 
@@ -103,12 +100,12 @@ impl NodeSettings {
         self
     }
 
-    /// Whom a driver asks.
-    pub fn answerer(&self) -> Answerer {
+    /// The handle through which a driver calls the resolver.
+    pub fn answerer(&self) -> ResolverThread {
         self.answers.clone()
     }
 
-    /// Checks them, and makes the machine.
+    /// Validates the settings and creates the client.
     ///
     /// # Errors
     /// [`StartError`].
@@ -146,24 +143,24 @@ pub struct StationSettings {
     key: NodeKey,
     config: StationConfig,
     listen: Option<ListenAddress>,
-    doors: DoorLimits,
+    doors: ConnectionLimits,
     reporter: Reporter,
 }
 
-/// What a driver starts a station with.
+/// The parts from which a driver starts a station.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct StationParts {
-    /// The machine.
+    /// The core's state machine.
     pub station: Station,
-    /// The clock it was told first.
+    /// The clock to use for all calls.
     pub clock: Clock,
-    /// Where it is to listen.
+    /// The listen address.
     pub listen: ListenAddress,
-    /// What it answers there with, where that is over TLS.
+    /// The TLS configuration, if the station uses TLS.
     pub tls: Option<Tls>,
-    /// Who may come in there.
-    pub doors: Doors,
+    /// The limiter for incoming connections.
+    pub doors: ConnectionLimiter,
     /// Receives its diagnostics.
     pub reporter: Reporter,
 }
@@ -176,7 +173,7 @@ impl StationSettings {
             config: StationConfig::new(key.clone()),
             key,
             listen: None,
-            doors: DoorLimits::default(),
+            doors: ConnectionLimits::default(),
             reporter: Reporter::default(),
         }
     }
@@ -187,18 +184,18 @@ impl StationSettings {
         self
     }
 
-    /// Where to listen: `tls://0.0.0.0:7400`, which is what `0.0.0.0:7400` means, or on this host alone `tcp://127.0.0.1:7400`. Port 0
-    /// takes any that is free. Called again, the last one counts.
+    /// Sets the listen address: `[tls://]HOST:PORT`, or on loopback `tcp://HOST:PORT`. Port 0
+    /// selects a free port.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead. Plain TCP is for loopback alone.
+    /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
     pub fn listen(mut self, at: &str) -> Result<Self, AddressError> {
         self.listen = Some(ListenAddress::parse(at)?);
         Ok(self)
     }
 
-    /// How many connections it has, of one address and in all. Default: `DoorLimits::default()`.
-    pub fn doors(mut self, limits: DoorLimits) -> Self {
+    /// Sets the connection limits, per address and in total.
+    pub fn doors(mut self, limits: ConnectionLimits) -> Self {
         self.doors = limits;
         self
     }
@@ -216,7 +213,7 @@ impl StationSettings {
         self.listen.is_some_and(|listen| listen.secure)
     }
 
-    /// Checks them, and makes the machine.
+    /// Validates the settings and creates the station.
     ///
     /// # Errors
     /// [`StartError`].
@@ -225,7 +222,7 @@ impl StationSettings {
         let tls = listen.secure.then(|| Tls::new(&self.key)).transpose()?;
         let config = self.config.allow_local(!listen.secure).build()?;
         self.doors.check()?;
-        let doors = Doors::new(self.doors, config.limits().links);
+        let doors = ConnectionLimiter::new(self.doors, config.limits().links);
         let (seed, entropy) = crate::draw()?;
         let clock = Clock::start();
         Ok(StationParts {

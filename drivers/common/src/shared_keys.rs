@@ -1,13 +1,9 @@
-//! The keys of a sealed group that all its members work out of one shared secret, with nobody to ask.
+//! Derives a group's rotating keys from a shared secret, without a key server. Members' clocks must
+//! agree within five minutes.
 //!
-//! Decides: which key period it is at a time, its id and its key. Leaves to others: the file the secret lies in, and who holds it. Believes: the
-//! wall it is handed; members whose clocks differ by less than five minutes agree. Bounded by: some dozens of periods tried for one id.
-//!
-//! A period's key is worked out when it is asked for, and kept by whoever asked, until it is over; the secret is kept as long as its node may ask.
-//! Whoever has the secret has every key of the group, those of the past and those to come: it is as good as a list of members that cannot be
-//! changed. To put somebody out, make a new secret and give it to the others: what is sealed from then on is closed to whoever holds the old one
-//! alone. A group may have several secrets while that goes on ([`Table::group`](crate::Table::group)); 70 minutes after the last publisher took the new one
-//! nothing is opened with the old one any more.
+//! The secret yields all past and future keys. To remove a member, give the others a new secret. A
+//! group can hold several secrets during the change ([`StaticResolver::group`](crate::StaticResolver::group)). The
+//! old secret is no longer needed 70 minutes after the last publisher has switched.
 
 use std::fmt;
 
@@ -20,11 +16,11 @@ use tidings::wire::SKEW_MS;
 use tidings::{KeyPeriods, RealmId, WallMs};
 use zeroize::{Zeroize, Zeroizing};
 
-/// The salt of its derivation.
+/// The HKDF salt.
 const LABEL: &[u8] = b"TIDINGS-SHARED-KEYS-V1";
 
-/// A group's secret, and what goes with it: of all of it the periods are made, so that it must be equal at every member. Wiped when dropped, and never
-/// shown.
+/// A group's secret and parameters. All of them enter the key derivation and must be equal at every
+/// member. The secret is wiped on drop and never printed.
 #[derive(Clone)]
 pub struct SharedKeys {
     realm: RealmId,
@@ -38,9 +34,9 @@ pub struct SharedKeys {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SharedKeysFault {
-    /// Its prefix is no topic of two segments at least, or is one of the system's.
+    /// The prefix is not a topic of at least two segments, or is reserved.
     Prefix,
-    /// Its periods are shorter than a minute or longer than a day.
+    /// The rotation period is shorter than a minute or longer than a day.
     Rotation,
 }
 
@@ -56,7 +52,8 @@ impl fmt::Display for SharedKeysFault {
 impl core::error::Error for SharedKeysFault {}
 
 impl SharedKeys {
-    /// 32 random bytes, the same at every member; the caller wipes its own copy. `rotation_ms`: how long each key is sealed under.
+    /// Takes a secret of 32 random bytes. The caller wipes its own copy. Each key is used to seal
+    /// for `rotation_ms`.
     ///
     /// # Errors
     /// [`SharedKeysFault`].
@@ -88,26 +85,26 @@ impl SharedKeys {
         })
     }
 
-    /// Its realm.
+    /// The group's realm.
     pub fn realm(&self) -> RealmId {
         self.realm
     }
 
-    /// Its prefix.
+    /// The group's topic prefix.
     pub fn prefix(&self) -> &str {
         &self.prefix
     }
 
-    /// Whether a topic, or a filter, lies under its prefix.
+    /// Whether a topic or filter is under the group's prefix.
     pub fn covers(&self, name: &str) -> bool {
         let rest = name.strip_prefix(self.prefix.as_str());
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// What is asked for, at this time.
+    /// Derives the requested key periods at the given time.
     ///
     /// # Errors
-    /// `UnknownPeriod` for an id that is none of those that open now.
+    /// `UnknownPeriod` if no currently valid period has the requested id.
     pub fn periods(&self, which: Which, wall: WallMs) -> Result<KeyPeriods, UnopenedReason> {
         let given = self.work_out(which, wall);
         wipe_stack();
@@ -139,7 +136,7 @@ impl SharedKeys {
         })
     }
 
-    /// Which period it is.
+    /// The number of the period that contains `wall`.
     fn number(&self, wall: WallMs) -> u64 {
         wall.as_millis() / self.rotation_ms
     }
@@ -161,7 +158,7 @@ impl SharedKeys {
         (id, key)
     }
 
-    /// HKDF-SHA-384 over all that a group is, and the period's number.
+    /// HKDF-SHA-384 over the group's parameters and the period's number.
     fn expand(&self, number: u64, out: &mut [u8; 40]) {
         let (mut prk, hkdf) = Hkdf::<Sha384>::extract(Some(LABEL), &*self.secret);
         let prefix_len = self.prefix.len() as u64;
@@ -187,8 +184,8 @@ impl fmt::Debug for SharedKeys {
     }
 }
 
-/// Overwrites the stack that working keys out used: hash states wipe nothing themselves, and they held the secret; a key that was moved to where
-/// it is given out from stays where it was.
+/// Overwrites the stack used by key derivation. Hash states do not wipe themselves, and moving a
+/// key leaves a copy behind.
 #[inline(never)]
 fn wipe_stack() {
     [0u64; 1024].zeroize();

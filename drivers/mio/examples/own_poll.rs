@@ -1,7 +1,7 @@
-//! A node in an event loop that was there before: the application owns the `Poll`, waits for sockets of its own beside the node's, and
-//! calls the node when one of its tokens is ready or its time has come.
+//! A node in an application's own event loop, beside another socket.
 //!
-//! `cargo run -p tidings-mio --example own_poll`; each line typed is published, and what is heard is printed.
+//! Run `cargo run -p tidings-mio --example own_poll`. It publishes each line of standard input and
+//! prints the facts that it receives.
 
 use std::io::{BufRead, ErrorKind, Read};
 use std::os::unix::net::UnixStream as Pair;
@@ -11,13 +11,13 @@ use mio::net::UnixStream;
 use mio::{Events, Interest, Poll, Token};
 use tidings::crypto::SecretKey;
 use tidings::{Action, Client, Item, Publish, Ready, RealmId, Sources, Subscribe};
-use tidings_mio::{Driven, NodeSettings, StationServer, StationSettings};
+use tidings_mio::{NodeSettings, PollDriver, StationServer, StationSettings};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The application's own socket: lines somebody typed.
+/// The application's own socket, which carries standard input.
 const LINES: Token = Token(0);
-/// The node's sockets are registered from here on.
+/// The first token for the node's sockets.
 const NODE: Token = Token(1);
 const TOPIC: &str = "example/lines";
 
@@ -31,13 +31,13 @@ fn main() -> Result<(), Error> {
     let registry = poll.registry();
     registry.register(&mut lines, LINES, Interest::READABLE)?;
     let dialling = NodeSettings::new(SecretKey::from_seed([2; 32])).station(&station.address())?;
-    let (mut node, _no_epochs) = Driven::node(dialling, registry, NODE)?;
+    let (mut node, _no_epochs) = PollDriver::node(dialling, registry, NODE)?;
     let request = Subscribe::new(realm, TOPIC, Sources::Open);
     node.with(|client, now| client.subscribe(now, request))?;
 
     let mut events = Events::with_capacity(64);
     while !node.is_closed() {
-        // The node's deadline is one of the loop's; others would be folded in here.
+        // An application with its own timers would use the earliest deadline here.
         if let Err(error) = poll.poll(&mut events, node.timeout())
             && error.kind() != ErrorKind::Interrupted
         {
@@ -56,8 +56,8 @@ fn main() -> Result<(), Error> {
     Ok(())
 }
 
-/// Does what the node hands out for the application.
-fn act(node: &mut Driven<Client>, action: Action) -> Result<(), Error> {
+/// Handles an action from the node.
+fn act(node: &mut PollDriver<Client>, action: Action) -> Result<(), Error> {
     match action {
         Action::Ready(Ready::Subscription(stream)) => {
             while let Some(item) = node.with(|client, _| client.poll_item(stream)) {
@@ -73,8 +73,12 @@ fn act(node: &mut Driven<Client>, action: Action) -> Result<(), Error> {
     Ok(())
 }
 
-/// Publishes what was typed. True when there will be nothing more.
-fn read(lines: &mut UnixStream, node: &mut Driven<Client>, realm: RealmId) -> Result<bool, Error> {
+/// Publishes the available input. Returns `true` at its end.
+fn read(
+    lines: &mut UnixStream,
+    node: &mut PollDriver<Client>,
+    realm: RealmId,
+) -> Result<bool, Error> {
     let mut bytes = [0; 4096];
     loop {
         let count = match lines.read(&mut bytes) {

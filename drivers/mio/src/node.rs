@@ -1,7 +1,4 @@
-//! A node: a client of the core with a thread of its own, or in a loop of the application's.
-//!
-//! Decides: how long a call waits. Leaves to others: everything about publications and streams. Believes: the host's clock, for that.
-//! Bounded by: one outcome kept per [`Pending`]; nothing is taken out of the core before its reader asks.
+//! A node: the core's `Client` on its own thread or in the application's event loop.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,22 +9,22 @@ use tidings::{
     Outcome, Publish, Refusal, Refused, Subscribe, SubscriptionId, SubscriptionStatus, Ticket,
 };
 use tidings_common::{
-    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, patience,
+    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, timeouts,
 };
 use tidings_tls::TlsFaults;
 
-use crate::driven::Driven;
+use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};
 
-/// How many items are read before links that wait for this reader are tried again.
+/// The number of items read between retries of paused links.
 const RETRY_EVERY: u32 = 32;
 
-impl Driven<Client> {
-    /// A node in the loop of `registry`, with its sockets under tokens from `first` on. It dials its stations as the loop goes. Where
-    /// epochs are kept in a file, that comes with it, for [`EpochFile::publish`].
+impl PollDriver<Client> {
+    /// Creates a node that registers its sockets with `registry`, using tokens from `first`
+    /// upwards. Also returns the configured epoch file, for use with [`EpochFile::publish`].
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left registered then.
+    /// [`StartError`].
     pub fn node(
         settings: NodeSettings,
         registry: &Registry,
@@ -36,12 +33,12 @@ impl Driven<Client> {
         let parts = settings.build()?;
         let (client, clock) = (parts.client, parts.clock);
         let (targets, tls) = (parts.targets, parts.tls);
-        let driven = Self::new(client, clock, parts.reporter, registry, first, targets, tls)?;
-        Ok((driven, parts.epochs))
+        let driver = Self::new(client, clock, parts.reporter, registry, first, targets, tls)?;
+        Ok((driver, parts.epochs))
     }
 }
 
-/// What all handles of a node share. Its drop is the node's end.
+/// The state shared by a node's handles. Dropping it closes the node.
 #[derive(Debug)]
 struct Inner {
     shared: Arc<Shared<Client>>,
@@ -51,28 +48,29 @@ struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.shared.call(Driven::close);
+        self.shared.call(PollDriver::close);
     }
 }
 
-/// A running node. Cloning gives another handle of the same node; every call blocks for a bounded time, from any thread.
+/// A handle to a running node, usable from any thread. Clones refer to the same node.
 ///
-/// Subscriptions and pending publications are handles as well. When the last one is dropped the node says goodbye and closes by itself;
-/// [`Node::close`] waits for it.
+/// Subscriptions and pending publications also keep the node alive. Dropping the last handle closes
+/// it in the background. Use [`Node::close`] to wait for that.
 #[derive(Clone, Debug)]
 pub struct Node(Arc<Inner>);
 
 impl Node {
-    /// Starts a node on a thread of its own. It dials its stations at once and goes on doing so until it is closed.
+    /// Starts a node on its own thread. It connects in the background and reconnects until it is
+    /// closed.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left running then.
+    /// [`StartError`].
     pub fn start(settings: NodeSettings) -> Result<Self, StartError> {
         let answers = settings.answerer();
         let (shared, epochs) = Shared::start("tidings-node", answers, |registry| {
-            Driven::node(settings, registry, SOCKETS)
+            PollDriver::node(settings, registry, SOCKETS)
         })?;
-        let id = shared.lock().driven.machine().id();
+        let id = shared.lock().driver.machine().id();
         Ok(Self(Arc::new(Inner { shared, id, epochs })))
     }
 
@@ -80,35 +78,37 @@ impl Node {
         &self.0.shared
     }
 
-    /// Its identity.
+    /// The node's id.
     pub fn id(&self) -> NodeId {
         self.0.id
     }
 
-    /// What it does now and has done so far.
+    /// The node's current state and counters.
     pub fn status(&self) -> ClientStatus {
-        self.shared().lock().driven.machine().status()
+        self.shared().lock().driver.machine().status()
     }
 
-    /// What its sockets did so far.
+    /// Socket statistics.
     pub fn io(&self) -> IoCounters {
-        self.shared().lock().driven.io()
+        self.shared().lock().driver.io()
     }
 
     /// Counts the TLS failures of its connections so far, by reason.
     pub fn tls_faults(&self) -> TlsFaults {
-        self.shared().lock().driven.tls_faults()
+        self.shared().lock().driver.tls_faults()
     }
 
-    /// Calls the client under the node's lock, for what has no method here: publishers, groups, `cancel`, `memory`, `last_epoch`.
+    /// Calls the client under the node's lock, for example to use `cancel`, `memory` or
+    /// `last_epoch`.
     pub fn with<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
-        self.shared().call(|driven| driven.with(call))
+        self.shared().call(|driver| driver.with(call))
     }
 
-    /// Subscribes. The stream is there at once; stations carry it as they answer ([`Subscription::carried`]).
+    /// Subscribes without waiting. Publications are missed until a station has accepted the
+    /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
     ///
     /// # Errors
-    /// Refused with the reason and the request; nothing was changed.
+    /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription {
@@ -119,10 +119,10 @@ impl Node {
         })
     }
 
-    /// Waits until at least `stations` links are up, and answers how many are.
+    /// Waits until at least `stations` links are up and returns their number.
     ///
     /// # Errors
-    /// [`WaitError::TimedOut`] after `within`; [`WaitError::Ended`] when the node was closed.
+    /// The timeout expired or the node was closed.
     pub fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.reach(stations, within, |client| {
             let links = client.status().links;
@@ -139,7 +139,7 @@ impl Node {
     ) -> Result<usize, WaitError> {
         let mut reached = 0;
         let found = self.shared().wait(&self.shared().changed, within, |state| {
-            let Some(now) = count(state.driven.machine()).filter(|_| !state.ended) else {
+            let Some(now) = count(state.driver.machine()).filter(|_| !state.ended) else {
                 return Some(Err(WaitError::Ended));
             };
             reached = now;
@@ -148,11 +148,11 @@ impl Node {
         found.unwrap_or(Err(WaitError::TimedOut { reached, wanted }))
     }
 
-    /// Publishes and waits for the outcome. While the publish windows are full, or the keys of its group were asked for and are not
-    /// there, it waits, for 30 s at most; it does not wait for a station ([`Node::connected`] does).
+    /// Publishes and waits for the outcome. It first waits up to 30 s for room in the publish
+    /// windows and for group keys. It does not wait for a link: see [`Node::connected`].
     ///
     /// # Errors
-    /// Refused with the reason and the publication; nothing was published and no number was used.
+    /// Returns the publication with the reason for its refusal. No sequence number was used.
     pub fn publish(&self, request: Publish) -> Result<Outcome, Refused<Publish>> {
         let start = Instant::now();
         let mut refused = match self.try_publish(request) {
@@ -160,17 +160,17 @@ impl Node {
             Err(refused) => refused,
         };
         while let Refusal::WouldBlock | Refusal::GroupPending { .. } = refused.reason {
-            let left = patience::PUBLISH.saturating_sub(start.elapsed());
+            let left = timeouts::PUBLISH.saturating_sub(start.elapsed());
             if left.is_zero() {
                 break;
             }
-            // Any turn may have made room.
+            // Any iteration of the event loop may have made room.
             let mut turns = 0;
             self.shared().wait(&self.shared().changed, left, |state| {
                 turns += 1;
-                // The answer may have come before this began to wait.
+                // The keys may have arrived before this wait began.
                 let answered = match refused.reason {
-                    Refusal::GroupPending { group } => !keys_pending(state.driven.machine(), group),
+                    Refusal::GroupPending { group } => !keys_pending(state.driver.machine(), group),
                     _ => false,
                 };
                 (answered || turns > 1).then_some(())
@@ -183,14 +183,15 @@ impl Node {
         Err(refused)
     }
 
-    /// Publishes without waiting, unless it is the first on a topic in this run and the node has an epoch file: that is written first.
+    /// Publishes without waiting for the outcome. The first publication on a topic may block to
+    /// write the epoch file.
     ///
     /// # Errors
-    /// Refused with the reason and the publication; nothing was published and no number was used.
+    /// Returns the publication with the reason for its refusal. No sequence number was used.
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let publish = |request, kept: Option<u64>| {
             let mut state = self.shared().lock();
-            let ticket = state.driven.with(|client, now| {
+            let ticket = state.driver.with(|client, now| {
                 if let Some(upto) = kept {
                     client.epochs_kept(upto);
                 }
@@ -207,30 +208,31 @@ impl Node {
         })
     }
 
-    /// Joins a group, for `Publish::group` and `Subscribe::group`. Its keys are asked for at once, and as they change; nothing is published
-    /// in the clear under its prefix from now on.
+    /// Joins a group for use with `Publish::group` and `Subscribe::group`. The node requests its
+    /// keys now and at each rotation. It no longer publishes unsealed under the group's prefix.
     ///
     /// # Errors
-    /// Refused with the reason and the request.
+    /// Returns the request with the reason for its refusal.
     pub fn join_group(&self, group: Group) -> Result<GroupId, Refused<Group>> {
         self.with(|client, now| client.join_group(now, group))
     }
 
-    /// Leaves a group: its keys are wiped.
+    /// Leaves a group and wipes its keys.
     ///
     /// # Errors
-    /// When it was left before.
+    /// The node has already left the group.
     pub fn leave_group(&self, group: GroupId) -> Result<(), Misuse> {
         self.with(|client, now| client.leave_group(now, group))
     }
 
-    /// Says goodbye on every link, ends every stream, and waits until the sockets are closed, 2 s at most.
+    /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
+    /// their queued items, followed by `Ended`.
     pub fn close(&self) {
         self.shared().close();
     }
 }
 
-/// A publication on its way. Dropping it cancels nothing.
+/// An unsettled publication. Dropping it does not cancel the publication.
 #[derive(Debug)]
 #[must_use = "the outcome is lost with it"]
 pub struct Pending {
@@ -239,17 +241,18 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Its ticket, as the node's status names it.
+    /// The publication's ticket.
     pub fn ticket(&self) -> Ticket {
         self.ticket
     }
 
-    /// Waits for the outcome, which comes within seconds; `Unknown` when the node was closed first.
+    /// Waits for the outcome, which takes seconds at most. Returns `Unknown` if the node closes
+    /// first.
     pub fn wait(self) -> Outcome {
         self.wait_for(Duration::MAX).unwrap_or(Outcome::Unknown)
     }
 
-    /// Waits so long at most; `None` when it is not known by then.
+    /// Waits for the outcome. Returns `None` if the timeout expires.
     pub fn wait_for(&self, within: Duration) -> Option<Outcome> {
         let shared = self.node.shared();
         shared.wait(&shared.changed, within, |state| {
@@ -276,24 +279,25 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Its handle, as the node's status names it.
+    /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
         self.id
     }
 
-    /// The next item, waited for so long at most. `None` when none came, and after the stream's `Ended` notice.
+    /// Waits for the next item. Returns `None` if the timeout expires, and after the `Ended`
+    /// notice.
     pub fn next(&mut self, within: Duration) -> Option<Item> {
         let (id, taken) = (self.id, &mut self.taken);
         let shared = self.node.shared();
         let item = shared.wait(&shared.items, within, |state| {
-            let seats = &mut state.driven.seats;
-            // What ends may leave the machine something to say; a fact does not.
+            let connections = &mut state.driver.connections;
+            // Reading a notice can produce actions in the core. Reading a fact cannot.
             let quiet = |item: &Option<Item>| !matches!(item, Some(Item::Notice(_)));
-            let item = seats.take(|client| client.poll_item(id), quiet);
+            let item = connections.take(|client| client.poll_item(id), quiet);
             *taken += 1;
             if item.is_none() || *taken >= RETRY_EVERY {
                 *taken = 0;
-                seats.retry();
+                connections.retry();
             }
             match item {
                 None if state.ended => Some(None),
@@ -313,28 +317,29 @@ impl Subscription {
         self.ended
     }
 
-    /// How it stands: carriers, counts, what is queued. `None` once it has ended.
+    /// The subscription's carriers, counters and queue length. `None` once it has ended.
     pub fn status(&self) -> Option<SubscriptionStatus> {
         let state = self.node.shared().lock();
-        state.driven.machine().subscription(self.id)
+        state.driver.machine().subscription(self.id)
     }
 
-    /// What to keep so that the next run goes on behind `delivery`, the last fact this stream gave: bytes for `Subscribe::resume_from`.
+    /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
     ///
     /// # Errors
-    /// Those of `Client::commit`.
+    /// The errors of `Client::commit`.
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
         let mut state = self.node.shared().lock();
         state
-            .driven
-            .seats
+            .driver
+            .connections
             .take(|client| client.commit(self.id, delivery), |_| true)
     }
 
-    /// Waits until at least `stations` stations accepted it, and answers how many have.
+    /// Waits until at least `stations` stations have accepted the subscription and returns their
+    /// number.
     ///
     /// # Errors
-    /// [`WaitError::TimedOut`] after `within`; [`WaitError::Ended`] when it or the node has ended.
+    /// The timeout expired, or the subscription or node has ended.
     pub fn carried(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.node.reach(stations, within, |client| {
             client.subscription(self.id).map(|status| status.carriers)
@@ -346,7 +351,7 @@ impl Drop for Subscription {
     fn drop(&mut self) {
         let id = self.id;
         self.node.with(|client, now| {
-            // One that has ended by itself needs no unsubscribing.
+            // This fails harmlessly if the subscription has ended.
             client.unsubscribe(now, id).ok();
             while client.poll_item(id).is_some() {}
         });

@@ -1,7 +1,4 @@
-//! A station: a relay of the core with a listening socket and a thread of its own, or in a loop of the application's.
-//!
-//! Decides: how long closing and draining are waited for. Leaves to others: every rule of a station. Believes: the host's clock, for
-//! that. Bounded by: `StationLimits::links` connections, and the `DoorLimits`; one more is dropped at once.
+//! A station server: the core's `Station` with a listening socket.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -11,18 +8,20 @@ use mio::net::TcpListener;
 use mio::{Registry, Token};
 use tidings::{NodeId, Now, Station, StationStatus};
 use tidings_common::{
-    Answerer, DoorStatus, IoCounters, StartError, StationSettings, TurnedAway, patience,
+    ConnectionCounts, IoCounters, RejectedConnections, ResolverThread, StartError, StationSettings,
+    timeouts,
 };
 use tidings_tls::TlsFaults;
 
-use crate::driven::Driven;
+use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};
 
-impl Driven<Station> {
-    /// A station in the loop of `registry`, with its sockets under tokens from `first` on, and where it listens.
+impl PollDriver<Station> {
+    /// Creates a station that registers its sockets with `registry`, using tokens from `first`
+    /// upwards. Also returns the bound address.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left registered then.
+    /// [`StartError`].
     pub fn station(
         settings: StationSettings,
         registry: &Registry,
@@ -37,7 +36,7 @@ impl Driven<Station> {
         let listener = TcpListener::bind(address).map_err(failed)?;
         let bound = listener.local_addr().map_err(failed)?;
         let (station, clock, tls) = (parts.station, parts.clock, parts.tls);
-        let mut driven = Self::new(
+        let mut driver = Self::new(
             station,
             clock,
             parts.reporter,
@@ -46,12 +45,12 @@ impl Driven<Station> {
             Vec::new(),
             tls,
         )?;
-        driven.listen(listener, parts.doors).map_err(failed)?;
-        Ok((driven, bound))
+        driver.listen(listener, parts.doors).map_err(failed)?;
+        Ok((driver, bound))
     }
 }
 
-/// A running station. When it is dropped it says goodbye and closes by itself.
+/// A running station. Dropping it closes it in the background.
 #[derive(Debug)]
 pub struct StationServer {
     shared: Arc<Shared<Station>>,
@@ -61,18 +60,18 @@ pub struct StationServer {
 }
 
 impl StationServer {
-    /// Listens, and serves on a thread of its own until the station is closed.
+    /// Starts listening and serves connections on its own thread until it is closed.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left running then.
+    /// [`StartError`].
     pub fn start(settings: StationSettings) -> Result<Self, StartError> {
         let secure = settings.is_secure();
-        // A station asks nothing.
-        let nobody = Answerer::default();
+        // A station needs no resolver.
+        let nobody = ResolverThread::default();
         let (shared, address) = Shared::start("tidings-station", nobody, |registry| {
-            Driven::station(settings, registry, SOCKETS)
+            PollDriver::station(settings, registry, SOCKETS)
         })?;
-        let id = shared.lock().driven.machine().id();
+        let id = shared.lock().driver.machine().id();
         Ok(Self {
             shared,
             id,
@@ -81,68 +80,68 @@ impl StationServer {
         })
     }
 
-    /// Its identity.
+    /// The station's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Where it listens.
+    /// The bound socket address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    /// Its address as [`NodeSettings::station`](crate::NodeSettings::station) takes it, its identity pinned.
+    /// The address for [`crate::NodeSettings::station`], including the station's id.
     pub fn address(&self) -> String {
         let scheme = if self.secure { "tls" } else { "tcp" };
         format!("{scheme}://{}@{}", self.id, self.address)
     }
 
-    /// What it does now and has done so far.
+    /// The station's current state and counters.
     pub fn status(&self) -> StationStatus {
-        self.shared.lock().driven.machine().status()
+        self.shared.lock().driver.machine().status()
     }
 
-    /// What its sockets did so far.
+    /// Socket statistics.
     pub fn io(&self) -> IoCounters {
-        self.shared.lock().driven.io()
+        self.shared.lock().driver.io()
     }
 
-    /// Connections that came to no secure channel so far, by reason.
+    /// TLS failures so far, by reason.
     pub fn tls_faults(&self) -> TlsFaults {
-        self.shared.lock().driven.tls_faults()
+        self.shared.lock().driver.tls_faults()
     }
 
-    /// Who is inside, and how many were turned away at the doors.
-    pub fn doors(&self) -> DoorStatus {
-        self.shared.lock().driven.doors()
+    /// Counts open and rejected connections.
+    pub fn doors(&self) -> ConnectionCounts {
+        self.shared.lock().driver.doors()
     }
 
-    /// Connections that were turned away at the doors: something for a log, at most once per bound and 10 s, however often it is asked.
-    pub fn turned_away(&self) -> Option<TurnedAway> {
-        self.shared.lock().driven.turned_away()
+    /// Returns a report of rejected connections, at most once per limit every 10 s.
+    pub fn turned_away(&self) -> Option<RejectedConnections> {
+        self.shared.lock().driver.turned_away()
     }
 
-    /// Calls the station under its lock, for what has no method here: `publish`, `purge`, `memory`.
+    /// Calls the station under its lock, for example to use `publish`, `purge` or `memory`.
     pub fn with<R>(&self, call: impl FnOnce(&mut Station, Now) -> R) -> R {
-        self.shared.call(|driven| driven.with(call))
+        self.shared.call(|driver| driver.with(call))
     }
 
-    /// Goes away gently: refuses what comes with `draining`, ends each link once its readers have all there is, within 5 s, then closes.
+    /// Refuses new requests with `draining`, gives subscribers up to 5 s to catch up, and closes.
     pub fn drain(&self) {
         self.with(Station::drain);
         self.shared
-            .wait(&self.shared.changed, patience::DRAIN, |state| {
-                (state.ended || state.driven.machine().is_drained()).then_some(())
+            .wait(&self.shared.changed, timeouts::DRAIN, |state| {
+                (state.ended || state.driver.machine().is_drained()).then_some(())
             });
         self.close();
     }
 
-    /// Stops listening, says goodbye on every link, and waits until the sockets are closed, 2 s at most.
+    /// Stops listening, closes all links and waits up to 2 s for the sockets to close.
     pub fn close(&self) {
         self.shared.close();
     }
 
-    /// Drops every socket without a goodbye, as a crash would, and waits until they are closed. For tests and demonstrations.
+    /// Drops all sockets without a goodbye, to simulate a crash, and waits until they are closed.
     pub fn kill(&self) {
         self.shared.kill();
     }
@@ -150,6 +149,6 @@ impl StationServer {
 
 impl Drop for StationServer {
     fn drop(&mut self) {
-        self.shared.call(Driven::close);
+        self.shared.call(PollDriver::close);
     }
 }

@@ -1,9 +1,4 @@
-//! A socket of mio as a link's wire wants it.
-//!
-//! Decides: nothing. Leaves to others: when to read and to write (`tidings_common::Link`). Believes: no clock. Bounded by: one read or
-//! one write per call.
-//!
-//! Readiness is edge-triggered: it is remembered here until the socket says that it would block.
+//! Adapts a mio socket to the shared transport.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::Shutdown;
@@ -12,17 +7,17 @@ use mio::event::Event;
 use mio::net::TcpStream;
 use tidings_common::Socket;
 
-/// A socket and whether it is connected, readable and writable, as far as is known.
+/// A socket that remembers edge-triggered readiness until a call returns `WouldBlock`.
 #[derive(Debug)]
-pub(crate) struct Edged {
+pub(crate) struct EdgeTriggered {
     stream: TcpStream,
     connected: bool,
     readable: bool,
     writable: bool,
 }
 
-impl Edged {
-    /// One that was accepted, or one that is still to be connected.
+impl EdgeTriggered {
+    /// Wraps an accepted or a connecting stream.
     pub(crate) fn new(stream: TcpStream, connected: bool) -> Self {
         Self {
             stream,
@@ -38,7 +33,7 @@ impl Edged {
     }
 }
 
-impl Socket for Edged {
+impl Socket for EdgeTriggered {
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let stream = &mut self.stream;
         edge(&mut self.readable, || stream.read(into))
@@ -64,13 +59,13 @@ impl Socket for Edged {
                 Err(error) => return Err(error),
             }
         }
-        // Frames are gathered already; waiting for more in the kernel only adds delay.
+        // Frames are already batched, so Nagle's algorithm would only add delay.
         self.stream.set_nodelay(true)?;
         Ok(true)
     }
 }
 
-/// Tries where it is ready, and remembers where it is not.
+/// Runs `call` if the socket is ready, and clears readiness on `WouldBlock`.
 fn edge(ready: &mut bool, call: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
     if !*ready {
         return Err(ErrorKind::WouldBlock.into());

@@ -1,7 +1,4 @@
-//! The thread of a node or a station, and the lock it shares with their handles.
-//!
-//! Decides: who is woken when. Leaves to others: everything a turn does (`driven.rs`). Believes: the host's clock, for how long a
-//! handle waits. Bounded by: one thread; 256 events per wait; one outcome kept per publication somebody waits for.
+//! The event loop thread of a node or station, and the lock that it shares with the handles.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,55 +8,56 @@ use std::time::{Duration, Instant as Host};
 
 use mio::{Events, Poll, Registry, Token, Waker};
 use tidings::{Action, AskId, Instant, Outcome, Question, Ready, Ticket};
-use tidings_common::{Answerer, Did, Run, StartError, patience};
+use tidings_common::{ResolverThread, Run, StartError, Step, timeouts};
 
-use crate::driven::{Driven, STEPS};
+use crate::poll_driver::{PollDriver, STEPS};
 
-/// The waker's.
+/// The waker's token.
 const WAKE: Token = Token(0);
-/// The sockets' are from here on.
+/// The first socket token.
 pub(crate) const SOCKETS: Token = Token(1);
-/// Events taken from the system at once.
+/// The most events per poll.
 const EVENTS: usize = 256;
 
-/// What the lock guards.
+/// The state behind the lock.
 pub(crate) struct State<M> {
-    pub(crate) driven: Driven<M>,
-    /// Publications whose outcome somebody waits for.
+    pub(crate) driver: PollDriver<M>,
+    /// The outcome for each live `Pending`.
     pub(crate) tickets: BTreeMap<Ticket, Option<Outcome>>,
-    /// The thread waits for events, or is about to, until then.
+    /// Set while the thread is polling or about to poll, with its deadline.
     asleep: Option<Option<Instant>>,
     /// The thread has ended.
     pub(crate) ended: bool,
 }
 
-/// What a thread and its handles share.
+/// The state shared by the thread and its handles.
 pub(crate) struct Shared<M> {
     state: Mutex<State<M>>,
-    /// Taken before the state, and let go once it is held: who waits for the state comes before who had it last.
+    /// Held while acquiring `state`. This stops the last holder from overtaking a waiter.
     turnstile: Mutex<()>,
     waker: Waker,
-    answers: Answerer,
-    /// Raised when a stream has something to read.
+    answers: ResolverThread,
+    /// Notified when a subscription has items.
     pub(crate) items: Condvar,
-    /// Raised after each turn that may have changed what somebody waits for.
+    /// Notified after each iteration of the event loop.
     pub(crate) changed: Condvar,
 }
 
 impl<M: Run + Send + 'static> Shared<M> {
-    /// Starts the thread, with what `make` makes for its registry. What comes beside it is handed back.
+    /// Starts the thread with the driver that `make` creates. Also returns the second value of
+    /// `make`.
     pub(crate) fn start<T>(
         name: &str,
-        answers: Answerer,
-        make: impl FnOnce(&Registry) -> Result<(Driven<M>, T), StartError>,
+        answers: ResolverThread,
+        make: impl FnOnce(&Registry) -> Result<(PollDriver<M>, T), StartError>,
     ) -> Result<(Arc<Self>, T), StartError> {
         let io = |error: std::io::Error| StartError::Io { kind: error.kind() };
         let poll = Poll::new().map_err(io)?;
         let waker = Waker::new(poll.registry(), WAKE).map_err(io)?;
-        let (driven, beside) = make(poll.registry())?;
+        let (driver, extra) = make(poll.registry())?;
         let shared = Arc::new(Self {
             state: Mutex::new(State {
-                driven,
+                driver,
                 tickets: BTreeMap::new(),
                 asleep: None,
                 ended: false,
@@ -73,10 +71,10 @@ impl<M: Run + Send + 'static> Shared<M> {
         let run = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name(name.to_owned());
         thread.spawn(move || run.run(poll)).map_err(io)?;
-        Ok((shared, beside))
+        Ok((shared, extra))
     }
 
-    /// The state, for getters. A panic of another call left it as whole as the machine leaves itself.
+    /// Locks the state. Poisoning is ignored, because the core keeps itself consistent.
     pub(crate) fn lock(&self) -> MutexGuard<'_, State<M>> {
         let turn = self
             .turnstile
@@ -87,29 +85,29 @@ impl<M: Run + Send + 'static> Shared<M> {
         state
     }
 
-    /// A call that leaves the thread something to do.
-    pub(crate) fn call<R>(&self, call: impl FnOnce(&mut Driven<M>) -> R) -> R {
+    /// Calls the driver and wakes the thread if necessary.
+    pub(crate) fn call<R>(&self, call: impl FnOnce(&mut PollDriver<M>) -> R) -> R {
         let mut state = self.lock();
-        let result = call(&mut state.driven);
+        let result = call(&mut state.driver);
         self.wake(&mut state);
         result
     }
 
-    /// Lets the thread look, where there is something for it.
+    /// Wakes the thread if it has work or an earlier deadline.
     pub(crate) fn wake(&self, state: &mut State<M>) {
         let Some(until) = state.asleep else {
             return;
         };
-        let seats = &state.driven.seats;
-        let sooner = seats.deadline();
-        if seats.is_due() || sooner.is_some_and(|at| until.is_none_or(|until| at < until)) {
+        let connections = &state.driver.connections;
+        let sooner = connections.deadline();
+        if connections.is_due() || sooner.is_some_and(|at| until.is_none_or(|until| at < until)) {
             state.asleep = None;
-            // It cannot fail but for a bug; the thread then looks when its own time has come.
+            // If waking fails, the thread still runs at its deadline.
             self.waker.wake().ok();
         }
     }
 
-    /// Looks again whenever `signal` is raised until `look` finds something, or the time is over.
+    /// Calls `look` after each `signal` until it returns a value or the timeout expires.
     pub(crate) fn wait<R>(
         &self,
         signal: &Condvar,
@@ -130,31 +128,31 @@ impl<M: Run + Send + 'static> Shared<M> {
         }
     }
 
-    /// Says goodbye on every link, and waits until the sockets are closed.
+    /// Closes all links and waits for the sockets to close.
     pub(crate) fn close(&self) {
-        self.call(Driven::close);
+        self.call(PollDriver::close);
         self.await_end();
     }
 
     /// Drops every socket, and waits until they are closed.
     pub(crate) fn kill(&self) {
-        self.call(Driven::kill);
+        self.call(PollDriver::kill);
         self.await_end();
     }
 
     fn await_end(&self) {
-        self.wait(&self.changed, patience::CLOSE, |state| {
+        self.wait(&self.changed, timeouts::CLOSE, |state| {
             state.ended.then_some(())
         });
     }
 
-    /// Asks whoever knows, and hands the answer to the machine whenever it comes.
+    /// Passes a question to the resolver, and later its answer to the core.
     fn ask(self: &Arc<Self>, ask: AskId, question: Question) {
         let shared = Arc::downgrade(self);
         self.answers.ask(question, move |answer| {
             if let Some(shared) = shared.upgrade() {
                 shared
-                    .call(|driven| driven.with(|machine, now| machine.answered(now, ask, answer)));
+                    .call(|driver| driver.with(|machine, now| machine.answered(now, ask, answer)));
             }
         });
     }
@@ -170,40 +168,41 @@ impl<M: Run + Send + 'static> Shared<M> {
             let mut state = self.lock();
             state.asleep = None;
             for event in &events {
-                state.driven.handle_event(event);
+                state.driver.handle_event(event);
             }
         }
     }
 
-    /// Does what is due, and answers how long there may be nothing; `None` when it is over. The lock is let go after every step.
+    /// Does the ready work, releasing the lock after each step. Returns the poll timeout, or `None`
+    /// once the driver has closed.
     fn turn(self: &Arc<Self>) -> Option<Option<Duration>> {
         for _ in 0..STEPS {
             let mut state = self.lock();
-            match state.driven.step() {
-                Did::Hand(Action::Ready(Ready::Subscription(_))) => self.items.notify_all(),
-                Did::Hand(Action::Settle { ticket, outcome }) => {
+            match state.driver.step() {
+                Step::Hand(Action::Ready(Ready::Subscription(_))) => self.items.notify_all(),
+                Step::Hand(Action::Settle { ticket, outcome }) => {
                     if let Some(waiting) = state.tickets.get_mut(&ticket) {
                         *waiting = Some(outcome);
                     }
                 }
-                Did::Hand(Action::Ask { ask, question, .. }) => {
+                Step::Hand(Action::Ask { ask, question, .. }) => {
                     drop(state);
                     self.ask(ask, question);
                 }
-                Did::Hand(Action::Report(diagnostic)) => {
-                    let reporter = state.driven.reporter.clone();
+                Step::Hand(Action::Report(diagnostic)) => {
+                    let reporter = state.driver.reporter.clone();
                     drop(state);
                     reporter.report(diagnostic);
                 }
-                Did::Nothing => break,
+                Step::Nothing => break,
                 _ => {}
             }
         }
         self.changed.notify_all();
         let mut state = self.lock();
-        let timeout = state.driven.timeout();
-        state.asleep = Some(state.driven.seats.deadline());
-        (!state.driven.is_closed()).then_some(timeout)
+        let timeout = state.driver.timeout();
+        state.asleep = Some(state.driver.connections.deadline());
+        (!state.driver.is_closed()).then_some(timeout)
     }
 }
 
@@ -213,13 +212,13 @@ impl<M> fmt::Debug for Shared<M> {
     }
 }
 
-/// The thread's end, however it comes: nobody waits for it any more.
+/// Releases all waiters when the thread exits or panics.
 struct End<'a, M: Run + Send + 'static>(&'a Shared<M>);
 
 impl<M: Run + Send + 'static> Drop for End<'_, M> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        state.driven.kill();
+        state.driver.kill();
         state.ended = true;
         drop(state);
         self.0.items.notify_all();

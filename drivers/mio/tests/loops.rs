@@ -11,7 +11,9 @@ use common::{
 use mio::{Events, Poll, Token};
 use tidings::code::SealPolicy;
 use tidings::{Action, Answer, Group, Item, Misuse, Notice, Outcome, Question, Ready, Refusal};
-use tidings_mio::{Driven, Node, NodeSettings, SharedKeys, StartError, Table, WaitError};
+use tidings_mio::{
+    Node, NodeSettings, PollDriver, SharedKeys, StartError, StaticResolver, WaitError,
+};
 
 #[test]
 fn a_station_and_a_node_share_one_loop_and_one_thread() {
@@ -19,9 +21,9 @@ fn a_station_and_a_node_share_one_loop_and_one_thread() {
     let mut poll = Poll::new().unwrap();
     let registry = poll.registry();
     // The station's tokens are above those the node will ever use.
-    let (mut station, at) = Driven::station(settings(), registry, Token(1 << 20)).unwrap();
+    let (mut station, at) = PollDriver::station(settings(), registry, Token(1 << 20)).unwrap();
     let (mut node, _) =
-        Driven::node(dialling(2, &format!("tcp://{at}")), registry, Token(1)).unwrap();
+        PollDriver::node(dialling(2, &format!("tcp://{at}")), registry, Token(1)).unwrap();
     let stream = node.with(|client, now| client.subscribe(now, open("loops/one")).unwrap());
     let mut events = Events::with_capacity(64);
     let (mut published, mut heard, mut routed) = (0, 0, 0);
@@ -208,10 +210,10 @@ fn in_a_loop_of_the_applications_own_questions_are_handed_out_to_be_answered_the
     let station = station();
     let realm = tidings_suite::help::realm();
     let keys = SharedKeys::new(realm, "loops/acme", SealPolicy::Required, 60_000, &[5; 32]);
-    let table = Table::new().group(keys.unwrap());
+    let table = StaticResolver::new().group(keys.unwrap());
     let poll = Poll::new().unwrap();
     let settings = dialling(2, &station.address());
-    let (mut node, _) = Driven::node(settings, poll.registry(), Token(1)).unwrap();
+    let (mut node, _) = PollDriver::node(settings, poll.registry(), Token(1)).unwrap();
     let group = Group::new(realm, "loops/acme");
     let group = node.with(|client, now| client.join_group(now, group).unwrap());
     let mut ready = None;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tidings::crypto::SecretKey;
 use tidings::{Delivery, Item, NodeId, Notice, Outcome, Publish, RealmId, Sources, Subscribe};
 
-use tidings_common::{Answers, StationSettings};
+use tidings_common::{Resolver, StationSettings};
 
 use crate::Driver;
 
@@ -111,7 +111,7 @@ impl<'a, D: Driver> Kit<'a, D> {
         &self,
         part: u8,
         stations: &[&D::Station],
-        answers: impl Answers + 'static,
+        answers: impl Resolver + 'static,
     ) -> D::Node {
         let at = self.addresses(stations);
         let node = self.driver.start_answered_node(key(part), &at, answers);

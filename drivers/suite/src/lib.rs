@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use tidings::crypto::SecretKey;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, StationStatus, Subscribe};
-use tidings_common::{Answers, DoorStatus, IoCounters, StationSettings};
+use tidings_common::{ConnectionCounts, IoCounters, Resolver, StationSettings};
 use tidings_tls::TlsFaults;
 
 pub use cases::*;
@@ -37,7 +37,7 @@ pub struct Seen {
     /// Of its sockets.
     pub io: IoCounters,
     /// Of its doors.
-    pub doors: DoorStatus,
+    pub doors: ConnectionCounts,
     /// Of what came to no secure channel.
     pub tls_faults: TlsFaults,
 }
@@ -114,7 +114,7 @@ pub trait Driver: Sized + 'static {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Answers + 'static,
+        answers: impl Resolver + 'static,
     ) -> Result<Self::Node, Self::Error>;
 
     /// Joins a sealed group.

@@ -1,8 +1,4 @@
-//! What every secure channel of a node is made with.
-//!
-//! Decides: TLS 1.3 alone, raw keys on both sides, `tidings/1`, no resumption, no early data, no
-//! server name. Leaves to others: one channel ([`Session`]). Believes: no clock. Bounded by: two
-//! configurations per node.
+//! The rustls client and server configurations of a node.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -26,11 +22,11 @@ use crate::{ALPN, NodeKey, TlsFault};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConfigFault {
-    /// Its public half is not canonical or of small order: make a new key.
+    /// The public key is not canonical or has small order. Generate a new key.
     BadKeyForm,
-    /// It is of another profile than `ed25519`, which has no form in TLS.
+    /// The key's profile is not `ed25519`.
     Profile,
-    /// The provider of TLS's cryptography lacks what is needed: a broken build.
+    /// The crypto provider was built without TLS 1.3.
     Provider,
 }
 
@@ -46,16 +42,16 @@ impl fmt::Display for ConfigFault {
 
 impl core::error::Error for ConfigFault {}
 
-/// A node's side of all its secure channels. Cloning is cheap.
+/// The TLS configuration of a node or station. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct Tls {
     id: NodeId,
-    dials: ClientConfig,
-    answers: Arc<ServerConfig>,
+    client: ClientConfig,
+    server: Arc<ServerConfig>,
 }
 
 impl Tls {
-    /// For the node that `key` makes its holder.
+    /// Creates a configuration that authenticates with `key`.
     ///
     /// # Errors
     /// [`ConfigFault`].
@@ -68,37 +64,37 @@ impl Tls {
             .map_err(|_| ConfigFault::BadKeyForm)?
             .node_id();
         let carried = CertificateDer::from(encode(&public));
-        let shown = Arc::new(CertifiedKey::new(vec![carried], Arc::new(key.clone())));
+        let certified = Arc::new(CertifiedKey::new(vec![carried], Arc::new(key.clone())));
         let provider = Arc::new(provider());
-        let anybody = Arc::new(Verifier { pin: None });
+        let any_peer = Arc::new(Verifier { pin: None });
 
-        let mut dials = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|_| ConfigFault::Provider)?
             .dangerous()
-            .with_custom_certificate_verifier(anybody.clone())
+            .with_custom_certificate_verifier(any_peer.clone())
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(
-                shown.clone(),
+                certified.clone(),
             )));
-        dials.alpn_protocols = vec![ALPN.to_vec()];
-        dials.resumption = Resumption::disabled();
-        dials.enable_sni = false;
-        dials.enable_early_data = false;
+        client.alpn_protocols = vec![ALPN.to_vec()];
+        client.resumption = Resumption::disabled();
+        client.enable_sni = false;
+        client.enable_early_data = false;
 
-        let mut answers = ServerConfig::builder_with_provider(provider)
+        let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|_| ConfigFault::Provider)?
-            .with_client_cert_verifier(anybody)
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(shown)));
-        answers.alpn_protocols = vec![ALPN.to_vec()];
-        answers.session_storage = Arc::new(NoServerSessionStorage {});
-        answers.send_tls13_tickets = 0;
-        answers.max_early_data_size = 0;
+            .with_client_cert_verifier(any_peer)
+            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified)));
+        server.alpn_protocols = vec![ALPN.to_vec()];
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+        server.max_early_data_size = 0;
 
         Ok(Self {
             id,
-            dials,
-            answers: Arc::new(answers),
+            client,
+            server: Arc::new(server),
         })
     }
 
@@ -107,28 +103,28 @@ impl Tls {
         self.id
     }
 
-    /// The dialling side of a new channel to `station`, and to no other.
+    /// Creates a client session that accepts only `station`.
     ///
     /// # Errors
-    /// [`TlsFault`] when the operating system gives no randomness.
+    /// The operating system's random source failed.
     pub fn dial(&self, station: NodeId) -> Result<Session, TlsFault> {
-        let mut config = self.dials.clone();
+        let mut config = self.client.clone();
         let pinned = Arc::new(Verifier { pin: Some(station) });
         config.dangerous().set_certificate_verifier(pinned);
-        // Never sent, and no name is looked at: the key is what is checked.
-        let nobody = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let connection = ClientConnection::new(Arc::new(config), nobody);
+        // rustls requires a server name. It is neither sent nor checked.
+        let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let connection = ClientConnection::new(Arc::new(config), name);
         connection
             .map(|connection| Session::new(connection.into(), self.id))
             .map_err(|error| TlsFault::of(&error))
     }
 
-    /// The answering side of a new channel, for any node that holds the key it shows.
+    /// Creates a server session that accepts any node that proves possession of its key.
     ///
     /// # Errors
-    /// [`TlsFault`] when the operating system gives no randomness.
+    /// The operating system's random source failed.
     pub fn answer(&self) -> Result<Session, TlsFault> {
-        ServerConnection::new(Arc::clone(&self.answers))
+        ServerConnection::new(Arc::clone(&self.server))
             .map(|connection| Session::new(connection.into(), self.id))
             .map_err(|error| TlsFault::of(&error))
     }

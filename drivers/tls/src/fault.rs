@@ -1,7 +1,4 @@
-//! Why a secure channel did not come about, in words.
-//!
-//! Decides: which of TLS's many reasons are told apart. Leaves to others: closing the connection.
-//! Believes: no clock. Bounded by: one `Copy` value; one counter for each.
+//! TLS failures and their counters.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,44 +7,43 @@ use rustls::{
     AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible,
 };
 
-/// Why there is no secure channel. Its text is for programs and logs, its `Display` for people.
+/// Why a TLS connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum TlsFault {
-    /// The other side's key is no canonical Ed25519 key, or one of small order: it makes a new key.
+    /// The peer's key is not a canonical Ed25519 key, or has small order. The peer needs a new key.
     BadKeyForm,
-    /// The station closed the connection before it said anything: it is full, or turns this address away. Try again later.
+    /// The station closed the connection without sending anything, as it does at a connection
+    /// limit. Retry later.
     Closed,
-    /// It took too long: check the address, try again.
+    /// The handshake timed out. Check the address and retry.
     HandshakeTimeout,
-    /// The connection ended before the channel was there: try again.
+    /// The connection ended during the handshake. Retry.
     Io,
-    /// The other side shows a certificate, or nothing, instead of a raw public key: it is no tidings
-    /// node.
+    /// The peer presented no raw public key, so it is not a tidings node.
     NoRawKey,
-    /// What came is not TLS: check whether the other side is meant to be reached by `tcp://`.
+    /// The peer does not speak TLS. Check whether its address should start with `tcp://`.
     NotTls,
-    /// The other side did not sign with the key it showed: someone stands between the two, or holds
-    /// a key that is not theirs.
+    /// The peer's signature does not match its key. The connection may be intercepted.
     ProofInvalid,
-    /// The other side breaks the rules of TLS: report it.
+    /// The peer violated the TLS protocol.
     Protocol,
-    /// The other side refused this one and does not say more: see its log.
+    /// The peer refused the connection. Its log has the reason.
     Refused,
-    /// This side's signer could not sign: look after the key's home.
+    /// The local signer failed. Check the key store.
     SignerFailed,
     /// No version or cipher in common: update the older side.
     UnsupportedVersion,
-    /// The other side speaks another protocol than `tidings/1`: check the address and the port.
+    /// The peer does not speak `tidings/1`. Check the address and the port.
     WrongAlpn,
-    /// The station is not the one that was dialled: check the address and the expected id.
+    /// The station has a different node id than its address names.
     WrongStation,
     /// A station dialled over plain TCP answered in TLS. Use `tls://NODE_ID@HOST:PORT`.
     TlsRequired,
 }
 
 impl TlsFault {
-    /// Every fault, in the order of their names.
+    /// All faults, in declaration order.
     pub const ALL: &'static [Self] = &[
         Self::BadKeyForm,
         Self::Closed,
@@ -65,7 +61,7 @@ impl TlsFault {
         Self::TlsRequired,
     ];
 
-    /// Its text. Where a [`tidings::LinkError`] says the same of the handshake above, so does this.
+    /// A stable code for programs and logs. An equivalent [`tidings::LinkError`] has the same code.
     pub const fn text(self) -> &'static str {
         match self {
             Self::BadKeyForm => "bad_key_form",
@@ -90,7 +86,7 @@ impl TlsFault {
         Self::ALL.iter().copied().find(|fault| fault.text() == text)
     }
 
-    /// What rustls's error means here.
+    /// Classifies a rustls error.
     pub(crate) fn of(error: &Error) -> Self {
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) | Error::Other(other) => {
@@ -164,24 +160,24 @@ pub struct TlsFaults {
 }
 
 impl TlsFaults {
-    /// Once more.
+    /// Records one occurrence.
     pub fn count(&mut self, fault: TlsFault) {
         if let Some(count) = self.counts.get_mut(fault as usize) {
             *count = count.saturating_add(1);
         }
     }
 
-    /// How often.
+    /// The count for one fault.
     pub fn of(&self, fault: TlsFault) -> u64 {
         self.counts.get(fault as usize).copied().unwrap_or(0)
     }
 
-    /// All of them together.
+    /// The sum of all counts.
     pub fn total(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// Those that were seen, and how often.
+    /// The faults that occurred, with their counts.
     pub fn iter(&self) -> impl Iterator<Item = (TlsFault, u64)> {
         let all = TlsFault::ALL.iter().copied().zip(self.counts);
         all.filter(|(_, count)| *count > 0)

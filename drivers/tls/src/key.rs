@@ -1,7 +1,4 @@
-//! A node's key, as the core and as TLS want to sign with it, and the carried form of a raw public key.
-//!
-//! Decides: the one form a raw key is carried in. Leaves to others: where the secret is kept
-//! ([`Signer`] is the seam). Believes: no clock. Bounded by: one signature at a time.
+//! Lets rustls sign with a node's [`Signer`], and encodes raw public keys.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,17 +9,17 @@ use tidings::crypto::{Profile, PublicKey, SignError, Signer};
 
 use crate::TlsFault;
 
-/// What stands before the 32 bytes of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410).
+/// The SubjectPublicKeyInfo prefix of an Ed25519 key (RFC 8410).
 const SPKI_HEAD: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
 
-/// A key as TLS carries it.
+/// Encodes a key as a SubjectPublicKeyInfo.
 pub(crate) fn encode(key: &[u8; 32]) -> Vec<u8> {
     [&SPKI_HEAD[..], key].concat()
 }
 
-/// Reads a carried key: Ed25519, canonical, not of small order.
+/// Decodes an Ed25519 key, which must be canonical and not of small order.
 pub(crate) fn decode(carried: &[u8]) -> Result<PublicKey, TlsFault> {
     let key = carried
         .strip_prefix(&SPKI_HEAD)
@@ -31,7 +28,7 @@ pub(crate) fn decode(carried: &[u8]) -> Result<PublicKey, TlsFault> {
     PublicKey::decode(Profile::ED25519, key).map_err(|_| TlsFault::BadKeyForm)
 }
 
-/// A node's key for both of its uses. Cloning gives the same key; the secret stays where it is.
+/// A signer shared by the core and TLS. Cloning does not copy the secret.
 #[derive(Clone)]
 pub struct NodeKey {
     signer: Arc<Mutex<dyn Signer>>,

@@ -1,13 +1,4 @@
-//! One secure channel between bytes of a socket and bytes of a link.
-//!
-//! Decides: when the channel is there and who is at its other end. Leaves to others: reading and
-//! writing. Believes: no clock. Bounded by: what is received is taken out at once; nothing is sealed
-//! while sealed bytes wait, 64 KiB at a time.
-//!
-//! A driver hands what it reads to [`receive`](Session::receive) and writes with
-//! [`write_to`](Session::write_to) while [`wants_write`](Session::wants_write). Once
-//! [`channel`](Session::channel) answers, what comes out of `receive` are the link's bytes, and
-//! [`seal`](Session::seal) takes the link's.
+//! One TLS session, without I/O.
 
 use std::io::{self, BufRead, IoSlice, Write};
 
@@ -18,30 +9,34 @@ use tidings::link::{Binding, EXPORTER_LABEL, exporter_context};
 
 use crate::{ALPN, TlsFault, key};
 
-/// Slices sealed at a time.
+/// The most slices encrypted in one call.
 const SLICES: usize = 128;
 
-/// What a transport took.
+/// The result of one write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Taken {
-    /// Bytes of the socket.
+    /// Bytes written to the socket.
     pub wire: usize,
-    /// Bytes of the link that are thereby written.
+    /// The corresponding number of plaintext bytes.
     pub link: usize,
-    /// The socket took less than it was offered.
+    /// Whether the socket accepted only part of the data.
     pub partial: bool,
 }
 
-/// One side of one channel.
+/// One side of a TLS connection.
+///
+/// Pass socket input to [`receive`](Self::receive), and call [`write_to`](Self::write_to) while
+/// [`wants_write`](Self::wants_write) is true. Once [`channel`](Self::channel) returns a binding,
+/// [`seal`](Self::seal) accepts link data.
 #[derive(Debug)]
 pub struct Session {
     connection: Connection,
     id: NodeId,
     channel: Option<Binding>,
-    /// Bytes of the link that are sealed and not yet reported as written.
+    /// Plaintext bytes that are encrypted but not yet reported as written.
     sealed: usize,
-    /// The other side will send nothing more.
+    /// Whether the peer has sent `close_notify`.
     ended: bool,
 }
 
@@ -56,22 +51,22 @@ impl Session {
         }
     }
 
-    /// The channel, once this side's part of the handshake is done. A dialler has it before the
-    /// station has judged its key.
+    /// The channel binding, once this side has finished the handshake. A client finishes before the
+    /// station has checked the client's key.
     pub fn channel(&self) -> Option<Binding> {
         self.channel
     }
 
-    /// Whether the other side has said that it sends nothing more.
+    /// Whether the peer has sent `close_notify`.
     pub fn has_ended(&self) -> bool {
         self.ended
     }
 
-    /// Takes bytes of the socket, all of them, and appends what they bring for the link to `into`.
+    /// Processes all of `bytes` and appends the plaintext to `into`.
     ///
     /// # Errors
-    /// What ends the channel. What came before it is in `into`; an alert for the other side may wait
-    /// to be written.
+    /// The session failed. Earlier plaintext is in `into`, and an alert may be waiting to be
+    /// written.
     pub fn receive(&mut self, mut bytes: &[u8], into: &mut BytesMut) -> Result<(), TlsFault> {
         while !bytes.is_empty() && !self.ended {
             // The buffers below are emptied each time, so there is room.
@@ -92,7 +87,7 @@ impl Session {
 
     fn take(&mut self, into: &mut BytesMut) {
         let mut reader = self.connection.reader();
-        // An error says that there is nothing now, or nothing more; `receive` knows which.
+        // An error means that no plaintext is available. `receive` detects the end of the stream.
         while let Ok(plain) = reader.fill_buf() {
             let count = plain.len();
             if count == 0 {
@@ -124,13 +119,13 @@ impl Session {
         Ok(Binding::Proved { exporter, peer })
     }
 
-    /// Whether bytes wait for the socket.
+    /// Whether records are waiting to be written.
     pub fn wants_write(&self) -> bool {
         self.connection.wants_write()
     }
 
-    /// Seals bytes of the link, from the first on, and answers how many it took: none while sealed
-    /// ones still wait.
+    /// Encrypts a prefix of `chunks` and returns its length. Returns 0 while earlier records are
+    /// waiting.
     pub fn seal(&mut self, chunks: &[&[u8]]) -> usize {
         if self.wants_write() {
             return 0;
@@ -142,21 +137,21 @@ impl Session {
             count += 1;
         }
         let slices = slices.get(..count).unwrap_or_default();
-        // It cannot fail: the buffer it goes to is in memory and takes what it has room for.
+        // This writes to memory and cannot fail.
         let taken = self.connection.writer().write_vectored(slices);
         self.sealed = taken.unwrap_or(0);
         self.sealed
     }
 
-    /// Writes sealed bytes, once.
+    /// Writes pending records once.
     ///
     /// # Errors
-    /// Those of the socket; nothing was taken then.
+    /// The socket's errors. Nothing was written.
     pub fn write_to(&mut self, socket: &mut dyn Write) -> io::Result<Taken> {
         let mut counted = Counted { socket, offered: 0 };
         let wire = self.connection.write_tls(&mut counted)?;
         let offered = counted.offered;
-        // A part of the sealed bytes stands for the same part of what they hold.
+        // A partial write counts as the same fraction of the plaintext.
         let link = match offered.saturating_sub(wire) {
             0 => self.sealed,
             _ => (self.sealed as u64 * wire as u64 / offered as u64) as usize,
@@ -169,13 +164,13 @@ impl Session {
         })
     }
 
-    /// Says that this side sends nothing more.
+    /// Queues `close_notify`.
     pub fn close(&mut self) {
         self.connection.send_close_notify();
     }
 }
 
-/// A socket, and how much it was offered.
+/// Records how many bytes were offered to a socket.
 struct Counted<'a> {
     socket: &'a mut dyn Write,
     offered: usize,

@@ -1,8 +1,4 @@
-//! Whose raw key may be at the other end.
-//!
-//! Decides: that a key is well formed, is the pinned one where one is pinned, and signed this
-//! handshake. Leaves to others: what a node may do (the core). Believes: no clock. Bounded by: one
-//! key and one signature per handshake.
+//! Checks that the peer's key is well formed, matches the pin and signed the handshake.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -12,10 +8,10 @@ use tidings::NodeId;
 
 use crate::{TlsFault, key};
 
-/// Judges the raw key of the other side, in either role.
+/// Verifies the peer's raw public key, as client or server.
 #[derive(Clone, Debug)]
 pub(crate) struct Verifier {
-    /// The one node that may be there; anybody with a key when `None`.
+    /// The expected peer. `None` accepts any valid key.
     pub(crate) pin: Option<NodeId>,
 }
 
@@ -31,7 +27,7 @@ impl Verifier {
         }
     }
 
-    /// As strict as every other signature of tidings.
+    /// Verifies a handshake signature with the core's strict rules.
     fn signed(
         message: &[u8],
         carried: &CertificateDer<'_>,

@@ -1,6 +1,7 @@
-//! What an idle link costs a station: memory of a process that serves so many links made by another process.
+//! Measures a station's memory per idle link. A child process opens the links.
 //!
-//! `cargo run --release -p tidings-tokio --example idle_links -- 10000`. Linux only; the limit of open files must be above the number.
+//! Run `cargo run --release -p tidings-tokio --example idle_links -- 10000` on Linux. The open file
+//! limit must exceed the number of links.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -117,7 +118,7 @@ fn clients(address: &str, links: u64) -> Result<(), Error> {
     Ok(())
 }
 
-/// Answers every probe that is here.
+/// Answers all probes received so far.
 fn answer(streams: &mut [TcpStream]) -> Result<u64, Error> {
     let mut answered = 0;
     for stream in streams {

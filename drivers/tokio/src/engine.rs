@@ -1,12 +1,7 @@
-//! One machine behind one mutex, with its links and its timer.
+//! A client or station behind a mutex, with its links and its timer.
 //!
-//! Decides: who is woken after a call. Leaves to others: what a node or a station adds ([`Host`]),
-//! the sockets (`link.rs`). Believes: its [`Clock`]. Bounded by: one task per link, as many links
-//! as the machine takes; one task for the timer; no queue at all.
-//!
-//! Every call locks, calls the machine, hands its actions out, reads the deadline again and
-//! unlocks. The lock is never held across an await, and wakers of applications are called after it
-//! is gone.
+//! Each call locks the core, dispatches the resulting actions and updates the timer. The lock is
+//! never held across an await or while application code runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,33 +12,31 @@ use tidings::code::CloseReason;
 use tidings::diagnostic::Diagnostic;
 use tidings::pump::Machine;
 use tidings::{Action, Instant, LinkEvent, LinkId, Misuse, Now, Outcome, Ready, StationRef, Turn};
-use tidings_common::{Clock, IoCounters, Reporter, patience};
+use tidings_common::{Clock, IoCounters, Reporter, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant as TokioInstant;
 
 use crate::link;
-use crate::wire::Connected;
+use crate::transport::Connected;
 
-/// A deadline that was missed by so much was missed because the process was stopped.
+/// A deadline missed by this much indicates that the process was suspended.
 const STALLED: Duration = Duration::from_secs(1);
 
-/// What is done once the lock is gone: it runs code that is not the driver's.
+/// Work that runs application code and must wait until the lock is released.
 #[derive(Debug, Default)]
-pub(crate) struct After {
-    /// Readers and waiters to be woken.
+pub(crate) struct AfterUnlock {
     pub(crate) wakers: Vec<Waker>,
-    /// Outcomes to be handed over.
     pub(crate) settled: Vec<(oneshot::Sender<Outcome>, Outcome)>,
     reports: Vec<Diagnostic>,
 }
 
-impl After {
+impl AfterUnlock {
     fn run(self, reporter: &Reporter) {
         self.wakers.into_iter().for_each(Waker::wake);
         for (waiting, outcome) in self.settled {
-            // Whoever waited may have gone: the outcome is then nobody's.
+            // The caller may have dropped its `Pending`.
             waiting.send(outcome).ok();
         }
         for diagnostic in self.reports {
@@ -52,85 +45,83 @@ impl After {
     }
 }
 
-/// What a node or a station adds to the machine they are made of.
+/// The behaviour that differs between a node and a station.
 pub(crate) trait Host: Send + Sized + 'static {
-    /// The machine.
     type Machine: Machine + Send + 'static;
 
-    /// The machine.
     fn machine(&mut self) -> &mut Self::Machine;
 
-    /// Does what is not a link's business.
-    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut After);
+    /// Handles an action that the engine does not handle itself.
+    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut AfterUnlock);
 
-    /// The last action of a call was handed out.
-    fn acted(&mut self, _engine: &Arc<Engine<Self>>) {}
+    /// Called after the last action of a call.
+    fn after_actions(&mut self, _engine: &Arc<Engine<Self>>) {}
 
-    /// Does some of what its threads have before them, on the time of a link's task that it keeps from
-    /// reading. False when there is nothing to do.
+    /// Lets a paused link task do some of the worker threads' work. Returns `false` if there is
+    /// none.
     fn help(_engine: &Arc<Engine<Self>>) -> bool {
         false
     }
 
-    /// A link came, went or was read: there may be room where there was none.
+    /// Called when a link was read or closed, which may have made room to publish.
     fn moved(&mut self);
 
-    /// It has so much before it that no link is to be read; [`State::wake_paused`] follows.
+    /// Whether all links must stop reading until [`State::wake_paused`].
     fn is_busy(&self) -> bool {
         false
     }
 
-    /// Something of its own threads is still to be answered.
-    fn owes(&self) -> bool {
+    /// Whether the worker threads have unfinished work.
+    fn has_pending_work(&self) -> bool {
         false
     }
 
-    /// Says goodbye on every link and ends what there is to end.
-    fn close(&mut self, now: Now, after: &mut After);
+    /// Closes all links and ends all streams.
+    fn close(&mut self, now: Now, after: &mut AfterUnlock);
 }
 
-/// How sockets are used.
+/// Socket options.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tuning {
-    /// Bytes of the operating system's buffer per direction; its own choice when `None`.
+    /// The kernel buffer size per direction, in bytes. `None` keeps the system default.
     pub(crate) socket_buffers: Option<u32>,
     /// An artificial wait before each write.
     pub(crate) delay_writes: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Life {
+pub(crate) enum Lifecycle {
     Running,
     Closing,
     /// Sockets are dropped without a goodbye.
     Killed,
 }
 
-/// What the engine keeps of one link.
+/// The engine's state for one link.
 #[derive(Debug)]
 struct Entry {
     wake: Arc<Notify>,
     closing: Option<CloseReason>,
 }
 
-/// All that the mutex guards.
+/// The state behind the mutex.
 #[derive(Debug)]
 pub(crate) struct State<H> {
     pub(crate) host: H,
-    pub(crate) life: Life,
+    pub(crate) lifecycle: Lifecycle,
     pub(crate) io: IoCounters,
     links: BTreeMap<LinkId, Entry>,
     paused: BTreeSet<LinkId>,
     /// Whether a listener's socket is still open.
     pub(crate) listening: bool,
-    /// Connections that came to no secure channel, by reason.
+    /// TLS failures, by reason.
     pub(crate) tls_faults: TlsFaults,
-    /// What the timer's sleep was set for.
+    /// The deadline that the timer task is sleeping for.
     armed: Option<Instant>,
 }
 
 impl<H: Host> State<H> {
-    /// Why a link is to be closed, once it is.
+    /// The close reason, if the link should close.
     pub(crate) fn closing(&self, link: LinkId) -> Option<CloseReason> {
         self.links.get(&link)?.closing
     }
@@ -151,13 +142,13 @@ impl<H: Host> State<H> {
         }
     }
 
-    fn gone(&self) -> bool {
+    fn all_closed(&self) -> bool {
         self.links.is_empty() && !self.listening
     }
 
-    /// Hands the machine's actions out. The link that is itself in this call fills its write
-    /// afterwards and needs no waking.
-    fn dispatch(&mut self, engine: &Arc<Engine<H>>, own: Option<LinkId>, after: &mut After) {
+    /// Dispatches the core's actions. The calling link `own` gathers its output itself and is not
+    /// woken.
+    fn dispatch(&mut self, engine: &Arc<Engine<H>>, own: Option<LinkId>, after: &mut AfterUnlock) {
         while let Some(action) = self.host.machine().poll_action() {
             match action {
                 Action::Ready(Ready::Link(link)) => {
@@ -177,7 +168,7 @@ impl<H: Host> State<H> {
                 other => self.host.act(engine, other, after),
             }
         }
-        self.host.acted(engine);
+        self.host.after_actions(engine);
     }
 }
 
@@ -188,9 +179,9 @@ pub(crate) struct Engine<H> {
     pub(crate) clock: Clock,
     pub(crate) runtime: Handle,
     pub(crate) tuning: Tuning,
-    /// Raised after every call that may have changed what somebody waits for.
+    /// Notified after every call that may have changed the state.
     pub(crate) changed: Notify,
-    /// Raised once for the listener when it is to stop.
+    /// Notified once to stop the listener.
     pub(crate) stop: Notify,
     timer: Notify,
     reporter: Reporter,
@@ -208,7 +199,7 @@ impl<H: Host> Engine<H> {
         let engine = Arc::new(Self {
             state: Mutex::new(State {
                 host,
-                life: Life::Running,
+                lifecycle: Lifecycle::Running,
                 io: IoCounters::default(),
                 links: BTreeMap::new(),
                 paused: BTreeSet::new(),
@@ -224,24 +215,24 @@ impl<H: Host> Engine<H> {
             timer: Notify::new(),
             reporter,
         });
-        engine.runtime.spawn(keep_time(Arc::clone(&engine)));
+        engine.runtime.spawn(run_timer(Arc::clone(&engine)));
         engine
     }
 
-    /// The state alone: for getters. A panic of another call left it as whole as the machine leaves
-    /// itself.
+    /// Locks the state without dispatching actions. Poisoning is ignored, because the core keeps
+    /// itself consistent.
     pub(crate) fn lock(&self) -> MutexGuard<'_, State<H>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One call of the machine, with all that has to follow it.
+    /// Calls the core, dispatches its actions and notifies waiters.
     pub(crate) fn with<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>, Now) -> R) -> R {
         let result = self.call(None, |state, now, _| call(state, now));
         self.changed.notify_waiters();
         result
     }
 
-    /// The same for a link's own task, which looks after its own writes.
+    /// Like `with`, for the task of link `own`.
     pub(crate) fn with_own<R>(
         self: &Arc<Self>,
         own: LinkId,
@@ -252,12 +243,12 @@ impl<H: Host> Engine<H> {
         result
     }
 
-    /// The same for a reader that only takes what is there.
+    /// Like `with`, but does not notify waiters.
     pub(crate) fn read<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>) -> R) -> R {
         self.call(None, |state, _, _| call(state))
     }
 
-    /// Lets the timer's task look again, at the end above all.
+    /// Makes the timer task check its deadline and whether to exit.
     pub(crate) fn wake_timer(&self) {
         self.timer.notify_one();
     }
@@ -265,9 +256,9 @@ impl<H: Host> Engine<H> {
     fn call<R>(
         self: &Arc<Self>,
         own: Option<LinkId>,
-        call: impl FnOnce(&mut State<H>, Now, &mut After) -> R,
+        call: impl FnOnce(&mut State<H>, Now, &mut AfterUnlock) -> R,
     ) -> R {
-        let mut after = After::default();
+        let mut after = AfterUnlock::default();
         let mut state = self.lock();
         let now = self.clock.now();
         let result = call(&mut state, now, &mut after);
@@ -285,20 +276,20 @@ impl<H: Host> Engine<H> {
         result
     }
 
-    /// Makes a connected socket a link, with a task of its own.
+    /// Turns a connection into a link and spawns its task.
     pub(crate) fn attach(
         self: &Arc<Self>,
         connected: Connected,
         dialled: Option<StationRef>,
     ) -> Result<(), Misuse> {
         let Connected {
-            wire,
+            transport,
             binding,
             early,
         } = connected;
         let wake = Arc::new(Notify::new());
         let link = self.with(|state, now| {
-            if state.life != Life::Running {
+            if state.lifecycle != Lifecycle::Running {
                 return Err(Misuse::DeadHandle);
             }
             let up = LinkEvent::Up { dialled, binding };
@@ -310,37 +301,41 @@ impl<H: Host> Engine<H> {
             state.links.insert(link, entry);
             Ok(link)
         })?;
-        let seat = Seat {
+        let handle = LinkHandle {
             engine: Arc::clone(self),
             link,
             reason: CloseReason::Io,
         };
-        self.runtime.spawn(link::run(seat, wire, early, wake));
+        self.runtime
+            .spawn(link::run(handle, transport, early, wake));
         Ok(())
     }
 
-    /// Says goodbye and lets the tasks end by themselves. Does nothing the second time.
+    /// Starts a graceful close. Later calls do nothing.
     pub(crate) fn begin_close(self: &Arc<Self>) {
-        self.end(Life::Closing, |state, now, after| {
+        self.end(Lifecycle::Closing, |state, now, after| {
             state.host.close(now, after)
         });
     }
 
-    /// Drops every socket as it is.
+    /// Drops all sockets without a goodbye.
     pub(crate) fn begin_kill(self: &Arc<Self>) {
-        self.end(Life::Killed, |_, _, _| {});
+        self.end(Lifecycle::Killed, |_, _, _| {});
     }
 
-    fn end(self: &Arc<Self>, life: Life, call: impl FnOnce(&mut State<H>, Now, &mut After)) {
+    fn end(
+        self: &Arc<Self>,
+        lifecycle: Lifecycle,
+        call: impl FnOnce(&mut State<H>, Now, &mut AfterUnlock),
+    ) {
         self.call(None, |state, now, after| {
-            if state.life != Life::Running {
+            if state.lifecycle != Lifecycle::Running {
                 return;
             }
-            state.life = life;
+            state.lifecycle = lifecycle;
             call(state, now, after);
             for entry in state.links.values_mut() {
-                // A link that is still shaking hands has nobody to say goodbye to, but ends as
-                // well.
+                // This also closes links that are still in their handshake.
                 entry.closing.get_or_insert(CloseReason::Normal);
                 entry.wake.notify_one();
             }
@@ -352,11 +347,11 @@ impl<H: Host> Engine<H> {
 
     /// Waits until every socket is closed, 2 s at most. Cancel safe.
     pub(crate) async fn ended(&self) {
-        self.wait(patience::CLOSE, |state| state.gone().then_some(()))
+        self.wait(timeouts::CLOSE, |state| state.all_closed().then_some(()))
             .await;
     }
 
-    /// Looks again after every change until `look` finds something, or the time is over. Cancel
+    /// Calls `look` after every change until it returns a value or the timeout expires. Cancel
     /// safe.
     pub(crate) async fn wait<R>(
         &self,
@@ -366,7 +361,7 @@ impl<H: Host> Engine<H> {
         let waiting = async {
             loop {
                 let mut changed = std::pin::pin!(self.changed.notified());
-                // Registered before looking, so that no change falls between.
+                // Register first, so that no change is missed.
                 changed.as_mut().enable();
                 if let Some(found) = look(&mut self.lock()) {
                     return found;
@@ -378,16 +373,16 @@ impl<H: Host> Engine<H> {
     }
 }
 
-/// A link's place in the engine. When its task ends, in whatever way, the machine hears of it.
+/// Reports a link as down when its task ends or is cancelled.
 #[derive(Debug)]
-pub(crate) struct Seat<H: Host> {
+pub(crate) struct LinkHandle<H: Host> {
     pub(crate) engine: Arc<Engine<H>>,
     pub(crate) link: LinkId,
-    /// What the machine is told.
+    /// The reason to report.
     pub(crate) reason: CloseReason,
 }
 
-impl<H: Host> Drop for Seat<H> {
+impl<H: Host> Drop for LinkHandle<H> {
     fn drop(&mut self) {
         let (link, reason) = (self.link, self.reason);
         self.engine.with(|state, now| {
@@ -405,23 +400,22 @@ impl<H: Host> Drop for Seat<H> {
     }
 }
 
-/// The whole process was stopped, its own threads too: what they were about to answer is waited for before its time is over.
+/// After a suspend, gives the worker threads time to finish before their questions time out.
 async fn catch_up<H: Host>(engine: &Engine<H>) {
     let answered = async {
-        while engine.lock().host.owes() {
+        while engine.lock().host.has_pending_work() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    // What is not answered by then never will be.
     tokio::time::timeout(STALLED, answered).await.ok();
 }
 
-/// The timer's task: sleeps until the deadline, and until it moves earlier.
-async fn keep_time<H: Host>(engine: Arc<Engine<H>>) {
+/// The timer task. It sleeps until the core's deadline passes or moves earlier.
+async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
     loop {
         let deadline = {
             let mut state = engine.lock();
-            if state.life != Life::Running && state.gone() {
+            if state.lifecycle != Lifecycle::Running && state.all_closed() {
                 return;
             }
             state.armed = state.host.machine().poll_timeout();
@@ -444,9 +438,9 @@ async fn keep_time<H: Host>(engine: Arc<Engine<H>>) {
         }
         tokio::select! {
             () = engine.timer.notified() => {}
-            () = tokio::time::sleep_until(TokioInstant::now() + wait.min(patience::LOOK)) => {
-                if wait > patience::LOOK {
-                    // Nothing is due; the machine compares the clocks.
+            () = tokio::time::sleep_until(TokioInstant::now() + wait.min(timeouts::LOOK)) => {
+                if wait > timeouts::LOOK {
+                    // Nothing is due, but the core compares its clocks to detect a suspend.
                     let _nothing = engine.with(|state, now| state.host.machine().handle_timeout(now));
                 }
             }

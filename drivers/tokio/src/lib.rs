@@ -1,19 +1,15 @@
-//! The tokio driver of tidings: nodes and stations over TLS 1.3, or over TCP on one host.
+//! The tokio driver of tidings: nodes and stations over TLS 1.3, or over TCP on loopback.
 //!
-//! Decides: when sockets, clocks and randomness are used. Leaves to others: every rule of tidings,
-//! which is the core's. Believes: the operating system's clocks (`tidings_common::Clock`). Bounded by: the
-//! core's limits; the driver adds no queue of its own but that of questions (`tidings_common::Answerer`).
-//!
-//! A [`Node`] or a [`StationServer`] is one machine of the core behind one mutex that is held for
-//! one call at a time, a task per link and one for the timer; a node has a few threads beside, which
-//! check signatures ([`NodeBuilder::verify_threads`]), and one while [`Answers`] are asked.
-//! Subscriptions read straight from the core, so that its bound, its `Lagged` and their place in the
-//! stream hold.
+//! A [`Node`] or [`StationServer`] keeps the core's state machine behind a mutex, with one task per
+//! link and one timer task. A node also uses threads to verify signatures
+//! ([`NodeBuilder::verify_threads`]) and to call its [`Resolver`]. Subscriptions read directly from
+//! the core's bounded queues. Diagnostics are logged with `tracing` under the target `tidings`.
 //!
 //! ```
 #![doc = include_str!("../examples/hello.rs")]
 //! ```
 
+mod deprecated;
 mod engine;
 mod groups;
 mod link;
@@ -22,17 +18,19 @@ mod publish;
 mod publisher;
 mod server;
 mod subscription;
+mod transport;
 mod verify;
-mod wire;
 
+pub use deprecated::*;
 pub use node::{Node, NodeBuilder};
-pub use publish::{PUBLISH_PATIENCE, Pending};
+pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
 pub use server::{StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings_common::{
-    AddressError, Answers, Crowd, DoorLimits, DoorStatus, EpochFile, EpochFileError, IoCounters,
-    Nobody, Reply, SharedKeys, SharedKeysFault, StartError, StateFileError, StationAddress,
-    StationSettings, Table, TurnedAway, WaitError, generate_key,
+    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, IoCounters,
+    LimitReached, NoResolver, RejectedConnections, Reply, Resolver, SharedKeys, SharedKeysFault,
+    StartError, StateFileError, StaticResolver, StationAddress, StationSettings, WaitError,
+    generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -1,73 +1,70 @@
-//! One link's task: a socket on one side, the engine on the other.
-//!
-//! Decides: when to wait, and for what. Leaves to others: when a link reads, writes and is over (`tidings_common::Link`). Believes: the
-//! engine's clock, and tokio's timer for an artificial delay. Bounded by: one read and one write between two looks at the machine.
+//! The task that drives one link.
 
 use std::future::pending;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use tidings::Now;
-use tidings_common::{IoCounters, Link, Wire};
+use tidings_common::{IoCounters, LinkTask, Transport};
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::engine::{Host, Life, Seat};
-use crate::wire::Stream;
+use crate::engine::{Host, Lifecycle, LinkHandle};
+use crate::transport::Stream;
 
 struct Task<H: Host> {
-    /// Closed before the seat is given up: whoever waits for that finds the socket gone.
-    wire: Wire<Stream>,
-    seat: Seat<H>,
-    link: Link,
+    /// Declared first, so that the socket closes before the link is reported as down.
+    transport: Transport<Stream>,
+    handle: LinkHandle<H>,
+    link: LinkTask,
     /// When an artificially delayed write may go.
     write_at: Option<Instant>,
-    /// What the socket did since the last look.
+    /// Socket statistics not yet added to the engine's.
     counters: IoCounters,
 }
 
-/// Runs a link until its end. `early` is what came before it was one.
+/// Runs a link until it ends. `early` holds data already received.
 pub(crate) async fn run<H: Host>(
-    seat: Seat<H>,
-    wire: Wire<Stream>,
+    handle: LinkHandle<H>,
+    transport: Transport<Stream>,
     early: BytesMut,
     wake: Arc<Notify>,
 ) {
-    let link = Link::new(seat.link, early);
+    let link = LinkTask::new(handle.link, early);
     let mut task = Task {
-        wire,
-        seat,
+        transport,
+        handle,
         link,
         write_at: None,
         counters: IoCounters::default(),
     };
     loop {
-        let (life, now) = task.look();
-        if life == Life::Killed || task.link.is_over(&mut task.wire, now) {
+        let (lifecycle, now) = task.look();
+        if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
             break;
         }
-        let moved = task.link.read(&mut task.wire, &mut task.counters) | task.write(now);
+        let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
         if moved {
             tokio::task::consume_budget().await;
-        } else if task.link.is_held() && H::help(&task.seat.engine) {
-            // Whoever reads the answers has its turn.
+        } else if task.link.is_held() && H::help(&task.handle.engine) {
+            // Let subscribers read the verified facts.
             tokio::task::yield_now().await;
         } else if !task.wait(&wake).await {
             break;
         }
     }
-    task.seat.reason = task.link.reason();
+    task.handle.reason = task.link.reason();
     if let Some(fault) = task.link.fault() {
-        task.seat.engine.lock().tls_faults.count(fault);
+        task.handle.engine.lock().tls_faults.count(fault);
     }
 }
 
 impl<H: Host> Task<H> {
-    /// One locked turn: reports the last write, hands in the last read, gathers the next write.
-    fn look(&mut self) -> (Life, Now) {
-        let engine = Arc::clone(&self.seat.engine);
-        let id = self.seat.link;
+    /// Under the lock: reports the last write, passes the last read and gathers the next write.
+    fn look(&mut self) -> (Lifecycle, Now) {
+        let engine = Arc::clone(&self.handle.engine);
+        let id = self.handle.link;
         let looked = engine.with_own(id, |state, now| {
             state.io.add(std::mem::take(&mut self.counters));
             if let Some(reason) = state.closing(id) {
@@ -78,31 +75,34 @@ impl<H: Host> Task<H> {
                 state.host.moved();
             }
             state.set_paused(id, self.link.is_paused());
-            (state.life, now)
+            (state.lifecycle, now)
         });
-        self.seat.reason = self.link.reason();
-        if self.write_at.is_none() && self.link.writes(&self.wire) {
+        self.handle.reason = self.link.reason();
+        if self.write_at.is_none() && self.link.writes(&self.transport) {
             let delay = engine.tuning.delay_writes;
             self.write_at = delay.map(|delay| Instant::now() + delay);
         }
         looked
     }
 
-    /// Writes once, where there is something and it is not delayed. True when something went.
+    /// Writes once unless the write is delayed. Returns whether it made progress.
     fn write(&mut self, now: Now) -> bool {
         if self.write_at.is_some_and(|at| Instant::now() < at) {
             return false;
         }
-        let went = self.link.write(&mut self.wire, now, &mut self.counters);
+        let went = self
+            .link
+            .write(&mut self.transport, now, &mut self.counters);
         if went {
             self.write_at = None;
         }
         went
     }
 
-    /// Waits for the socket, the engine or a deadline. False when there is no waiting any more.
+    /// Waits for the socket, the engine or a deadline. Returns `false` if the I/O driver has
+    /// failed.
     async fn wait(&mut self, wake: &Notify) -> bool {
-        let writes = self.link.writes(&self.wire);
+        let writes = self.link.writes(&self.transport);
         let delayed = self.write_at.filter(|at| writes && Instant::now() < *at);
         let interest = match (self.link.waits(), writes && delayed.is_none()) {
             (true, true) => Some(Interest::READABLE | Interest::WRITABLE),
@@ -110,11 +110,11 @@ impl<H: Host> Task<H> {
             (false, true) => Some(Interest::WRITABLE),
             (false, false) => None,
         };
-        let clock = &self.seat.engine.clock;
+        let clock = &self.handle.engine.clock;
         let deadline = self.link.deadline();
         let deadline = deadline.map(|at| Instant::now() + clock.until(at));
         let until = [delayed, deadline].into_iter().flatten().min();
-        let socket = self.wire.socket();
+        let socket = self.transport.socket();
         let ready = async {
             match interest {
                 Some(interest) => socket.ready(interest).await,
@@ -129,7 +129,7 @@ impl<H: Host> Task<H> {
         };
         tokio::select! {
             () = wake.notified() => {
-                // Whoever woke this link may have more to send: one write then takes all of it.
+                // The waking task may queue more output, which can then share one write.
                 if !writes {
                     tokio::task::yield_now().await;
                 }

@@ -1,8 +1,4 @@
-//! A node: a client of the core with sockets.
-//!
-//! Decides: how a station is dialled. Leaves to others: when (the core's backoff). Believes:
-//! tokio's timer, for a connection attempt. Bounded by: one attempt per configured station at a
-//! time; one waker per subscription; one sender per ticket; the questions of `verify.rs`.
+//! A node: the core's `Client` on a tokio runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,7 +17,7 @@ use tidings::{
     Verification,
 };
 use tidings_common::{
-    Answerer, Answers, NodeSettings, Run, StationAddress, dial_failure, patience,
+    NodeSettings, Resolver, ResolverThread, Run, StationAddress, dial_failure, timeouts,
 };
 use tidings_tls::{Tls, TlsFault, TlsFaults};
 use tokio::net::{TcpSocket, TcpStream};
@@ -29,34 +25,31 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use crate::engine::{After, Engine, Host, Life, Tuning};
+use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
+use crate::transport::{self, Connected};
 use crate::verify::{self, Pool};
-use crate::wire::{self, Connected};
 use crate::{AddressError, EpochFile, IoCounters, StartError, Subscription, WaitError};
 
-/// What a node adds to its client.
+/// The client and the driver's state for it.
 #[derive(Debug)]
 pub(crate) struct NodeHost {
     pub(crate) client: Client,
-    /// Who reads each stream, while it waits.
+    /// The wakers of waiting subscribers.
     pub(crate) readers: BTreeMap<SubscriptionId, Waker>,
-    /// Who waits for each outcome.
+    /// The destination of each outstanding outcome.
     pub(crate) tickets: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
-    /// A publication was refused for want of room, and nothing has happened since that may have
-    /// made some.
+    /// Whether a publication got `WouldBlock` and nothing since may have made room.
     pub(crate) blocked: bool,
-    /// Groups under which a publication was refused because their keys were not there yet.
+    /// Groups for which a publication got `GroupPending`.
     pub(crate) pending: BTreeSet<GroupId>,
-    /// Who answers what the core does not know.
-    answers: Answerer,
-    /// Who checks signatures, where the core does not.
+    answers: ResolverThread,
+    /// Verification threads. `None` if the core verifies signatures itself.
     pool: Option<Pool>,
     targets: Vec<StationAddress>,
-    /// Where one of them is reached with it.
     tls: Option<Tls>,
     dials: BTreeMap<StationRef, AbortHandle>,
     closed: bool,
-    /// Threads that are ending, until somebody waits for them.
+    /// Verification threads that are exiting and have not been joined.
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -69,12 +62,11 @@ impl NodeHost {
             .count()
     }
 
-    /// Who checks signatures, where the core does not.
     pub(crate) fn pool(&self) -> Option<&Pool> {
         self.pool.as_ref()
     }
 
-    /// A signature of so many bytes was checked. True when links may be read again.
+    /// Records a finished check of `bytes` bytes. Returns whether links may resume reading.
     pub(crate) fn verified(&mut self, bytes: usize) -> bool {
         self.pool.as_mut().is_some_and(|pool| pool.answered(bytes))
     }
@@ -87,7 +79,7 @@ impl Host for NodeHost {
         &mut self.client
     }
 
-    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut After) {
+    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut AfterUnlock) {
         match action {
             Action::Ready(Ready::Subscription(subscription)) => {
                 after.wakers.extend(self.readers.remove(&subscription));
@@ -124,9 +116,9 @@ impl Host for NodeHost {
         }
     }
 
-    fn acted(&mut self, engine: &Arc<Engine<Self>>) {
+    fn after_actions(&mut self, engine: &Arc<Engine<Self>>) {
         if let Some(pool) = &mut self.pool {
-            pool.hand_over(engine);
+            pool.submit(engine);
         }
     }
 
@@ -142,11 +134,11 @@ impl Host for NodeHost {
         self.pool.as_ref().is_some_and(Pool::is_busy)
     }
 
-    fn owes(&self) -> bool {
+    fn has_pending_work(&self) -> bool {
         self.pool.as_ref().is_some_and(Pool::is_open)
     }
 
-    fn close(&mut self, now: Now, after: &mut After) {
+    fn close(&mut self, now: Now, after: &mut AfterUnlock) {
         self.closed = true;
         self.client.close(now);
         std::mem::take(&mut self.dials)
@@ -214,13 +206,13 @@ async fn reach(
     target: &StationAddress,
     tls: Option<&Tls>,
 ) -> Result<Connected, &'static str> {
-    let connecting = tokio::time::timeout(patience::CONNECT, connect(socket, engine.tuning));
+    let connecting = tokio::time::timeout(timeouts::CONNECT, connect(socket, engine.tuning));
     let stream = match connecting.await {
         Ok(connected) => connected.map_err(|error| dial_failure(&error))?,
         Err(_) => return Err("connect_timeout"),
     };
     let session = target.session(tls).map_err(TlsFault::text)?;
-    let opened = wire::open(stream, session, None, &engine.clock);
+    let opened = transport::open(stream, session, None, &engine.clock);
     opened.await.map_err(|(failure, fault)| {
         if let Some(fault) = fault {
             engine.lock().tls_faults.count(fault);
@@ -242,7 +234,7 @@ async fn connect(target: SocketAddr, tuning: Tuning) -> std::io::Result<TcpStrea
     socket.connect(target).await
 }
 
-/// What a node is made with. Made by [`Node::builder`].
+/// Configures a node. Created by [`Node::builder`].
 #[derive(Debug)]
 #[must_use = "nothing runs before `start`"]
 pub struct NodeBuilder {
@@ -262,67 +254,64 @@ impl NodeBuilder {
         }
     }
 
-    /// A station to connect to: `tls://NODE_ID@HOST:PORT`, which is that station and no other; on
-    /// this host also `tcp://HOST:PORT` or `tcp://NODE_ID@HOST:PORT`, which is not encrypted. May be
-    /// called again for more stations, up to `ClientLimits::links`. A host's name is looked up at
-    /// each dial, and its addresses are tried in turn; for `tcp://` it is also looked up now, which
-    /// blocks.
+    /// Adds a station, up to `ClientLimits::links`. See [`StationAddress`](crate::StationAddress)
+    /// for the syntax.
+    ///
+    /// Host names are resolved on every connection attempt. For `tcp://`, this call also resolves
+    /// the name, which blocks.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead. Plain TCP is for loopback
-    /// alone. A station is named once: two links to it would pass for two stations.
+    /// The address is malformed, uses plain TCP beyond loopback, or repeats a station.
     pub fn station(mut self, address: &str) -> Result<Self, AddressError> {
         self.settings = self.settings.station(address)?;
         Ok(self)
     }
 
-    /// Changes the core's settings, all but its stations, its bounds and its epochs.
+    /// Changes the core's settings, except for stations, limits and epochs.
     pub fn configure(mut self, change: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         self.settings = self.settings.configure(change);
         self
     }
 
-    /// To how many stations each publication is handed. Default 2, 1 to 16.
+    /// Sets how many stations each publication is sent to. Default 2, 1 to 16.
     pub fn replication_factor(self, links: usize) -> Self {
         self.configure(|config| config.replication_factor(links))
     }
 
-    /// The bounds. Default: `ClientLimits::default()`.
+    /// Sets the limits. Default: `ClientLimits::default()`.
     pub fn limits(mut self, limits: ClientLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// How long a missing number is waited for. Default 250 ms, 1 ms to 1 min.
+    /// Sets how long to wait for a missing sequence number. Default 250 ms, 1 ms to 1 min.
     pub fn order_timeout(self, timeout: Duration) -> Self {
         self.configure(|config| config.order_timeout(timeout))
     }
 
-    /// The file beside the key that remembers under which epochs it has published, made with
-    /// [`EpochFile::create`] when the key is. Nothing is published under an epoch before it is
-    /// written there, by the call that publishes first on a topic, so that the next run goes on
-    /// above it however this one ends and however the clock is set. Default: none.
+    /// Sets the key's epoch file, made with [`EpochFile::create`]. Each epoch is stored there
+    /// before its first use, so epochs increase even after a crash or a clock change. Default:
+    /// none.
     pub fn epoch_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.settings = self.settings.epoch_file(path);
         self
     }
 
-    /// The greatest epoch this key has published under, as [`Node::last_epoch`] gave it in an
-    /// earlier run, where the application keeps it in its own way. Default 0.
+    /// Sets the value of [`Node::last_epoch`] from the previous run, for applications that store it
+    /// themselves. Default 0.
     pub fn last_epoch(self, epoch: u64) -> Self {
         self.configure(|config| config.last_epoch(epoch))
     }
 
-    /// Who answers what the node asks: the keys of its groups, and whether publishers that have to
-    /// be looked up may speak. It is asked on a thread of its own, so that it may take its time.
-    /// Default: [`Nobody`](crate::Nobody), so that nothing sealed is opened.
-    pub fn answers(mut self, answers: impl Answers + 'static) -> Self {
+    /// Sets the resolver for group keys and publisher lookups. It runs on its own thread and may
+    /// block. Default: [`NoResolver`](crate::NoResolver).
+    pub fn answers(mut self, answers: impl Resolver + 'static) -> Self {
         self.settings = self.settings.answers(answers);
         self
     }
 
-    /// How often the other side of each link is asked whether it is there, and how long its answer is
-    /// waited for. Default 30 s, 1 s to 1 h.
+    /// Sets the keepalive interval, which is also the timeout of each probe. Default 30 s, 1 s to 1
+    /// h.
     pub fn probe_every(self, every: Duration) -> Self {
         self.configure(|config| config.probe_every(every))
     }
@@ -332,12 +321,11 @@ impl NodeBuilder {
         self.configure(|config| config.max_frame(bytes))
     }
 
-    /// Threads that check arriving signatures, started when they are first needed, so that the
-    /// rest of the work goes on beside them; while they have so much before them that no link is
-    /// read, one link's task helps. With 0 each is checked in the call that brought it.
-    /// Default: one less than there are cores, at most 4; 0 where
-    /// `ClientLimits::pending_verifications` is below 512 or `held_bytes` below 1 MiB, which leave
-    /// no room for it.
+    /// Sets the number of threads that verify signatures. They start on demand, and one link task
+    /// helps when they fall behind. With 0, link tasks verify inline.
+    ///
+    /// Default: the number of cores minus one, at most 4. No threads are used if
+    /// `ClientLimits::pending_verifications` is below 512 or `held_bytes` is below 1 MiB.
     pub fn verify_threads(mut self, threads: usize) -> Self {
         self.verify_threads = Some(threads);
         self
@@ -351,21 +339,21 @@ impl NodeBuilder {
         self
     }
 
-    /// Bytes of the operating system's socket buffer per direction. Default: its own choice.
+    /// Sets the kernel's socket buffer size per direction, in bytes. Default: the system's.
     pub fn socket_buffers(mut self, bytes: u32) -> Self {
         self.tuning.socket_buffers = Some(bytes);
         self
     }
 
-    /// Starts the node on the runtime this is called from. It dials its stations at once and goes
-    /// on doing so until it is closed.
+    /// Starts the node on the current runtime. It connects in the background and reconnects until
+    /// it is closed.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left running then.
+    /// [`StartError`].
     pub fn start(self) -> Result<Node, StartError> {
         let runtime = Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         let threads = self.verify_threads.unwrap_or_else(verify::default_threads);
-        let asked = threads > 0 && verify::suits(&self.limits);
+        let asked = threads > 0 && verify::fits_limits(&self.limits);
         let pool = asked.then(|| Pool::new(threads, &self.limits));
         let verification = match asked {
             true => Verification::Asked,
@@ -392,26 +380,26 @@ impl NodeBuilder {
             threads: Vec::new(),
         };
         let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
-        // The first `Dial`s wait to be handed out.
+        // Dispatch the initial `Dial` actions.
         engine.with(|_, _| ());
         Ok(Node {
             shared: Arc::new(Shared {
                 engine,
                 id,
                 epochs: parts.epochs,
-                turn: tokio::sync::Mutex::new(()),
+                publish_queue: tokio::sync::Mutex::new(()),
             }),
         })
     }
 }
 
-/// What all handles of a node share. Its drop is the node's end.
+/// The state shared by a node's handles. Dropping it closes the node.
 struct Shared {
     engine: Arc<Engine<NodeHost>>,
     id: NodeId,
     epochs: Option<EpochFile>,
     /// Publications that wait for room, first come first served.
-    turn: tokio::sync::Mutex<()>,
+    publish_queue: tokio::sync::Mutex<()>,
 }
 
 impl Drop for Shared {
@@ -420,11 +408,11 @@ impl Drop for Shared {
     }
 }
 
-/// A running node. Cloning gives another handle of the same node.
+/// A handle to a running node. Clones refer to the same node.
 ///
-/// Subscriptions and pending publications are handles as well. When the last one is dropped the
-/// node says goodbye and closes by itself, as far as the runtime still runs; [`Node::close`] waits
-/// for it.
+/// Subscriptions and pending publications also keep the node alive. Dropping the last handle closes
+/// it in the background, provided that the runtime keeps running. Use [`Node::close`] to wait for
+/// that.
 #[derive(Clone)]
 pub struct Node {
     shared: Arc<Shared>,
@@ -436,32 +424,32 @@ impl Node {
         NodeBuilder::new(key)
     }
 
-    /// A node whose key is kept elsewhere.
+    /// A node that uses an external signer.
     pub fn builder_with_signer(signer: impl Signer + 'static) -> NodeBuilder {
         NodeBuilder::new(signer)
     }
 
-    /// Its identity.
+    /// The node's id.
     pub fn id(&self) -> NodeId {
         self.shared.id
     }
 
-    /// The greatest epoch it has published under: keep it beside the key for the next run.
+    /// The greatest epoch used so far. Store it with the key for the next run.
     pub fn last_epoch(&self) -> u64 {
         self.engine().lock().host.client.last_epoch()
     }
 
-    /// What it does now and has done so far.
+    /// The node's current state and counters.
     pub fn status(&self) -> ClientStatus {
         self.engine().lock().host.client.status()
     }
 
-    /// What it keeps, table by table.
+    /// Memory use by table.
     pub fn memory(&self) -> MemoryReport {
         self.engine().lock().host.client.memory()
     }
 
-    /// What its sockets did so far.
+    /// Socket statistics.
     pub fn io(&self) -> IoCounters {
         self.engine().lock().io
     }
@@ -471,11 +459,11 @@ impl Node {
         self.engine().lock().tls_faults
     }
 
-    /// Subscribes. The stream is there at once; stations carry it as they answer
-    /// ([`Subscription::carried`]).
+    /// Subscribes without waiting. Publications are missed until a station has accepted the
+    /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
     ///
     /// # Errors
-    /// Refused with the reason and the request; nothing was changed.
+    /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         let id = self
             .engine()
@@ -483,14 +471,14 @@ impl Node {
         Ok(Subscription::new(self.clone(), id))
     }
 
-    /// Waits until at least `stations` links are up, and answers how many are. Cancel safe.
+    /// Waits until at least `stations` links are up and returns their number. Cancel safe.
     ///
     /// # Errors
-    /// [`WaitError::TimedOut`] after `within`; [`WaitError::Ended`] when the node was closed.
+    /// The timeout expired or the node was closed.
     pub async fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         let engine = self.engine();
         let found = engine.wait(within, |state| {
-            if state.life != Life::Running {
+            if state.lifecycle != Lifecycle::Running {
                 return Some(Err(WaitError::Ended));
             }
             let up = state.host.connected();
@@ -508,18 +496,18 @@ impl Node {
         }
     }
 
-    /// Says goodbye on every link, ends every stream, and waits until the sockets are closed, 2 s
-    /// at most. Calling it again, or cancelling it, is harmless: the node closes all the same.
+    /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
+    /// their queued items, followed by `Ended`. The call may be repeated or cancelled.
     pub async fn close(&self) {
         self.engine().begin_close();
         self.engine().ended().await;
         let threads = {
             let host = &mut self.engine().lock().host;
-            // What is not settled now never will be: its waiters read `Unknown`.
+            // Publications that are still unsettled resolve to `Unknown`.
             host.tickets.clear();
             std::mem::take(&mut host.threads)
         };
-        // Each is at its last share.
+        // Each thread has at most one batch left.
         for thread in threads {
             thread.join().ok();
         }
@@ -533,8 +521,8 @@ impl Node {
         self.shared.epochs.as_ref()
     }
 
-    pub(crate) fn turn(&self) -> &tokio::sync::Mutex<()> {
-        &self.shared.turn
+    pub(crate) fn publish_queue(&self) -> &tokio::sync::Mutex<()> {
+        &self.shared.publish_queue
     }
 }
 

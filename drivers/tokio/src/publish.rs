@@ -1,8 +1,4 @@
-//! Publishing: at once, or waiting for room and for the outcome.
-//!
-//! Decides: how long a publication waits for room. Leaves to others: everything about it. Believes:
-//! tokio's timer. Bounded by: `ClientLimits::tickets` outcomes waited for; publications that wait
-//! for room are their callers'.
+//! Publishing, with or without waiting.
 
 use std::fmt;
 use std::future::Future;
@@ -15,41 +11,40 @@ use tidings_common::keys_pending;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::engine::Life;
+use crate::engine::Lifecycle;
 use crate::node::NodeHost;
 use crate::{EpochFile, Node};
 
-/// How long [`Node::publish`] waits for room before it gives the publication back.
-pub const PUBLISH_PATIENCE: Duration = tidings_common::patience::PUBLISH;
+/// How long [`Node::publish`] waits for room before it refuses the publication.
+pub const PUBLISH_TIMEOUT: Duration = tidings_common::timeouts::PUBLISH;
 
 impl Node {
-    /// Publishes and waits for the outcome. While the publish windows are full, or the keys of its
-    /// group were asked for and are not there, it waits its turn, [`PUBLISH_PATIENCE`] at most; it does
-    /// not wait for a station ([`Node::connected`] does).
+    /// Publishes and waits for the outcome. It first waits up to [`PUBLISH_TIMEOUT`] for room in
+    /// the publish windows and for group keys. It does not wait for a link: see
+    /// [`Node::connected`].
     ///
-    /// Not cancel safe: dropped while it waits for room, nothing was published; dropped later, the
-    /// publication goes its way and its outcome is lost. Use [`Node::try_publish`] to tell the two
-    /// apart.
+    /// Not cancel safe: a cancelled call may or may not have published. Use [`Node::try_publish`]
+    /// if that matters.
     ///
     /// # Errors
-    /// Refused with the reason and the publication; nothing was published and no number was used.
+    /// Returns the publication with the reason for its refusal. No sequence number was used.
     pub async fn publish(&self, request: Publish) -> Result<Outcome, Refused<Publish>> {
         let mut refused = match self.try_publish(request) {
             Ok(pending) => return Ok(pending.await),
             Err(refused) => refused,
         };
-        let deadline = Instant::now() + PUBLISH_PATIENCE;
-        let mut turn = None;
+        let deadline = Instant::now() + PUBLISH_TIMEOUT;
+        let mut publish_queue = None;
         loop {
             let waited = match refused.reason {
-                Refusal::WouldBlock if turn.is_none() => {
-                    let taken = timeout_at(deadline, self.turn().lock()).await;
-                    taken.map(|taken| turn = Some(taken))
+                Refusal::WouldBlock if publish_queue.is_none() => {
+                    let taken = timeout_at(deadline, self.publish_queue().lock()).await;
+                    taken.map(|taken| publish_queue = Some(taken))
                 }
                 Refusal::WouldBlock => timeout_at(deadline, self.ready_to_publish()).await,
                 Refusal::GroupPending { group } => {
-                    // Its keys are not what others wait for.
-                    turn = None;
+                    // Let other publications pass while this one waits for keys.
+                    publish_queue = None;
                     timeout_at(deadline, self.keys_answered(group)).await
                 }
                 _ => return Err(refused),
@@ -59,7 +54,7 @@ impl Node {
             }
             match self.try_publish(refused.request) {
                 Ok(pending) => {
-                    drop(turn);
+                    drop(publish_queue);
                     return Ok(pending.await);
                 }
                 Err(again) => refused = again,
@@ -67,13 +62,13 @@ impl Node {
         }
     }
 
-    /// Publishes without waiting, unless it is the first on a topic in this run and the node has an
-    /// epoch file: that is written first. What becomes of it is the [`Pending`]'s to tell.
+    /// Publishes without waiting for the outcome. The first publication on a topic may block to
+    /// write the epoch file.
     ///
     /// # Errors
-    /// Refused with the reason and the publication; nothing was published and no number was used.
-    /// After `WouldBlock` and `GroupPending`, [`Node::ready_to_publish`] says when to try again;
-    /// `EpochNotKept` says that the epoch file cannot be written.
+    /// Returns the publication with the reason for its refusal. No sequence number was used. After
+    /// `WouldBlock` or `GroupPending`, await [`Node::ready_to_publish`] and retry. `EpochNotKept`
+    /// means that the epoch file cannot be written.
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);
@@ -107,8 +102,8 @@ impl Node {
         })
     }
 
-    /// Waits until a publication that was refused with `WouldBlock` or `GroupPending` may be tried
-    /// again; returns at once when none was. Cancel safe.
+    /// Waits until a publication refused with `WouldBlock` or `GroupPending` can be retried.
+    /// Returns at once if there was none. Cancel safe.
     pub async fn ready_to_publish(&self) {
         self.until(|host| {
             let NodeHost {
@@ -120,25 +115,24 @@ impl Node {
         .await;
     }
 
-    /// Waits until a group's keys are there, or are not given out.
+    /// Waits until the request for a group's keys succeeds or fails.
     async fn keys_answered(&self, group: GroupId) {
         self.until(|host| !keys_pending(&host.client, group)).await;
     }
 
     async fn until(&self, mut holds: impl FnMut(&mut NodeHost) -> bool) {
-        // Every publication is settled within seconds, and so is every question, so there is an end
-        // to this; the hour is none.
+        // Publications and questions time out within seconds, so this limit is only a backstop.
         let hour = Duration::from_secs(3600);
         let engine = self.engine();
         engine
             .wait(hour, |state| {
-                (holds(&mut state.host) || state.life != Life::Running).then_some(())
+                (holds(&mut state.host) || state.lifecycle != Lifecycle::Running).then_some(())
             })
             .await;
     }
 }
 
-/// A publication on its way: a future of its outcome. Dropping it cancels nothing.
+/// A future for the outcome of a publication. Dropping it does not cancel the publication.
 #[must_use = "the outcome is lost with it"]
 pub struct Pending {
     node: Node,
@@ -147,18 +141,18 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Asks for the publication to be given up. It may have been routed already; the outcome is
-    /// still to come, `Cancelled` unless it was settled before.
+    /// Cancels the publication, so that its outcome is `Cancelled`. It may have been routed
+    /// already.
     ///
     /// # Errors
-    /// When it was settled before.
+    /// The publication has already settled.
     pub fn cancel(&self) -> Result<(), Misuse> {
         self.node
             .engine()
             .with(|state, now| state.host.client.cancel(now, self.ticket))
     }
 
-    /// Its ticket, as the node's status names it.
+    /// The publication's ticket.
     pub fn ticket(&self) -> Ticket {
         self.ticket
     }

@@ -1,7 +1,4 @@
-//! A publisher: publications that are announced and cancelled together.
-//!
-//! Decides: that a dropped handle ends it. Leaves to others: everything else; it is the core's. Believes: no clock. Bounded by:
-//! `ClientLimits::open_publishers`.
+//! Publications that are announced and cancelled together.
 
 use std::fmt;
 
@@ -10,11 +7,11 @@ use tidings::{Outcome, Publish, PublisherId, Refusal, Refused};
 use crate::{Node, Pending};
 
 impl Node {
-    /// A handle for publications that are cancelled together. With `announce`, `pubsub.publish_started_v1` goes before the first of them
-    /// and `pubsub.publish_completed_v1` follows when it is over; without, nothing is sent and nothing is kept but the handle.
+    /// Opens a publisher. With `announce`, the node publishes `pubsub.publish_started_v1` before
+    /// its first publication and `pubsub.publish_completed_v1` when it ends.
     ///
     /// # Errors
-    /// When the node was closed, or as many are open as its limits allow.
+    /// The node is closed or has reached `ClientLimits::open_publishers`.
     pub fn publisher(&self, announce: bool) -> Result<Publisher, Refusal> {
         let id = self
             .engine()
@@ -26,15 +23,15 @@ impl Node {
     }
 }
 
-/// Publications of one purpose. Dropping it ends it: what is under way goes its way, and when the last is settled it is announced as
-/// completed, or as failed.
+/// A set of publications that can be cancelled together. After a drop, outstanding publications
+/// continue, and the publisher completes when the last one settles.
 pub struct Publisher {
     node: Node,
     id: PublisherId,
 }
 
 impl Publisher {
-    /// Its handle in the core.
+    /// The publisher's id in the core.
     pub fn id(&self) -> PublisherId {
         self.id
     }
@@ -55,11 +52,11 @@ impl Publisher {
         self.node.try_publish(request.by(self.id))
     }
 
-    /// Gives up what is under way: each of those settles as `Cancelled`, though it may have been routed.
+    /// Cancels all outstanding publications. They settle as `Cancelled`, but may have been routed.
     pub fn cancel(self) {
         let id = self.id;
         self.node.engine().with(|state, now| {
-            // It is over only once this handle is gone.
+            // The id is valid while this handle exists.
             state.host.client.cancel_publisher(now, id).ok();
         });
     }
@@ -69,7 +66,7 @@ impl Drop for Publisher {
     fn drop(&mut self) {
         let id = self.id;
         self.node.engine().with(|state, now| {
-            // Cancelled, it is over already.
+            // This fails harmlessly after `cancel`.
             state.host.client.end_publisher(now, id).ok();
         });
     }

@@ -1,8 +1,4 @@
-//! A station: a relay of the core with a listening socket.
-//!
-//! Decides: what becomes of connections that cannot be accepted. Leaves to others: every rule of a
-//! station. Believes: tokio's timer, for a pause after a failed accept. Bounded by:
-//! `StationLimits::links` connections, and the `DoorLimits`; one more is dropped at once.
+//! A station server: the core's `Station` with a listening socket.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -16,14 +12,17 @@ use tidings::{
     Action, MemoryReport, NodeId, Now, Publish, RealmId, Refused, Station, StationConfig,
     StationLimits, StationStatus,
 };
-use tidings_common::{DoorLimits, DoorStatus, Doors, Guest, StationSettings, TurnedAway, patience};
+use tidings_common::{
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, RejectedConnections,
+    StationSettings, timeouts,
+};
 use tidings_tls::{Tls, TlsFaults};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-use crate::engine::{After, Engine, Host, Tuning};
-use crate::wire;
+use crate::engine::{AfterUnlock, Engine, Host, Tuning};
+use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
 
 /// Connections the operating system keeps until they are accepted.
@@ -41,18 +40,18 @@ impl Host for StationHost {
         &mut self.station
     }
 
-    fn act(&mut self, _: &Arc<Engine<Self>>, _: Action, _: &mut After) {
-        // A station asks for nothing beside its links.
+    fn act(&mut self, _: &Arc<Engine<Self>>, _: Action, _: &mut AfterUnlock) {
+        // The engine handles all actions of a station.
     }
 
     fn moved(&mut self) {}
 
-    fn close(&mut self, now: Now, _: &mut After) {
+    fn close(&mut self, now: Now, _: &mut AfterUnlock) {
         self.station.close(now);
     }
 }
 
-/// What a station is made with. Made by [`StationServer::builder`].
+/// Configures a station. Created by [`StationServer::builder`].
 #[derive(Debug)]
 #[must_use = "nothing runs before `start`"]
 pub struct StationServerBuilder {
@@ -70,12 +69,11 @@ impl From<StationSettings> for StationServerBuilder {
 }
 
 impl StationServerBuilder {
-    /// Where to listen: `tls://0.0.0.0:7400`, which is what `0.0.0.0:7400` means, or on this host alone
-    /// `tcp://127.0.0.1:7400`. Port 0 takes any that is free. Called again, the last one counts.
+    /// Sets the listen address: `[tls://]HOST:PORT`, or on loopback `tcp://HOST:PORT`. Port 0
+    /// selects a free port.
     ///
     /// # Errors
-    /// [`AddressError`] says what is wrong and what to write instead. Plain TCP is for loopback
-    /// alone.
+    /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
     pub fn listen(mut self, at: &str) -> Result<Self, AddressError> {
         self.settings = self.settings.listen(at)?;
         Ok(self)
@@ -87,13 +85,13 @@ impl StationServerBuilder {
         self
     }
 
-    /// The bounds. Default: `StationLimits::default()`.
+    /// Sets the limits. Default: `StationLimits::default()`.
     pub fn limits(self, limits: StationLimits) -> Self {
         self.configure(|config| config.limits(limits))
     }
 
-    /// How many connections it has, of one address and in all. Default: `DoorLimits::default()`.
-    pub fn doors(mut self, limits: DoorLimits) -> Self {
+    /// Sets the connection limits, per address and in total.
+    pub fn doors(mut self, limits: ConnectionLimits) -> Self {
         self.settings = self.settings.doors(limits);
         self
     }
@@ -103,18 +101,18 @@ impl StationServerBuilder {
         self.configure(|config| config.max_frame(bytes))
     }
 
-    /// How often the other side of each link is asked whether it is there, and how long its answer is
-    /// waited for. Default 30 s, 1 s to 1 h.
+    /// Sets the keepalive interval, which is also the timeout of each probe. Default 30 s, 1 s to 1
+    /// h.
     pub fn probe_every(self, every: Duration) -> Self {
         self.configure(|config| config.probe_every(every))
     }
 
-    /// A realm with a place of its own, whoever else subscribes.
+    /// Reserves a slot for a realm, so that other realms cannot crowd it out.
     pub fn pin(self, realm: RealmId) -> Self {
         self.configure(|config| config.pin(realm))
     }
 
-    /// A node that may publish what others signed.
+    /// Allows a node to forward publications that other nodes signed.
     pub fn gateway(self, node: NodeId) -> Self {
         self.configure(|config| config.gateway(node))
     }
@@ -127,24 +125,23 @@ impl StationServerBuilder {
         self
     }
 
-    /// Bytes of the operating system's socket buffer per direction. Default: its own choice.
+    /// Sets the kernel's socket buffer size per direction, in bytes. Default: the system's.
     pub fn socket_buffers(mut self, bytes: u32) -> Self {
         self.tuning.socket_buffers = Some(bytes);
         self
     }
 
-    /// Waits this long before each write on every connection, so that copies of one publication
-    /// race on their ways. An aid for tests and demonstrations, never for use.
+    /// Delays every write, so that copies of a publication race each other. For tests and
+    /// demonstrations only.
     pub fn delay_writes(mut self, delay: Duration) -> Self {
         self.tuning.delay_writes = (!delay.is_zero()).then_some(delay);
         self
     }
 
-    /// Listens, and accepts connections until the station is closed. Cancel safe: nothing runs
-    /// before it returns.
+    /// Starts listening and serves connections until the station is closed. Cancel safe.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left running then.
+    /// [`StartError`].
     #[allow(
         clippy::unused_async,
         reason = "listening is asynchronous on other transports"
@@ -168,12 +165,12 @@ impl StationServerBuilder {
             self.tuning,
         );
         engine.lock().listening = true;
-        let seat = Listening {
+        let handle = Listening {
             engine: Arc::clone(&engine),
         };
         engine
             .runtime
-            .spawn(accept(seat, listener, parts.tls, doors.clone()));
+            .spawn(accept(handle, listener, parts.tls, doors.clone()));
         Ok(StationServer {
             engine,
             id,
@@ -202,7 +199,7 @@ fn bind(address: SocketAddr, tuning: Tuning) -> std::io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// The listener's place in the engine; its drop says that the socket is closed.
+/// Tells the engine on drop that the listening socket is closed.
 struct Listening {
     engine: Arc<Engine<StationHost>>,
 }
@@ -215,40 +212,44 @@ impl Drop for Listening {
 }
 
 /// The listener's task.
-async fn accept(seat: Listening, listener: TcpListener, tls: Option<Tls>, doors: Doors) {
-    let engine = Arc::clone(&seat.engine);
-    let mut shaking = JoinSet::new();
+async fn accept(
+    handle: Listening,
+    listener: TcpListener,
+    tls: Option<Tls>,
+    doors: ConnectionLimiter,
+) {
+    let engine = Arc::clone(&handle.engine);
+    let mut handshaking = JoinSet::new();
     let accepting = async {
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
-                Some(_) = shaking.join_next() => continue,
+                Some(_) = handshaking.join_next() => continue,
             };
             let refused = match accepted {
                 Ok((stream, from)) => {
                     let now = engine.clock.now().mono;
                     match doors.enter(from.ip(), tls.is_some(), now) {
-                        Ok(guest) => {
+                        Ok(permit) => {
                             let engine = Arc::clone(&engine);
-                            shaking.spawn(take_in(engine, stream, guest, tls.clone()));
+                            handshaking.spawn(start_link(engine, stream, permit, tls.clone()));
                             false
                         }
-                        // Dropped before anything is signed for it.
+                        // Reject the connection before it costs a signature.
                         Err(_) => {
                             if tls.is_none()
                                 && let Ok(stream) = stream.into_std()
                             {
-                                Doors::turn_away(stream);
+                                ConnectionLimiter::turn_away(stream);
                             }
                             true
                         }
                     }
                 }
                 Err(error) => {
-                    // A connection that went away by itself is nobody's trouble; anything else
-                    // needs a moment to pass.
+                    // An aborted connection is harmless. Other errors need time to clear.
                     if error.kind() != ErrorKind::ConnectionAborted {
-                        tokio::time::sleep(patience::ACCEPT_PAUSE).await;
+                        tokio::time::sleep(timeouts::ACCEPT_PAUSE).await;
                     }
                     true
                 }
@@ -263,19 +264,19 @@ async fn accept(seat: Listening, listener: TcpListener, tls: Option<Tls>, doors:
         () = accepting => {}
     }
     drop(listener);
-    shaking.shutdown().await;
-    drop(seat);
+    handshaking.shutdown().await;
+    drop(handle);
 }
 
-/// Makes an accepted connection a link, once its secure channel is there.
-async fn take_in(
+/// Completes the TLS handshake of an accepted connection and starts its link.
+async fn start_link(
     engine: Arc<Engine<StationHost>>,
     stream: TcpStream,
-    guest: Guest,
+    permit: ConnectionPermit,
     tls: Option<Tls>,
 ) {
     let opened = match tls.as_ref().map(Tls::answer).transpose() {
-        Ok(session) => wire::open(stream, session, Some(guest), &engine.clock).await,
+        Ok(session) => transport::open(stream, session, Some(permit), &engine.clock).await,
         Err(fault) => Err((fault.text(), Some(fault))),
     };
     let fault = match opened {
@@ -292,14 +293,14 @@ async fn take_in(
     }
 }
 
-/// A running station. When it is dropped it says goodbye and closes by itself, as far as the
-/// runtime still runs.
+/// A running station. Dropping it closes it in the background, provided that the runtime keeps
+/// running.
 pub struct StationServer {
     engine: Arc<Engine<StationHost>>,
     id: NodeId,
     address: SocketAddr,
     secure: bool,
-    doors: Doors,
+    doors: ConnectionLimiter,
 }
 
 impl StationServer {
@@ -308,96 +309,93 @@ impl StationServer {
         StationSettings::new(key).into()
     }
 
-    /// A station whose key is kept elsewhere.
+    /// A station that uses an external signer.
     pub fn builder_with_signer(signer: impl Signer + 'static) -> StationServerBuilder {
         StationSettings::new(signer).into()
     }
 
-    /// Its identity.
+    /// The station's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Where it listens.
+    /// The bound socket address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    /// Its address as [`crate::NodeBuilder::station`] takes it, its identity pinned.
+    /// The address for [`crate::NodeBuilder::station`], including the station's id.
     pub fn address(&self) -> String {
         let scheme = if self.secure { "tls" } else { "tcp" };
         format!("{scheme}://{}@{}", self.id, self.address)
     }
 
-    /// What it does now and has done so far.
+    /// The station's current state and counters.
     pub fn status(&self) -> StationStatus {
         self.engine.lock().host.station.status()
     }
 
-    /// What it keeps, table by table.
+    /// Memory use by table.
     pub fn memory(&self) -> MemoryReport {
         self.engine.lock().host.station.memory()
     }
 
-    /// What its sockets did so far.
+    /// Socket statistics.
     pub fn io(&self) -> IoCounters {
         self.engine.lock().io
     }
 
-    /// Connections that came to no secure channel so far, by reason.
+    /// TLS failures so far, by reason.
     pub fn tls_faults(&self) -> TlsFaults {
         self.engine.lock().tls_faults
     }
 
-    /// Who is inside, and how many were turned away at the doors.
-    pub fn doors(&self) -> DoorStatus {
+    /// Counts open and rejected connections.
+    pub fn doors(&self) -> ConnectionCounts {
         self.doors.status()
     }
 
-    /// Connections that were turned away at the doors: something for a log, at most once per bound and
-    /// 10 s, however often it is asked.
-    pub fn turned_away(&self) -> Option<TurnedAway> {
+    /// Returns a report of rejected connections, at most once per limit every 10 s.
+    pub fn turned_away(&self) -> Option<RejectedConnections> {
         self.doors.report(self.engine.clock.now().mono)
     }
 
-    /// Publishes a fact of the station itself, under its own identity, and answers how many
-    /// subscriptions it reached here.
+    /// Publishes under the station's own id. Returns the number of subscriptions reached.
     ///
     /// # Errors
-    /// Refused with the reason and the publication; nothing was published.
+    /// Returns the publication with the reason for its refusal.
     pub fn publish(&self, request: Publish) -> Result<u64, Refused<Publish>> {
         self.engine
             .with(|state, now| state.host.station.publish(now, request))
     }
 
-    /// Ends every subscription of a node and tells it so. Answers how many there were.
+    /// Ends all subscriptions of a node and notifies the node. Returns their number.
     pub fn purge(&self, node: NodeId) -> usize {
         self.engine
             .with(|state, now| state.host.station.purge(now, node))
     }
 
-    /// Goes away gently: refuses what comes with `draining`, ends each link once its readers have all
-    /// there is, within 5 s, then closes. Cancelled, it goes on draining; [`Self::close`] or the drop
-    /// of the station ends it.
+    /// Refuses new requests with `draining`, gives subscribers up to 5 s to catch up, and closes.
+    /// If this call is cancelled, the station keeps draining until it is closed or dropped.
     pub async fn drain(&self) {
         self.engine.with(|state, now| state.host.station.drain(now));
         self.engine
-            .wait(patience::DRAIN, |state| {
+            .wait(timeouts::DRAIN, |state| {
                 state.host.station.is_drained().then_some(())
             })
             .await;
         self.close().await;
     }
 
-    /// Stops listening, says goodbye on every link, and waits until the sockets are closed, 2 s at
-    /// most. Calling it again, or cancelling it, is harmless: the station closes all the same.
+    /// Stops listening, closes all links and waits up to 2 s for the sockets to close. The call may
+    /// be repeated or cancelled.
     pub async fn close(&self) {
         self.engine.begin_close();
         self.engine.ended().await;
     }
 
-    /// Drops every socket without a goodbye, as a crash would, and waits until they are closed. For
-    /// tests and demonstrations. Calling it again, or cancelling it, is harmless.
+    /// Drops all sockets without a goodbye, to simulate a crash, and waits until they are closed.
+    /// The call may be repeated or cancelled.
     pub async fn kill(&self) {
         self.engine.begin_kill();
         self.engine.ended().await;

@@ -1,7 +1,4 @@
-//! A subscription: a stream of items read straight from the core.
-//!
-//! Decides: nothing. Leaves to others: bound, order and notices, which are the core's. Believes: no
-//! clock. Bounded by: one waker; nothing is taken out of the core before its reader asks.
+//! A subscription as an async stream. Items stay in the core's queue until they are read.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -12,10 +9,10 @@ use std::time::Duration;
 use futures_core::Stream;
 use tidings::{Delivery, Item, Misuse, Notice, SubscriptionId, SubscriptionStatus};
 
-use crate::engine::Life;
+use crate::engine::Lifecycle;
 use crate::{Node, WaitError};
 
-/// How many items are read before links that wait for this reader are tried again.
+/// The number of items read between retries of paused links.
 const WAKE_EVERY: u32 = 32;
 
 /// A stream of facts and notices. Dropping it unsubscribes.
@@ -37,44 +34,45 @@ impl Subscription {
         }
     }
 
-    /// Its handle, as the node's status names it.
+    /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
         self.id
     }
 
-    /// The next item; `None` after the stream's `Ended` notice. Cancel safe: an item is taken last.
+    /// Returns the next item, or `None` after the `Ended` notice. Cancel safe.
     pub async fn next(&mut self) -> Option<Item> {
         poll_fn(|cx| self.poll_item(cx)).await
     }
 
-    /// How it stands: carriers, counts, what is queued. `None` once it has ended.
+    /// The subscription's carriers, counters and queue length. `None` once it has ended.
     pub fn status(&self) -> Option<SubscriptionStatus> {
         self.node.engine().lock().host.client.subscription(self.id)
     }
 
-    /// What to keep so that the next run goes on behind `delivery`, the last fact this stream gave: bytes for
-    /// `Subscribe::resume_from`. Keep them once the fact is done with, for everything given until now counts as
-    /// done. Costs a look at every lane of the subscription; once a second is plenty.
+    /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
+    ///
+    /// The checkpoint covers everything read so far, so store it only after processing. The call
+    /// visits every lane, and once a second is enough.
     ///
     /// # Errors
-    /// `Misuse::NotCommitting` unless it was made with `committing` or `resume_from`;
-    /// `Misuse::NotCommittable` for another fact than the last, or when the next item has to be taken first;
-    /// `Misuse::DeadHandle` when it has ended.
+    /// - `Misuse::NotCommitting` without `committing` or `resume_from`.
+    /// - `Misuse::NotCommittable` for an earlier fact, or if the next item must be read first.
+    /// - `Misuse::DeadHandle` after the subscription has ended.
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
         let id = self.id;
         let engine = self.node.engine();
         engine.read(|state| state.host.client.commit(id, delivery))
     }
 
-    /// Waits until at least `stations` stations accepted it, and answers how many have. Cancel
-    /// safe.
+    /// Waits until at least `stations` stations have accepted the subscription and returns their
+    /// number. Cancel safe.
     ///
     /// # Errors
-    /// [`WaitError::TimedOut`] after `within`; [`WaitError::Ended`] when it or the node has ended.
+    /// The timeout expired, or the subscription or node has ended.
     pub async fn carried(&mut self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         let (engine, id) = (self.node.engine(), self.id);
         let found = engine.wait(within, |state| match state.host.client.subscription(id) {
-            Some(status) if state.life == Life::Running => {
+            Some(status) if state.lifecycle == Lifecycle::Running => {
                 (status.carriers >= stations).then_some(Ok(status.carriers))
             }
             _ => Some(Err(WaitError::Ended)),
@@ -95,8 +93,7 @@ impl Subscription {
         if self.ended {
             return Poll::Ready(None);
         }
-        // A stream that always has more lets other tasks run; asked before an item is taken, so
-        // that none is lost.
+        // Yield to other tasks before taking an item, so that cancellation loses nothing.
         ready!(pin!(tokio::task::consume_budget()).poll(cx));
         let id = self.id;
         let taken = self.taken;
@@ -112,7 +109,7 @@ impl Subscription {
             }
             item
         });
-        // A waker is not the driver's code: it goes without the lock.
+        // Dropping a waker runs foreign code, so it happens outside the lock.
         drop(replaced);
         self.taken = if item.is_none() || taken + 1 >= WAKE_EVERY {
             0
@@ -141,7 +138,7 @@ impl Drop for Subscription {
     fn drop(&mut self) {
         let id = self.id;
         self.node.engine().with(|state, now| {
-            // One that has ended by itself needs no unsubscribing.
+            // This fails harmlessly if the subscription has ended.
             state.host.client.unsubscribe(now, id).ok();
             while state.host.client.poll_item(id).is_some() {}
             state.wake_paused();

@@ -1,18 +1,10 @@
-//! Threads that check signatures, so that the core's call does not have to.
+//! A thread pool that verifies signatures outside the lock.
 //!
-//! Decides: how many threads run, how much of what waits each takes at once, and when links are to
-//! be read again. Leaves to others: what an answer means (the core). Believes: the engine's clock,
-//! for questions that were given up. Bounded by: the threads asked for; half of
-//! `ClientLimits::pending_verifications` and an eighth of `ClientLimits::held_bytes` open at once,
-//! beyond which no link is read until half of them are answered.
+//! The core drops facts when too many checks are outstanding. Links therefore stop reading at half
+//! of `ClientLimits::pending_verifications` or an eighth of `held_bytes`, and resume when the
+//! backlog has halved. One paused link task helps in the meantime.
 //!
-//! The core drops facts when too many questions are open. A node that reads on while its threads
-//! are busy would lose what it could have waited for, so it does not read on: the task of a link
-//! that may not be read takes its share of what waits instead.
-//!
-//! What one call of the core asked is handed over at once, and answered by as few calls as there
-//! are shares: handing a signature over and waking whoever waits for it costs as much as checking
-//! it does.
+//! Checks move in batches, because waking a thread costs as much as one verification.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
@@ -23,39 +15,39 @@ use tidings::{Answer, AskId, ClientLimits, VerifyJob};
 use crate::engine::Engine;
 use crate::node::NodeHost;
 
-/// As one sees them in lists of threads; Linux keeps 15 bytes.
+/// The threads' name. Linux keeps 15 bytes.
 const NAME: &str = "tidings-verify";
-/// Threads by default, where there are as many cores beside the first.
-const MOST_BY_DEFAULT: usize = 4;
-/// Signatures answered in one call at most: a millisecond's work.
-const SHARE: usize = 32;
-/// Events that one read of a link may bring. Below twice as many open questions, nothing is asked.
+/// The cap on the default number of threads.
+const MAX_DEFAULT_THREADS: usize = 4;
+/// The most signatures in one batch, about a millisecond of work.
+const BATCH: usize = 32;
+/// The most events that one read can return. The pool needs room for twice as many checks.
 const PER_READ: usize = tidings_common::MOST_READ / 256;
 
-/// How many threads suit this machine: none with one core.
+/// The default number of threads. Zero on a single core.
 pub(crate) fn default_threads() -> usize {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    (cores - 1).min(MOST_BY_DEFAULT)
+    (cores - 1).min(MAX_DEFAULT_THREADS)
 }
 
-/// Whether these bounds leave room for questions.
-pub(crate) fn suits(limits: &ClientLimits) -> bool {
+/// Whether the limits leave enough room to use a pool.
+pub(crate) fn fits_limits(limits: &ClientLimits) -> bool {
     limits.pending_verifications >= 2 * PER_READ && limits.held_bytes >= 1 << 20
 }
 
-/// One question.
+/// One signature to verify.
 struct Job {
     ask: AskId,
     job: VerifyJob,
 }
 
-/// Checks a share of what waits, and answers it in one call.
-fn answer(engine: &Arc<Engine<NodeHost>>, share: &[Job]) {
-    // Also past their deadline: after the process was stopped the core waits for them (`engine`).
-    let answers = VerifyJob::run_all(share.iter().map(|job| &job.job));
+/// Verifies a batch and reports the results in one call.
+fn answer(engine: &Arc<Engine<NodeHost>>, batch: &[Job]) {
+    // Overdue jobs run too, because the engine waits for them after a suspend.
+    let answers = VerifyJob::run_all(batch.iter().map(|job| &job.job));
     engine.with(|state, now| {
         let mut eased = false;
-        for (job, verified) in share.iter().zip(answers) {
+        for (job, verified) in batch.iter().zip(answers) {
             let answer = Answer::Verified(verified);
             state.host.client.answer(now, job.ask, answer).ok();
             eased |= state.host.verified(job.job.object().len());
@@ -66,8 +58,8 @@ fn answer(engine: &Arc<Engine<NodeHost>>, share: &[Job]) {
     });
 }
 
-/// Works one share off on the time of a task, a millisecond's work. False when none waits, or
-/// somebody lends a hand already.
+/// Verifies one batch on the calling task. Returns `false` if none is queued or another task is
+/// helping.
 pub(crate) fn help(engine: &Arc<Engine<NodeHost>>) -> bool {
     let found = {
         let state = engine.lock();
@@ -84,35 +76,35 @@ pub(crate) fn help(engine: &Arc<Engine<NodeHost>>) -> bool {
     some
 }
 
-/// What the threads take from.
+/// The job queue.
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
     /// Threads that wait for jobs.
     idle: usize,
-    /// Somebody beside them lends a hand.
+    /// Whether a link task is helping.
     helped: bool,
     closed: bool,
 }
 
 impl Queue {
-    /// What one of `hands` takes on: so much that each has something, and at most [`SHARE`].
-    fn share(&mut self, hands: usize) -> Vec<Job> {
-        let share = share(self.jobs.len(), hands);
-        self.jobs.drain(..share).collect()
+    /// Takes one worker's part of the queue, at most [`BATCH`] jobs.
+    fn batch(&mut self, workers: usize) -> Vec<Job> {
+        let batch = batch(self.jobs.len(), workers);
+        self.jobs.drain(..batch).collect()
     }
 }
 
-fn share(waiting: usize, hands: usize) -> usize {
-    waiting.div_ceil(hands.max(1)).min(SHARE)
+fn batch(waiting: usize, workers: usize) -> usize {
+    waiting.div_ceil(workers.max(1)).min(BATCH)
 }
 
-/// What all hands share.
+/// The state shared by all workers.
 struct Shared {
     queue: Mutex<Queue>,
     ready: Condvar,
-    /// The threads, and the task of a link that lends a hand.
-    hands: usize,
+    /// The number of threads, plus one for a helping link task.
+    workers: usize,
 }
 
 impl Shared {
@@ -120,7 +112,7 @@ impl Shared {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next share, waited for; `None` once closed.
+    /// Blocks for the next batch. Returns `None` once the pool is closed.
     fn next(&self) -> Option<Vec<Job>> {
         let mut queue = self.lock();
         while queue.jobs.is_empty() && !queue.closed {
@@ -129,38 +121,38 @@ impl Shared {
             queue = waited.unwrap_or_else(PoisonError::into_inner);
             queue.idle -= 1;
         }
-        Some(queue.share(self.hands)).filter(|share| !share.is_empty())
+        Some(queue.batch(self.workers)).filter(|batch| !batch.is_empty())
     }
 
-    /// Works one share off. False when none waits.
+    /// Verifies one batch. Returns `false` if none is queued.
     fn work(&self, engine: &Arc<Engine<NodeHost>>) -> bool {
-        let share = self.lock().share(self.hands);
-        let some = !share.is_empty();
+        let batch = self.lock().batch(self.workers);
+        let some = !batch.is_empty();
         if some {
-            answer(engine, &share);
+            answer(engine, &batch);
         }
         some
     }
 }
 
-/// The threads of one node, and how much they have before them.
+/// The verification threads of one node and their backlog.
 pub(crate) struct Pool {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
     most: usize,
     backlog: Backlog,
-    /// Questions of the call at hand.
+    /// Jobs from the current call of the core.
     asked: Vec<Job>,
 }
 
 impl Pool {
-    /// Up to so many threads, each started when it is first needed.
+    /// Creates a pool that starts up to `threads` threads on demand.
     pub(crate) fn new(threads: usize, limits: &ClientLimits) -> Self {
         Self {
             shared: Arc::new(Shared {
                 queue: Mutex::default(),
                 ready: Condvar::new(),
-                hands: threads + 1,
+                workers: threads + 1,
             }),
             threads: Vec::new(),
             most: threads,
@@ -169,14 +161,14 @@ impl Pool {
         }
     }
 
-    /// Takes a question on; [`Self::hand_over`] follows before the engine is unlocked.
+    /// Adds a job. Call [`Self::submit`] before unlocking the engine.
     pub(crate) fn push(&mut self, ask: AskId, job: VerifyJob) {
         self.backlog.add(job.object().len());
         self.asked.push(Job { ask, job });
     }
 
-    /// Gives the threads what was asked since the last time.
-    pub(crate) fn hand_over(&mut self, engine: &Arc<Engine<NodeHost>>) {
+    /// Passes the added jobs to the threads.
+    pub(crate) fn submit(&mut self, engine: &Arc<Engine<NodeHost>>) {
         let asked = self.asked.len();
         if asked == 0 {
             return;
@@ -189,10 +181,10 @@ impl Pool {
             queue.jobs.extend(self.asked.drain(..));
             queue.idle
         };
-        // What these find waiting needs no word to them.
+        // New threads check the queue without a notification.
         while self.threads.len() < self.most.min(self.backlog.open) && self.start_thread(engine) {}
         if self.threads.is_empty() {
-            // The system has no thread to give: the runtime's have to do.
+            // No thread could be started, so fall back to the runtime.
             let (engine, shared) = (Arc::clone(engine), Arc::clone(&self.shared));
             let runtime = engine.runtime.clone();
             runtime.spawn(async move {
@@ -206,16 +198,16 @@ impl Pool {
         }
     }
 
-    /// False when the system has none to give.
+    /// Returns `false` if the thread could not be started.
     fn start_thread(&mut self, engine: &Arc<Engine<NodeHost>>) -> bool {
         let shared = Arc::clone(&self.shared);
-        // A thread that waits does not keep a node that everybody let go.
+        // An idle thread must not keep the node alive.
         let engine: Weak<Engine<NodeHost>> = Arc::downgrade(engine);
         let work = move || {
-            while let Some(share) = shared.next()
+            while let Some(batch) = shared.next()
                 && let Some(engine) = engine.upgrade()
             {
-                answer(&engine, &share);
+                answer(&engine, &batch);
             }
         };
         let started = thread::Builder::new().name(NAME.to_owned()).spawn(work);
@@ -224,22 +216,22 @@ impl Pool {
         some
     }
 
-    /// A question is not open any more. True when links may be read again.
+    /// Records a finished check. Returns whether links may resume reading.
     pub(crate) fn answered(&mut self, bytes: usize) -> bool {
         self.backlog.remove(bytes)
     }
 
-    /// Whether a question is open.
+    /// Whether any check is outstanding.
     pub(crate) fn is_open(&self) -> bool {
         self.backlog.open > 0
     }
 
-    /// So much is open that no link is to be read.
+    /// Whether links must stop reading.
     pub(crate) fn is_busy(&self) -> bool {
         self.backlog.busy
     }
 
-    /// Lets the threads end after what each is at, and answers them, to be waited for.
+    /// Stops the threads after their current batch and returns their join handles.
     pub(crate) fn close(&mut self) -> Vec<JoinHandle<()>> {
         let left = {
             let mut queue = self.shared.lock();
@@ -267,7 +259,7 @@ impl std::fmt::Debug for Pool {
     }
 }
 
-/// What is open, and whether that is too much.
+/// Counts outstanding checks against their limits.
 #[derive(Debug)]
 struct Backlog {
     open: usize,
@@ -294,7 +286,7 @@ impl Backlog {
         self.busy |= self.open >= self.most_open || self.bytes >= self.most_bytes;
     }
 
-    /// True when it was too much and half of that is gone.
+    /// Returns `true` when a full backlog has halved.
     fn remove(&mut self, bytes: usize) -> bool {
         self.open = self.open.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
@@ -325,15 +317,15 @@ mod tests {
 
     #[test]
     fn a_share_leaves_something_to_every_other_hand_and_is_a_milliseconds_work_at_most() {
-        for (waiting, hands, taken) in [
+        for (waiting, workers, taken) in [
             (0, 2, 0),
             (1, 2, 1),
             (5, 2, 3),
             (5, 5, 1),
             (64, 2, 32),
-            (1000, 5, SHARE),
+            (1000, 5, BATCH),
         ] {
-            assert_eq!(share(waiting, hands), taken, "{waiting} among {hands}");
+            assert_eq!(batch(waiting, workers), taken, "{waiting} among {workers}");
         }
     }
 
@@ -353,7 +345,7 @@ mod tests {
     #[test]
     fn what_one_read_brings_fits_beside_what_is_open() {
         let limits = ClientLimits::default();
-        assert!(suits(&limits));
+        assert!(fits_limits(&limits));
         let backlog = Backlog::new(&limits);
         assert!(backlog.most_open + PER_READ < limits.pending_verifications);
         let most_frame = 0xff_ffff / 16; // the default of `max_frame`
@@ -361,6 +353,6 @@ mod tests {
         assert!(in_bytes < limits.held_bytes / 4);
         let mut small = ClientLimits::default();
         small.pending_verifications = 100;
-        assert!(!suits(&small));
+        assert!(!fits_limits(&small));
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tidings::crypto::SecretKey;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
 use tidings_suite::{Driver, Seen};
-use tidings_tokio::{Answers, Node, StationServer, StationSettings, Subscription};
+use tidings_tokio::{Node, Resolver, StationServer, StationSettings, Subscription};
 
 type Tokio = driver::On<false>;
 
@@ -91,7 +91,7 @@ impl<const BUG: u8> Driver for Broken<BUG> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Answers + 'static,
+        answers: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
         self.0.start_answered_node(key, stations, answers)
     }

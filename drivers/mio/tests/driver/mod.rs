@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings::crypto::SecretKey;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
-use tidings_mio::{Answers, Node, NodeSettings, StationServer, StationSettings, Subscription};
+use tidings_mio::{Node, NodeSettings, Resolver, StationServer, StationSettings, Subscription};
 use tidings_suite::{Driver, Seen};
 
 /// Over TLS, or over loopback TCP.
@@ -68,7 +68,7 @@ impl<const SECURE: bool> Driver for Mio<SECURE> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Answers + 'static,
+        answers: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
         let mut settings = NodeSettings::new(key).answers(answers);
         for station in stations {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use socket2::{Domain, Socket, Type};
 use tidings::code::HandshakeRefusal;
 use tidings::wire::{Frame, Hello, Phase, Role};
-use tidings_common::{Crowd, DoorLimits};
+use tidings_common::{ConnectionLimits, LimitReached};
 use tidings_tls::TlsFault;
 
 use super::channels::fails;
@@ -25,8 +25,8 @@ const HANDSHAKES: usize = 4;
 /// Handshakes included.
 const LINKS: usize = 6;
 
-fn shares() -> DoorLimits {
-    let mut limits = DoorLimits::default();
+fn shares() -> ConnectionLimits {
+    let mut limits = ConnectionLimits::default();
     limits.handshakes_per_address = HANDSHAKES;
     limits.links_per_address = LINKS;
     limits.bound_loopback = true;
@@ -91,8 +91,8 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
     let at = host(&driver.station_address(&station));
     let at: SocketAddr = at.parse().expect("it listens at a number");
     let (share, crowd) = match D::SECURE {
-        true => (HANDSHAKES, Crowd::AddressHandshakes),
-        false => (LINKS, Crowd::AddressLinks),
+        true => (HANDSHAKES, LimitReached::AddressHandshakes),
+        false => (LINKS, LimitReached::AddressLinks),
     };
     let mut silent: Vec<TcpStream> = (0..share).map(|_| from(CROWD, at)).collect();
     assert!(is_turned_away::<D>(from(CROWD, at)), "one more is closed");
@@ -140,7 +140,7 @@ pub fn an_address_with_many_keys_has_no_more_links_than_its_share<D: Driver>(dri
     }
     assert!(is_turned_away::<D>(from(CROWD, at)), "one more is closed");
     let seen = driver.seen(&station);
-    assert_eq!(seen.doors.refused(Crowd::AddressLinks), 1);
+    assert_eq!(seen.doors.refused(LimitReached::AddressLinks), 1);
     assert_eq!((seen.doors.open, seen.doors.handshakes), (LINKS, 0));
     kit.node(2, &[&station]);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::{Group, GroupId, KeyPeriods, KeyQuestion, Notice, Refusal};
-use tidings_common::{Answers, Nobody, Reply, SharedKeys, Table};
+use tidings_common::{NoResolver, Reply, Resolver, SharedKeys, StaticResolver};
 
 use crate::Driver;
 use crate::kit::{Kit, number, numbered, open, realm};
@@ -15,9 +15,9 @@ const PREFIX: &str = "suite/acme";
 const TOPIC: &str = "suite/acme/orders";
 
 /// A table that knows the group's secret.
-fn secret() -> Table {
+fn secret() -> StaticResolver {
     let keys = SharedKeys::new(realm(), PREFIX, SealPolicy::Required, 60_000, &[9; 32]);
-    Table::new().group(keys.expect("a good group"))
+    StaticResolver::new().group(keys.expect("a good group"))
 }
 
 fn join<D: Driver>(driver: &D, node: &D::Node) -> GroupId {
@@ -26,9 +26,9 @@ fn join<D: Driver>(driver: &D, node: &D::Node) -> GroupId {
 }
 
 /// Knows it, and answers after a while from a thread of its own.
-struct Slow(Table);
+struct Slow(StaticResolver);
 
-impl Answers for Slow {
+impl Resolver for Slow {
     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
         let mut table = self.0.clone();
         std::thread::spawn(move || {
@@ -86,7 +86,7 @@ pub fn keys_that_come_late_are_waited_for<D: Driver>(driver: &D) {
 pub fn without_keys_nothing_is_published<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
-    let writer = kit.answered_node(2, &[&station], Nobody);
+    let writer = kit.answered_node(2, &[&station], NoResolver);
     let group = join(driver, &writer);
     let reason = UnopenedReason::NoDistributor;
     let refused = driver.publish(&writer, numbered(TOPIC, 0).group(group));

@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use tidings::code::DropReason;
 use tidings::inbound::sources::SourceAnswer;
 use tidings::{NodeId, Notice, RealmId, Source, Sources, Subscribe};
-use tidings_common::{Answers, Nobody, Reply, Table};
+use tidings_common::{NoResolver, Reply, Resolver, StaticResolver};
 
 use crate::Driver;
 use crate::kit::{Kit, id, numbered, realm};
@@ -20,7 +20,7 @@ fn from(topic: &str, sources: Sources) -> Subscribe {
 pub fn who_is_looked_up_is_heard_if_its_source_admits_it<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
-    let table = Table::new()
+    let table = StaticResolver::new()
         .member(realm(), id(3))
         .org(realm(), "acme", id(4));
     let reader = kit.answered_node(2, &[&station], table);
@@ -41,9 +41,9 @@ pub fn who_is_looked_up_is_heard_if_its_source_admits_it<D: Driver>(driver: &D) 
 }
 
 /// Knows it, and does not come back before it is told to.
-struct Stuck(Table, mpsc::Receiver<()>);
+struct Stuck(StaticResolver, mpsc::Receiver<()>);
 
-impl Answers for Stuck {
+impl Resolver for Stuck {
     fn source(
         &mut self,
         realm: RealmId,
@@ -61,7 +61,9 @@ pub fn whoever_is_slow_to_answer_holds_up_nobody_else<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
     let (tell, told) = mpsc::channel();
-    let table = Table::new().member(realm(), id(3)).member(realm(), id(4));
+    let table = StaticResolver::new()
+        .member(realm(), id(3))
+        .member(realm(), id(4));
     let reader = kit.answered_node(2, &[&station], Stuck(table, told));
     let mut of_members = kit.subscribe(&reader, from("who/*", Sources::Members), 1);
     let mut of_all = kit.subscribe(&reader, from("who/*", Sources::Open), 1);
@@ -84,7 +86,7 @@ pub fn whoever_is_slow_to_answer_holds_up_nobody_else<D: Driver>(driver: &D) {
 pub fn who_cannot_be_looked_up_is_not_heard<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
-    let reader = kit.answered_node(2, &[&station], Nobody);
+    let reader = kit.answered_node(2, &[&station], NoResolver);
     let mut facts = kit.subscribe(&reader, from("who/one", Sources::Members), 1);
     let writer = kit.node(3, &[&station]);
     kit.routed(&writer, numbered("who/one", 0));

@@ -6,7 +6,7 @@ use tidings::crypto::SecretKey;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
 use tidings_suite::{Driver, Seen};
 use tidings_tokio::{
-    Answers, Node, StationServer, StationServerBuilder, StationSettings, Subscription,
+    Node, Resolver, StationServer, StationServerBuilder, StationSettings, Subscription,
 };
 use tokio::runtime::Runtime;
 
@@ -77,7 +77,7 @@ impl<const SECURE: bool> Driver for On<SECURE> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Answers + 'static,
+        answers: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
         let _inside = self.runtime.enter();
         let mut builder = Node::builder(key).answers(answers);

@@ -1,11 +1,11 @@
 use super::*;
-use crate::wire::tests::{Pipe, ends, sessions};
+use crate::transport::tests::{Pipe, ends, sessions};
 use crate::{NodeSettings, StationSettings};
 use tidings::crypto::SecretKey;
 use tidings::{Client, LinkState, Station};
 
-type Node = Seats<Client, Pipe>;
-type Relay = Seats<Station, Pipe>;
+type Node = Connections<Client, Pipe>;
+type Relay = Connections<Station, Pipe>;
 
 fn key(part: u8) -> SecretKey {
     SecretKey::from_seed([part; 32])
@@ -15,19 +15,19 @@ fn node() -> Node {
     let station = key(1).node_id();
     let settings = NodeSettings::new(key(2)).station(&format!("tls://{station}@127.0.0.1:1"));
     let parts = settings.unwrap().build().unwrap();
-    Seats::new(parts.client, parts.clock, 10)
+    Connections::new(parts.client, parts.clock, 10)
 }
 
 fn relay() -> Relay {
     let settings = StationSettings::new(key(1)).listen("tls://127.0.0.1:0");
     let parts = settings.unwrap().build().unwrap();
-    Seats::new(parts.station, parts.clock, 1000)
+    Connections::new(parts.station, parts.clock, 1000)
 }
 
 /// What the node wants to be connected to first.
 fn dial(node: &mut Node) -> Dial {
     match node.step() {
-        Did::Dial(dial) => dial,
+        Step::Dial(dial) => dial,
         other => panic!("a dial, not {other:?}"),
     }
 }
@@ -37,9 +37,9 @@ fn connect(node: &mut Node, relay: &mut Relay) -> [usize; 2] {
     let dial = dial(node);
     let ((near, far), (dialling, answering)) = (ends(), sessions());
     let numbers = [node.number(), relay.number()];
-    let near = Wire::new(near, Some(dialling), None);
+    let near = Transport::new(near, Some(dialling), None);
     node.admit(numbers[0], near, Some((dial.station, 1)));
-    relay.admit(numbers[1], Wire::new(far, Some(answering), None), None);
+    relay.admit(numbers[1], Transport::new(far, Some(answering), None), None);
     numbers
 }
 
@@ -84,7 +84,7 @@ fn a_connection_becomes_a_link_and_ends_on_both_sides() {
     });
     assert!(node.socket(numbers[0]).is_none());
     // A closed one dials no more, and a killed one has nothing left.
-    assert!(!matches!(node.step(), Did::Dial(_)));
+    assert!(!matches!(node.step(), Step::Dial(_)));
     relay.kill();
     assert!(relay.is_closed());
 }
@@ -97,10 +97,10 @@ fn an_attempt_that_came_to_nothing_asks_for_the_next_address_and_says_why() {
     let (near, mut far) = ends();
     far.shut().unwrap();
     let number = node.number();
-    let wire = Wire::new(near, Some(sessions().0), None);
-    node.admit(number, wire, Some((first.station, 1)));
+    let transport = Transport::new(near, Some(sessions().0), None);
+    node.admit(number, transport, Some((first.station, 1)));
     let again = (0..4).find_map(|_| match node.step() {
-        Did::Dial(dial) => Some(dial),
+        Step::Dial(dial) => Some(dial),
         _ => None,
     });
     let again = again.expect("the next address");
@@ -114,9 +114,9 @@ fn an_attempt_that_came_to_nothing_asks_for_the_next_address_and_says_why() {
     let (near, mut far) = ends();
     far.shut().unwrap();
     let number = relay.number();
-    relay.admit(number, Wire::new(near, Some(sessions().1), None), None);
+    relay.admit(number, Transport::new(near, Some(sessions().1), None), None);
     for _ in 0..4 {
-        assert!(!matches!(relay.step(), Did::Dial(_)));
+        assert!(!matches!(relay.step(), Step::Dial(_)));
     }
     assert_eq!(relay.io.refused_connections, 1);
     assert_eq!(relay.tls_faults.total(), 1);
@@ -128,7 +128,7 @@ fn the_turn_of_what_is_no_connection_is_the_loops() {
     let mut relay = relay();
     let number = relay.number();
     let turn =
-        |relay: &mut Relay| (0..4).any(|_| matches!(relay.step(), Did::Turn(at) if at == number));
+        |relay: &mut Relay| (0..4).any(|_| matches!(relay.step(), Step::Turn(at) if at == number));
     assert!(turn(&mut relay));
     assert!(!turn(&mut relay));
     let soon = relay.now().mono;
@@ -149,7 +149,7 @@ fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
         (0..2000).find_map(|_| {
             std::thread::sleep(Duration::from_millis(1));
             match node.step() {
-                Did::Found(dial, sockets) => Some((dial, sockets)),
+                Step::Found(dial, sockets) => Some((dial, sockets)),
                 _ => None,
             }
         })
@@ -166,14 +166,14 @@ fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
             break;
         }
         std::thread::sleep(Duration::from_millis(1));
-        assert!(!matches!(node.step(), Did::Found(..)));
+        assert!(!matches!(node.step(), Step::Found(..)));
     }
     assert_eq!(told(&node), Some("unknown_host"));
     node.look_up(again, &named);
     node.close();
     std::thread::sleep(Duration::from_millis(50));
     for _ in 0..100 {
-        assert!(!matches!(node.step(), Did::Found(..)));
+        assert!(!matches!(node.step(), Step::Found(..)));
     }
     assert!(node.is_closed());
 }

@@ -1,7 +1,4 @@
-//! A socket of tokio as a wire wants it, and waiting for it.
-//!
-//! Decides: nothing. Leaves to others: reading, writing and how long anything may take (`tidings_common::{Wire, Opening}`). Believes:
-//! tokio's timer. Bounded by: the deadlines of an [`Opening`].
+//! Adapts a tokio socket to the shared transport and runs its TLS handshake.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,18 +6,18 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::BytesMut;
 use tidings::Binding;
-use tidings_common::{Clock, Guest, Opening, Socket, Wire};
+use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport};
 use tidings_tls::{Session, TlsFault};
 use tokio::io::{AsyncWrite, Interest, Ready};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A socket. Its reads and writes end where they would block.
+/// A non-blocking TCP stream.
 #[derive(Debug)]
 pub(crate) struct Stream(TcpStream);
 
 impl Stream {
-    /// Waits until it may be ready.
+    /// Waits for readiness, which may be spurious.
     pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         self.0.ready(interest).await
     }
@@ -39,51 +36,51 @@ impl Socket for Stream {
         let mut nobody = Context::from_waker(Waker::noop());
         match Pin::new(&mut self.0).poll_shutdown(&mut nobody) {
             Poll::Ready(shut) => shut,
-            // It waits for nothing.
+            // A TCP shutdown never blocks.
             Poll::Pending => Ok(()),
         }
     }
 }
 
-/// What a link begins with.
+/// A connection that is ready to become a link.
 pub(crate) struct Connected {
-    pub(crate) wire: Wire<Stream>,
+    pub(crate) transport: Transport<Stream>,
     pub(crate) binding: Binding,
-    /// What the other side sent for the link right behind its handshake.
+    /// Link data that arrived with the end of the TLS handshake.
     pub(crate) early: BytesMut,
 }
 
-/// Why a connection is no link, in a word, and what TLS has to do with it.
+/// A failure code, and the TLS fault if there was one.
 pub(crate) type Failed = (&'static str, Option<TlsFault>);
 
-/// Makes a socket a wire: with a session once it has shaken hands, without at once. Cancelled, the connection is dropped.
+/// Completes the TLS handshake, if there is a session. Cancelling drops the connection.
 pub(crate) async fn open(
     stream: TcpStream,
     session: Option<Session>,
-    guest: Option<Guest>,
+    permit: Option<ConnectionPermit>,
     clock: &Clock,
 ) -> Result<Connected, Failed> {
-    // Frames are gathered already; waiting for more in the kernel only adds delay.
+    // Frames are already batched, so Nagle's algorithm would only add delay.
     stream.set_nodelay(true).ok();
-    let wire = Wire::new(Stream(stream), session, guest);
-    let mut opening = Opening::new(wire, clock.now());
+    let transport = Transport::new(Stream(stream), session, permit);
+    let mut connecting = Connecting::new(transport, clock.now());
     loop {
-        let opened = opening.step(clock.now());
-        if let Some(binding) = opened.map_err(|failure| (failure, opening.fault()))? {
-            let (wire, early) = opening.into_parts();
+        let opened = connecting.step(clock.now());
+        if let Some(binding) = opened.map_err(|failure| (failure, connecting.fault()))? {
+            let (transport, early) = connecting.into_parts();
             return Ok(Connected {
-                wire,
+                transport,
                 binding,
                 early,
             });
         }
-        let within = clock.until(opening.deadline());
-        let interest = match opening.wire().owes() {
+        let within = clock.until(connecting.deadline());
+        let interest = match connecting.wire().owes() {
             true => Interest::WRITABLE,
             false => Interest::READABLE,
         };
-        let ready = timeout(within, opening.wire().socket().ready(interest));
-        // When its time is over it is looked at as well.
+        let ready = timeout(within, connecting.wire().socket().ready(interest));
+        // The next step handles a timeout.
         if let Ok(Err(_)) = ready.await {
             return Err((TlsFault::Io.text(), Some(TlsFault::Io)));
         }

@@ -1,7 +1,4 @@
-//! A table that answers a node's questions at once, out of what it was made with.
-//!
-//! Decides: which entry answers. Leaves to others: what keys are (`shared_keys.rs`), and where the entries come from. Believes: the host's date,
-//! for which key period it is. Bounded by: what was put in.
+//! A resolver that answers from memory.
 
 use std::collections::BTreeSet;
 
@@ -10,32 +7,32 @@ use tidings::inbound::sources::SourceAnswer;
 use tidings::keyring::Which;
 use tidings::{KeyPeriods, KeyQuestion, NodeId, RealmId, Source, WallMs};
 
-use crate::{Answers, Clock, Reply, SharedKeys};
+use crate::{Clock, Reply, Resolver, SharedKeys};
 
-/// What a node may know without asking anybody: the secrets of its groups, which are wiped when dropped, members of realms and nodes of organisations.
+/// A fixed set of group secrets, realm members and delegated nodes. Secrets are wiped on drop.
 #[derive(Clone, Debug, Default)]
-pub struct Table {
+pub struct StaticResolver {
     groups: Vec<SharedKeys>,
-    /// Realms of which it knows the members, and whom organisations delegate.
+    /// Realms whose members and delegates are all listed.
     realms: BTreeSet<RealmId>,
     members: BTreeSet<(RealmId, NodeId)>,
     orgs: BTreeSet<(RealmId, String, NodeId)>,
 }
 
-impl Table {
-    /// An empty one, which answers that nothing could be found out.
+impl StaticResolver {
+    /// Creates an empty resolver.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a group's secret. Of several for one realm and prefix the first is sealed under, and all of them open.
+    /// Adds a group's secret. If a group has several, the first one seals and all of them open.
     #[must_use]
     pub fn group(mut self, keys: SharedKeys) -> Self {
         self.groups.push(keys);
         self
     }
 
-    /// It knows everybody of this realm: whoever is not added is refused, not unknown.
+    /// Declares a realm's lists complete. An unlisted publisher is then refused instead of unknown.
     #[must_use]
     pub fn realm(mut self, realm: RealmId) -> Self {
         self.realms.insert(realm);
@@ -61,10 +58,10 @@ impl Table {
         &self.groups
     }
 
-    /// The answer to a question about keys, at this time.
+    /// Returns the requested keys at the given time.
     ///
     /// # Errors
-    /// `NoDistributor` where it holds nothing of that group; `UnknownPeriod`.
+    /// `NoDistributor` for an unknown group, or `UnknownPeriod`.
     pub fn key_periods(
         &self,
         question: &KeyQuestion,
@@ -83,7 +80,8 @@ impl Table {
         }
     }
 
-    /// The answer to a question about a publisher. What it admits it admits for ever; the core asks again all the same.
+    /// Decides whether a source admits a publisher. An admission has no expiry, but the core still
+    /// repeats the lookup.
     pub fn admits(&self, realm: RealmId, source: Source, publisher: NodeId) -> SourceAnswer {
         let (known, refusal) = match source {
             _ if !self.realms.contains(&realm) => return SourceAnswer::Unknown,
@@ -106,7 +104,7 @@ impl Table {
     }
 }
 
-impl Answers for Table {
+impl Resolver for StaticResolver {
     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
         reply.answer(self.key_periods(&question, Clock::start().now().wall));
     }
@@ -130,7 +128,9 @@ mod tests {
     fn a_realm_that_is_known_refuses_whoever_is_not_listed_and_another_says_nothing() {
         let (realm, other) = (RealmId::of_name("demo"), RealmId::of_name("other"));
         let [member, node, stranger] = [1, 2, 3].map(|n| NodeId::new([n; 32]));
-        let table = Table::new().member(realm, member).org(realm, "acme", node);
+        let table = StaticResolver::new()
+            .member(realm, member)
+            .org(realm, "acme", node);
         let until = WallMs::new(u64::MAX);
         let asked = |source: Source, who| table.admits(realm, source, who);
         let acme = || Source::Org("acme".to_owned());

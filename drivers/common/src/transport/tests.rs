@@ -20,7 +20,7 @@ pub(crate) struct Pipe {
     outgoing: Rc<RefCell<Way>>,
     pub(crate) connected: bool,
     /// Bytes it takes before it would block.
-    pub(crate) room: usize,
+    pub(crate) read_size: usize,
     /// Every other call is broken off by a signal.
     pub(crate) signals: bool,
     calls: u32,
@@ -34,7 +34,7 @@ pub(crate) fn ends() -> (Pipe, Pipe) {
         incoming: Rc::clone(incoming),
         outgoing: Rc::clone(outgoing),
         connected: true,
-        room: usize::MAX,
+        read_size: usize::MAX,
         signals: false,
         calls: 0,
         reads: 0,
@@ -92,11 +92,11 @@ impl Socket for Pipe {
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.broken_off()?;
         let offered: Vec<u8> = slices.iter().flat_map(|slice| slice.to_vec()).collect();
-        let count = offered.len().min(self.room);
+        let count = offered.len().min(self.read_size);
         if count == 0 {
             return Err(ErrorKind::WouldBlock.into());
         }
-        self.room -= count;
+        self.read_size -= count;
         self.outgoing.borrow_mut().bytes.extend(&offered[..count]);
         Ok(count)
     }
@@ -118,11 +118,11 @@ impl Drop for Pipe {
 }
 
 /// Two wires, and what came before each was a link's.
-fn wires() -> [(Wire<Pipe>, BytesMut); 2] {
+fn wires() -> [(Transport<Pipe>, BytesMut); 2] {
     let ((near, far), (dialling, answering)) = (ends(), sessions());
     [(near, dialling), (far, answering)].map(|(pipe, session)| {
-        let wire = Wire::new(pipe, Some(session), None);
-        (wire, BytesMut::new())
+        let transport = Transport::new(pipe, Some(session), None);
+        (transport, BytesMut::new())
     })
 }
 
@@ -146,7 +146,7 @@ fn a_handshake_goes_on_behind_every_signal() {
 fn whoever_does_not_take_the_handshake_is_not_read() {
     let [(mut near, mut early), (mut far, mut later)] = wires();
     assert_eq!(near.shake(&mut early), Ok(None));
-    far.socket.room = 100;
+    far.socket.read_size = 100;
     assert_eq!(far.shake(&mut later), Ok(None));
     assert!(far.owes());
     let reads = far.socket.reads;
@@ -159,13 +159,13 @@ fn whoever_does_not_take_the_handshake_is_not_read() {
     let [(mut near, mut early), (mut far, mut later)] = wires();
     near.shake(&mut early).unwrap();
     far.shake(&mut later).unwrap();
-    near.socket.room = 0;
+    near.socket.read_size = 0;
     assert_eq!(near.shake(&mut early), Ok(None));
     let reads = near.socket.reads;
     far.socket.say(&[0; 100_000]);
     assert_eq!(near.shake(&mut early), Ok(None));
     assert_eq!((near.socket.reads, early.len()), (reads, 0));
-    near.socket.room = usize::MAX;
+    near.socket.read_size = usize::MAX;
     assert!(matches!(near.shake(&mut early), Ok(Some(_))));
 }
 
@@ -177,16 +177,16 @@ fn a_station_that_closes_before_it_says_anything_is_told_apart_from_one_that_bre
     assert_eq!(near.shake(&mut early), Err(TlsFault::Closed));
     let [(mut near, mut early), (mut far, mut later)] = wires();
     assert_eq!(near.shake(&mut early), Ok(None));
-    far.socket.room = 100;
+    far.socket.read_size = 100;
     assert_eq!(far.shake(&mut later), Ok(None));
     assert_eq!(near.shake(&mut early), Ok(None));
     drop(far);
     assert_eq!(near.shake(&mut early), Err(TlsFault::Io));
     // A station does not say of who left that it is full.
-    let doors = crate::Doors::new(crate::DoorLimits::default(), 1);
-    let guest = doors.enter([192, 0, 2, 1].into(), true, tidings::Instant::ORIGIN);
+    let doors = crate::ConnectionLimiter::new(crate::ConnectionLimits::default(), 1);
+    let permit = doors.enter([192, 0, 2, 1].into(), true, tidings::Instant::ORIGIN);
     let ((near, far), (_, answering)) = (ends(), sessions());
-    let mut answers = Wire::new(near, Some(answering), guest.ok());
+    let mut answers = Transport::new(near, Some(answering), permit.ok());
     drop(far);
     assert_eq!(answers.shake(&mut BytesMut::new()), Err(TlsFault::Io));
 }
@@ -194,67 +194,67 @@ fn a_station_that_closes_before_it_says_anything_is_told_apart_from_one_that_bre
 #[test]
 fn whoever_goes_on_talking_after_a_refusal_is_left_however_often_that_is_asked() {
     let (near, mut far) = ends();
-    let mut wire = Wire::new(near, None, None);
+    let mut transport = Transport::new(near, None, None);
     let mut calls = 0;
     let end = loop {
         far.say(b"and another thing");
         calls += 1;
-        match wire.leave() {
+        match transport.leave() {
             Err(error) if not_now(&error) => {}
             end => break end.unwrap_err().kind(),
         }
     };
     assert_eq!(end, ErrorKind::ConnectionAborted);
     assert!(far.has_ended());
-    assert!(calls <= 64 && wire.socket.reads == 64, "{calls}");
+    assert!(calls <= 64 && transport.socket.reads == 64, "{calls}");
     // One that goes is no trouble.
     let (near, mut far) = ends();
-    let mut wire = Wire::new(near, None, None);
+    let mut transport = Transport::new(near, None, None);
     far.say(b"well then");
     far.shut().unwrap();
-    assert!(wire.leave().is_ok());
+    assert!(transport.leave().is_ok());
 }
 
 #[test]
 fn a_plain_read_has_room_for_what_comes_and_takes_little_where_little_does() {
     let (near, mut far) = ends();
-    let (mut wire, mut into) = (Wire::new(near, None, None), BytesMut::new());
+    let (mut transport, mut into) = (Transport::new(near, None, None), BytesMut::new());
     far.say(&vec![7; 1_000_000]);
-    let mut came = Vec::new();
+    let mut read = Vec::new();
     loop {
-        match wire.read(&mut into) {
-            Ok(read) => came.push(read.bytes),
+        match transport.read(&mut into) {
+            Ok(read) => read.push(read.bytes),
             Err(error) => {
                 assert!(not_now(&error));
                 break;
             }
         }
         assert!(into.iter().all(|byte| *byte == 7));
-        assert_eq!(into.len(), *came.last().unwrap());
+        assert_eq!(into.len(), *read.last().unwrap());
         into.clear();
     }
-    assert_eq!(came[..5], [4096, 8192, 16_384, 32_768, MOST_READ]);
-    assert_eq!(came.iter().sum::<usize>(), 1_000_000);
+    assert_eq!(read[..5], [4096, 8192, 16_384, 32_768, MOST_READ]);
+    assert_eq!(read.iter().sum::<usize>(), 1_000_000);
     assert!(into.is_empty(), "nothing of a read that would block");
     for _ in 0..5 {
         far.say(b"a word");
-        wire.read(&mut into).unwrap();
+        transport.read(&mut into).unwrap();
     }
-    assert_eq!((wire.room, into.len()), (LEAST_READ, 30));
+    assert_eq!((transport.read_size, into.len()), (MIN_READ, 30));
     // A frame that began has its place beside what comes, and one longer than a read is read as fast as any.
     far.say(&[7; 3 * MOST_READ]);
     let [begun, longer, more] = [50_000, MOST_READ - 1, 5 * MOST_READ];
-    for (begun, room) in [
+    for (begun, read_size) in [
         (begun, MOST_READ - begun),
         (longer, MOST_READ),
         (more, MOST_READ),
     ] {
         into.resize(begun, 0);
-        wire.room = MOST_READ;
-        assert_eq!(wire.read(&mut into).unwrap().bytes, room);
+        transport.read_size = MOST_READ;
+        assert_eq!(transport.read(&mut into).unwrap().bytes, read_size);
     }
     far.shut().unwrap();
     drop(far);
-    let last = std::iter::from_fn(|| wire.read(&mut into).ok()).find(|read| read.ended);
+    let last = std::iter::from_fn(|| transport.read(&mut into).ok()).find(|read| read.ended);
     assert_eq!(last.unwrap().bytes, 0);
 }

@@ -1,8 +1,4 @@
-//! A connected socket, plain or with TLS above it, whoever waits for it.
-//!
-//! Decides: what a read and a write of a link are on either. Leaves to others: what a secure channel is (`tidings-tls`), when to read
-//! and write (`opening.rs`, `link.rs`), waiting (the drivers). Believes: no clock. Bounded by: one read of 64 KiB, 64 KiB sealed at a
-//! time; 64 reads of what a refused side still says.
+//! Reads and writes on a non-blocking socket, with or without TLS.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Write};
@@ -11,131 +7,131 @@ use bytes::BytesMut;
 use tidings::Binding;
 use tidings_tls::{Session, TlsFault};
 
-use crate::Guest;
+use crate::ConnectionPermit;
 
-/// Bytes of one read: what a host may have to take on before it can say that it is busy.
+/// The most bytes of one read. A driver must be able to absorb this much before it pauses a link.
 pub const MOST_READ: usize = 64 * 1024;
-/// Room of a plain socket's first read, and of each while little comes.
-const LEAST_READ: usize = 4 * 1024;
-/// Reads of 4 KiB of what a refused side still says, all calls together.
-const MOST_IGNORED: u32 = 64;
-/// Slices of one write.
+/// The initial and smallest read size of a plain socket.
+const MIN_READ: usize = 4 * 1024;
+/// The most 4 KiB reads spent on discarding the input of a rejected peer.
+const MAX_DISCARDED_READS: u32 = 64;
+/// The most slices in one write.
 pub(crate) const SLICES: usize = 128;
 /// The first byte of a TLS alert record. A tidings frame always starts with 0.
 const TLS_ALERT: u8 = 21;
 
 thread_local! {
-    /// What was read and is still sealed: of one thread, since links that say nothing keep no buffer.
+    /// Encrypted input. The buffer is per thread, so that idle links need none.
     static READ: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A socket of a driver. It never blocks: where it would, it says `WouldBlock`.
+/// A non-blocking socket. Calls that cannot proceed return `WouldBlock`.
 pub trait Socket {
-    /// Reads once. Answers the bytes that came, 0 at their end.
+    /// Reads once. Returns the number of bytes, or 0 at the end of the stream.
     ///
     /// # Errors
-    /// Those of the socket.
+    /// The socket's errors.
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes once. Answers the bytes that went.
+    /// Writes once. Returns the number of bytes written.
     ///
     /// # Errors
-    /// Those of the socket.
+    /// The socket's errors.
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
 
-    /// Says that nothing more is sent.
+    /// Shuts down the sending half.
     ///
     /// # Errors
-    /// Those of the socket.
+    /// The socket's errors.
     fn shut(&mut self) -> io::Result<()>;
 
-    /// Whether it is connected by now. One that was accepted is.
+    /// Whether the connection is established. Always true for an accepted socket.
     ///
     /// # Errors
-    /// Why it never will be.
+    /// The connection attempt failed.
     fn is_connected(&mut self) -> io::Result<bool> {
         Ok(true)
     }
 }
 
-/// What one read brought.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
-pub struct Came {
-    /// Bytes of the socket.
+pub struct ReadResult {
+    /// Bytes read from the socket.
     pub bytes: usize,
-    /// Nothing more comes.
+    /// Whether the stream has ended.
     pub ended: bool,
-    /// Because TLS cannot go on.
+    /// The TLS failure that ended the stream, if any.
     pub fault: Option<TlsFault>,
 }
 
-/// What one write took.
+/// The result of one write.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
-pub struct Went {
-    /// Bytes of the socket.
+pub struct WriteResult {
+    /// Bytes written to the socket.
     pub bytes: usize,
-    /// Bytes of the link that are thereby written.
+    /// The corresponding number of plaintext bytes.
     pub link: usize,
-    /// The socket took less than it was offered.
+    /// Whether the socket accepted only part of the data.
     pub partial: bool,
 }
 
-/// One connection.
+/// A socket with an optional TLS session.
 #[derive(Debug)]
-pub struct Wire<S> {
+pub struct Transport<S> {
     socket: S,
     session: Option<Box<Session>>,
-    /// Bytes of the next read without a session, as many as the last ones show to be worth their clearing.
-    room: usize,
-    /// Its place at the doors, where it was accepted.
-    guest: Option<Guest>,
-    /// Something came.
-    heard: bool,
-    /// This side has said that it sends nothing more.
+    /// The size of the next plain read. It follows recent reads, because the space must be zeroed.
+    read_size: usize,
+    /// The permit of an accepted connection.
+    permit: Option<ConnectionPermit>,
+    /// Whether the peer has sent anything.
+    received_any: bool,
+    /// Whether the local shutdown has begun.
     closed: bool,
-    /// Reads of what was not listened to.
-    ignored: u32,
+    /// Reads spent on discarding input.
+    discarded: u32,
 }
 
-impl<S: Socket> Wire<S> {
-    /// With a session, bytes are sealed for it; without, they go as they are: on this host alone.
-    pub fn new(socket: S, session: Option<Session>, guest: Option<Guest>) -> Self {
+impl<S: Socket> Transport<S> {
+    /// Wraps a socket. Without a session, data is not encrypted and must stay on loopback.
+    pub fn new(socket: S, session: Option<Session>, permit: Option<ConnectionPermit>) -> Self {
         Self {
             socket,
             session: session.map(Box::new),
-            room: LEAST_READ,
-            guest,
-            heard: false,
+            read_size: MIN_READ,
+            permit,
+            received_any: false,
             closed: false,
-            ignored: 0,
+            discarded: 0,
         }
     }
 
-    /// The socket, to wait for.
+    /// The socket to wait on.
     pub fn socket(&mut self) -> &mut S {
         &mut self.socket
     }
 
-    /// Goes on shaking hands as far as the socket allows. Answers what a link is bound to, once there can be one; `early` is what the
-    /// other side sent for it right behind its handshake.
+    /// Advances the TLS handshake and returns the channel binding once it is complete. Link data
+    /// that follows the handshake is appended to `early`.
     ///
     /// # Errors
-    /// What TLS found; [`Self::leave`] tells the other side.
+    /// The handshake failed. Call [`Self::leave`] to send the alert.
     pub fn shake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
-        let shaken = self.try_shake(early);
-        if let (Ok(Some(_)), Some(guest)) = (&shaken, &mut self.guest) {
-            guest.shaken();
+        let shaken = self.handshake(early);
+        if let (Ok(Some(_)), Some(permit)) = (&shaken, &mut self.permit) {
+            permit.shaken();
         }
         shaken
     }
 
-    fn try_shake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
+    fn handshake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
         loop {
             match self.flush() {
                 Ok(()) => {}
-                // Whoever does not read is not read either.
+                // Stop reading from a peer that does not read.
                 Err(error) if not_now(&error) => return Ok(None),
                 Err(_) => return Err(self.lost()),
             }
@@ -146,10 +142,10 @@ impl<S: Socket> Wire<S> {
                 return Ok(Some(binding));
             }
             match self.read(early) {
-                Ok(came) => match came.fault {
+                Ok(read) => match read.fault {
                     Some(fault) => return Err(fault),
-                    None if came.ended => return Err(self.lost()),
-                    None => self.heard = true,
+                    None if read.ended => return Err(self.lost()),
+                    None => self.received_any = true,
                 },
                 Err(error) if not_now(&error) => return Ok(None),
                 Err(_) => return Err(self.lost()),
@@ -157,47 +153,48 @@ impl<S: Socket> Wire<S> {
         }
     }
 
-    /// Why the connection is gone: a station that has no place for one more closes it before anything else.
+    /// Classifies a lost connection. A full station closes before it sends anything.
     fn lost(&self) -> TlsFault {
-        match self.guest.is_none() && !self.heard {
+        match self.permit.is_none() && !self.received_any {
             true => TlsFault::Closed,
             false => TlsFault::Io,
         }
     }
 
-    /// Writes a last alert and waits for the other side's end: a socket closed with bytes unread would take it back.
+    /// Sends a pending alert and discards input until the peer closes. Closing earlier would reset
+    /// the connection and could lose the alert.
     ///
     /// # Errors
-    /// `WouldBlock` when it is to be called again; anything else ends it.
+    /// Call again after `WouldBlock`. Any other error is final.
     pub fn leave(&mut self) -> io::Result<()> {
         self.flush()?;
         if !std::mem::replace(&mut self.closed, true) {
             self.socket.shut()?;
         }
-        let mut ignored = [0; 4096];
-        while self.ignored < MOST_IGNORED {
-            self.ignored += 1;
-            if again(|| self.socket.try_read(&mut ignored))? == 0 {
+        let mut discarded = [0; 4096];
+        while self.discarded < MAX_DISCARDED_READS {
+            self.discarded += 1;
+            if retry_interrupted(|| self.socket.try_read(&mut discarded))? == 0 {
                 return Ok(());
             }
         }
         Err(ErrorKind::ConnectionAborted.into())
     }
 
-    /// Reads once, onto the end of `into`.
+    /// Reads once and appends the plaintext to `into`.
     ///
     /// # Errors
-    /// Those of the socket.
-    pub fn read(&mut self, into: &mut BytesMut) -> io::Result<Came> {
+    /// The socket's errors.
+    pub fn read(&mut self, into: &mut BytesMut) -> io::Result<ReadResult> {
         let Some(session) = &mut self.session else {
             return self.read_plain(into);
         };
         READ.with_borrow_mut(|read| {
             read.resize(MOST_READ, 0);
-            let bytes = again(|| self.socket.try_read(read))?;
+            let bytes = retry_interrupted(|| self.socket.try_read(read))?;
             let fault = session.receive(read.get(..bytes).unwrap_or_default(), into);
             let fault = fault.err();
-            Ok(Came {
+            Ok(ReadResult {
                 bytes,
                 ended: bytes == 0 || fault.is_some() || session.has_ended(),
                 fault,
@@ -205,46 +202,46 @@ impl<S: Socket> Wire<S> {
         })
     }
 
-    /// Reads to where it is to lie: a copy of each frame costs more than clearing the room it comes to.
-    fn read_plain(&mut self, into: &mut BytesMut) -> io::Result<Came> {
+    /// Reads directly into the buffer. Zeroing it is cheaper than copying each frame.
+    fn read_plain(&mut self, into: &mut BytesMut) -> io::Result<ReadResult> {
         let before = into.len();
-        // Beside a frame that began, so that the buffer holds one read as long as frames are shorter than that.
-        let room = match MOST_READ.saturating_sub(before) {
-            beside if beside < LEAST_READ => self.room,
-            beside => beside.min(self.room),
+        // Allow for a partial frame, so that short frames never grow the buffer past one read.
+        let read_size = match MOST_READ.saturating_sub(before) {
+            beside if beside < MIN_READ => self.read_size,
+            beside => beside.min(self.read_size),
         };
-        into.resize(before + room, 0);
-        let read = again(|| {
+        into.resize(before + read_size, 0);
+        let read = retry_interrupted(|| {
             self.socket
                 .try_read(into.get_mut(before..).unwrap_or_default())
         });
         let bytes = read.as_ref().map_or(0, |bytes| *bytes);
         into.truncate(before + bytes);
         read?;
-        if bytes >= room {
-            self.room = MOST_READ.min(2 * self.room);
-        } else if bytes < self.room / 4 {
-            self.room = LEAST_READ.max(self.room / 2);
+        if bytes >= read_size {
+            self.read_size = MOST_READ.min(2 * self.read_size);
+        } else if bytes < self.read_size / 4 {
+            self.read_size = MIN_READ.max(self.read_size / 2);
         }
-        let first_reply = self.guest.is_none() && !std::mem::replace(&mut self.heard, true);
+        let first_reply = self.permit.is_none() && !std::mem::replace(&mut self.received_any, true);
         let alert = first_reply && matches!(into[before..], [TLS_ALERT] | [TLS_ALERT, 3, ..]);
         if alert {
             tracing::warn!(target: "tidings", "{}", TlsFault::TlsRequired);
         }
-        Ok(Came {
+        Ok(ReadResult {
             bytes,
             ended: bytes == 0 || alert,
             fault: alert.then_some(TlsFault::TlsRequired),
         })
     }
 
-    /// Writes once: what TLS has to say, or else what the link has.
+    /// Writes once: pending TLS records if there are any, and otherwise `chunks`.
     ///
     /// # Errors
-    /// Those of the socket; nothing was taken then.
-    pub fn write(&mut self, chunks: &[&[u8]]) -> io::Result<Went> {
+    /// The socket's errors. Nothing was written.
+    pub fn write(&mut self, chunks: &[&[u8]]) -> io::Result<WriteResult> {
         if let Some(session) = &mut self.session {
-            // Takes nothing while sealed bytes wait.
+            // This accepts nothing while TLS records are pending.
             session.seal(chunks);
             return self.write_sealed();
         }
@@ -255,22 +252,22 @@ impl<S: Socket> Wire<S> {
             offered += chunk.len();
         }
         let slices = slices.get(..chunks.len()).unwrap_or(&slices);
-        let bytes = again(|| self.socket.try_write(slices))?;
-        Ok(Went {
+        let bytes = retry_interrupted(|| self.socket.try_write(slices))?;
+        Ok(WriteResult {
             bytes,
             link: bytes,
             partial: bytes < offered,
         })
     }
 
-    fn write_sealed(&mut self) -> io::Result<Went> {
+    fn write_sealed(&mut self) -> io::Result<WriteResult> {
         let Some(session) = &mut self.session else {
             return Err(ErrorKind::NotConnected.into());
         };
-        let taken = session.write_to(&mut Sealed(&mut self.socket))?;
+        let taken = session.write_to(&mut SocketWriter(&mut self.socket))?;
         match taken.wire {
             0 => Err(ErrorKind::WriteZero.into()),
-            bytes => Ok(Went {
+            bytes => Ok(WriteResult {
                 bytes,
                 link: taken.link,
                 partial: taken.partial,
@@ -278,7 +275,7 @@ impl<S: Socket> Wire<S> {
         }
     }
 
-    /// Writes what TLS has to say.
+    /// Writes all pending TLS records.
     fn flush(&mut self) -> io::Result<()> {
         while self.owes() {
             self.write_sealed()?;
@@ -286,17 +283,18 @@ impl<S: Socket> Wire<S> {
         Ok(())
     }
 
-    /// Whether sealed bytes wait, those of the link among them.
+    /// Whether TLS records are waiting to be written.
     pub fn owes(&self) -> bool {
         self.session
             .as_ref()
             .is_some_and(|session| session.wants_write())
     }
 
-    /// Says that nothing more is sent. False when there is still that to be written first.
+    /// Shuts down the sending half. Returns `false` if `close_notify` must be written first. Call
+    /// it again after that.
     ///
     /// # Errors
-    /// Those of the socket.
+    /// The socket's errors.
     pub fn close(&mut self) -> io::Result<bool> {
         if let Some(session) = self.session.as_mut().filter(|_| !self.closed) {
             self.closed = true;
@@ -308,16 +306,16 @@ impl<S: Socket> Wire<S> {
     }
 }
 
-/// The socket as TLS writes to it.
-struct Sealed<'a, S>(&'a mut S);
+/// Adapts a socket to `Write` for the TLS session.
+struct SocketWriter<'a, S>(&'a mut S);
 
-impl<S: Socket> Write for Sealed<'_, S> {
+impl<S: Socket> Write for SocketWriter<'_, S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        again(|| self.0.try_write(&[IoSlice::new(bytes)]))
+        retry_interrupted(|| self.0.try_write(&[IoSlice::new(bytes)]))
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        again(|| self.0.try_write(slices))
+        retry_interrupted(|| self.0.try_write(slices))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -325,8 +323,8 @@ impl<S: Socket> Write for Sealed<'_, S> {
     }
 }
 
-/// Goes on where a signal broke it off: no event would follow.
-fn again<R>(mut call: impl FnMut() -> io::Result<R>) -> io::Result<R> {
+/// Retries a call that a signal interrupted, because no readiness event would follow.
+fn retry_interrupted<R>(mut call: impl FnMut() -> io::Result<R>) -> io::Result<R> {
     loop {
         match call() {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -335,12 +333,12 @@ fn again<R>(mut call: impl FnMut() -> io::Result<R>) -> io::Result<R> {
     }
 }
 
-/// Whether it is to be tried again once the socket is ready.
+/// Whether the call should be retried when the socket is ready.
 pub fn not_now(error: &io::Error) -> bool {
     error.kind() == ErrorKind::WouldBlock
 }
 
-/// Why a connection came to nothing, in a word for reports.
+/// The failure code for a connection error.
 pub fn dial_failure(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection_refused",

@@ -1,0 +1,415 @@
+//! Limits incoming connections per address and in total, before any data is read.
+//!
+//! An address is an IPv4 address or an IPv6 /64 prefix. A failed handshake counts for at least a
+//! second, which limits the signatures that a replayed ClientHello can cause.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::Write;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tidings::code::HandshakeRefusal;
+use tidings::wire::{Frame, Hello};
+use tidings::{ConfigError, Instant};
+
+/// The shortest interval between two reports for one limit.
+const WINDOW: Duration = Duration::from_secs(10);
+/// The minimum time that a failed handshake counts, from its start.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// Limits on a station's concurrent connections. [`tidings::StationLimits::links`] also limits
+/// their total, including handshakes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConnectionLimits {
+    /// TLS handshakes in progress, including failed ones that began in the last second. Default
+    /// 1024.
+    pub handshakes: usize,
+    /// The same limit for one address. Default 64, at most `handshakes`.
+    pub handshakes_per_address: usize,
+    /// Connections from one address, including handshakes. Raise it for many nodes behind a NAT.
+    /// Default 1024, at least `handshakes_per_address`.
+    pub links_per_address: usize,
+    /// Whether per-address limits apply to `127.0.0.0/8` and `::1`. Off by default, because a local
+    /// peer is trusted or is a proxy for many nodes.
+    pub bound_loopback: bool,
+}
+
+impl Default for ConnectionLimits {
+    fn default() -> Self {
+        Self {
+            handshakes: 1024,
+            handshakes_per_address: 64,
+            links_per_address: 1024,
+            bound_loopback: false,
+        }
+    }
+}
+
+impl ConnectionLimits {
+    /// Validates the limits.
+    ///
+    /// # Errors
+    /// The first invalid setting.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        let refuse = |setting, must| Err(ConfigError { setting, must });
+        if self.handshakes == 0 {
+            return refuse("doors.handshakes", "at least 1");
+        }
+        if !(1..=self.handshakes).contains(&self.handshakes_per_address) {
+            return refuse("doors.handshakes_per_address", "1 to `doors.handshakes`");
+        }
+        if self.links_per_address < self.handshakes_per_address {
+            let must = "at least `doors.handshakes_per_address`";
+            return refuse("doors.links_per_address", must);
+        }
+        Ok(())
+    }
+}
+
+/// The limit that caused a connection to be rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum LimitReached {
+    /// [`ConnectionLimits::handshakes_per_address`].
+    AddressHandshakes,
+    /// [`ConnectionLimits::links_per_address`].
+    AddressLinks,
+    /// [`ConnectionLimits::handshakes`].
+    Handshakes,
+    /// [`tidings::StationLimits::links`].
+    Links,
+}
+
+impl LimitReached {
+    /// All limits, in alphabetical order.
+    pub const ALL: &'static [Self] = &[
+        Self::AddressHandshakes,
+        Self::AddressLinks,
+        Self::Handshakes,
+        Self::Links,
+    ];
+
+    /// A stable code for programs and logs.
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::AddressHandshakes => "address_handshakes",
+            Self::AddressLinks => "address_links",
+            Self::Handshakes => "handshakes",
+            Self::Links => "links",
+        }
+    }
+}
+
+impl fmt::Display for LimitReached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::AddressHandshakes => "one address has too many handshakes under way",
+            Self::AddressLinks => "one address has too many connections",
+            Self::Handshakes => "too many handshakes are under way",
+            Self::Links => "there are too many connections",
+        })
+    }
+}
+
+/// A report of rejected connections. For each limit, the first comes at once and later ones every
+/// 10 s.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RejectedConnections {
+    /// The limit that was reached.
+    pub crowd: LimitReached,
+    /// Rejections since the previous report for this limit.
+    pub count: u64,
+    /// The address of the last rejected peer.
+    pub last: IpAddr,
+}
+
+impl fmt::Display for RejectedConnections {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { crowd, count, last } = self;
+        write!(f, "turned away {count}, the last from {last}: {crowd}")
+    }
+}
+
+/// Counts of open and rejected connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConnectionCounts {
+    /// Open connections, including handshakes.
+    pub open: usize,
+    /// TLS handshakes in progress.
+    pub handshakes: usize,
+    /// Distinct addresses with open connections.
+    pub addresses: usize,
+    refused: [u64; LimitReached::ALL.len()],
+}
+
+impl ConnectionCounts {
+    /// The total of connections that this limit has rejected.
+    pub fn refused(&self, crowd: LimitReached) -> u64 {
+        self.refused.get(crowd as usize).copied().unwrap_or(0)
+    }
+}
+
+/// Enforces a station's connection limits. Clones share their state.
+#[derive(Clone, Debug)]
+pub struct ConnectionLimiter(Arc<Mutex<State>>);
+
+impl ConnectionLimiter {
+    /// Creates a limiter from validated limits and the maximum total of connections.
+    pub fn new(limits: ConnectionLimits, links: usize) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            limits,
+            links,
+            status: ConnectionCounts::default(),
+            hosts: BTreeMap::new(),
+            lingering: BTreeMap::new(),
+            failed: 0,
+            reports: [None; LimitReached::ALL.len()],
+        })))
+    }
+
+    /// Requests a permit for a new connection. `handshaking` is whether it starts with TLS.
+    ///
+    /// # Errors
+    /// The limit that was reached. The caller closes the connection at once.
+    pub fn enter(
+        &self,
+        from: IpAddr,
+        handshaking: bool,
+        now: Instant,
+    ) -> Result<ConnectionPermit, LimitReached> {
+        let host = Host::of(from);
+        let mut state = lock(&self.0);
+        state.free(now);
+        state.enter(host, from, handshaking)?;
+        Ok(ConnectionPermit {
+            state: Arc::clone(&self.0),
+            host,
+            handshaking,
+            lingers: now.saturating_add(LINGER),
+        })
+    }
+
+    /// Sends a `full` refusal to a rejected plain TCP peer. The send buffer of a newly accepted
+    /// socket always has room for it.
+    pub fn turn_away(mut to: impl Write) {
+        let mut refusal = Vec::new();
+        Frame::Hello(Hello::Refused(HandshakeRefusal::Full)).encode_framed(&mut refusal);
+        to.write_all(&refusal).ok();
+    }
+
+    /// Counts open and rejected connections.
+    pub fn status(&self) -> ConnectionCounts {
+        let state = lock(&self.0);
+        let mut status = state.status;
+        status.handshakes -= state.lingering.len();
+        status.addresses = state.hosts.values().filter(|open| open.all > 0).count();
+        status
+    }
+
+    /// Returns the next report that is due. Call until it returns `None`.
+    pub fn report(&self, now: Instant) -> Option<RejectedConnections> {
+        let mut state = lock(&self.0);
+        let mut reports = LimitReached::ALL
+            .iter()
+            .zip(state.reports.iter_mut().flatten());
+        reports.find_map(|(_, pending)| pending.report(now))
+    }
+}
+
+/// Counts one connection against the limits until it is dropped. Store it with the socket.
+#[derive(Debug)]
+#[must_use = "the place is given up with it"]
+pub struct ConnectionPermit {
+    state: Arc<Mutex<State>>,
+    host: Host,
+    handshaking: bool,
+    /// Until when the handshake counts if it fails.
+    lingers: Instant,
+}
+
+impl ConnectionPermit {
+    /// Records that the TLS handshake succeeded.
+    pub fn shaken(&mut self) {
+        if std::mem::take(&mut self.handshaking) {
+            lock(&self.state).shaken(self.host);
+        }
+    }
+}
+
+impl Drop for ConnectionPermit {
+    fn drop(&mut self) {
+        let mut state = lock(&self.state);
+        if self.handshaking {
+            state.failed(self.host, self.lingers);
+        }
+        state.leave(self.host);
+    }
+}
+
+/// The key of per-address limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Host {
+    Loopback(IpAddr),
+    V4(u32),
+    /// The first 64 bits.
+    V6(u64),
+}
+
+impl Host {
+    fn of(address: IpAddr) -> Self {
+        match address.to_canonical() {
+            here if here.is_loopback() => Self::Loopback(here),
+            IpAddr::V4(v4) => Self::V4(v4.to_bits()),
+            IpAddr::V6(v6) => Self::V6((v6.to_bits() >> 64) as u64),
+        }
+    }
+}
+
+/// The counts for one address.
+#[derive(Clone, Copy, Debug, Default)]
+struct Open {
+    all: usize,
+    handshaking: usize,
+}
+
+/// The pending report for one limit.
+#[derive(Clone, Copy, Debug)]
+struct PendingReport {
+    next: RejectedConnections,
+    until: Option<Instant>,
+}
+
+impl PendingReport {
+    fn report(&mut self, now: Instant) -> Option<RejectedConnections> {
+        if self.next.count == 0 || self.until.is_some_and(|until| now < until) {
+            return None;
+        }
+        self.until = Some(now.saturating_add(WINDOW));
+        let report = self.next;
+        self.next.count = 0;
+        Some(report)
+    }
+}
+
+#[derive(Debug)]
+struct State {
+    limits: ConnectionLimits,
+    links: usize,
+    status: ConnectionCounts,
+    hosts: BTreeMap<Host, Open>,
+    /// Failed handshakes by expiry, with a serial number to break ties.
+    lingering: BTreeMap<(Instant, u64), Host>,
+    failed: u64,
+    reports: [Option<PendingReport>; LimitReached::ALL.len()],
+}
+
+impl State {
+    fn enter(&mut self, host: Host, from: IpAddr, handshaking: bool) -> Result<(), LimitReached> {
+        if let Some(crowd) = self.crowd(host, handshaking) {
+            self.count(crowd, from);
+            return Err(crowd);
+        }
+        let open = self.hosts.entry(host).or_default();
+        open.all += 1;
+        open.handshaking += usize::from(handshaking);
+        self.status.open += 1;
+        self.status.handshakes += usize::from(handshaking);
+        Ok(())
+    }
+
+    /// The limit that one more connection would exceed. Per-address limits come first, because they
+    /// are more specific.
+    fn crowd(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
+        let limits = &self.limits;
+        let open = self.hosts.get(&host).filter(|_| self.is_bounded(host));
+        let open = open.copied().unwrap_or_default();
+        if open.all >= limits.links_per_address {
+            Some(LimitReached::AddressLinks)
+        } else if handshaking && open.handshaking >= limits.handshakes_per_address {
+            Some(LimitReached::AddressHandshakes)
+        } else if self.status.open >= self.links {
+            Some(LimitReached::Links)
+        } else if handshaking && self.status.handshakes >= limits.handshakes {
+            Some(LimitReached::Handshakes)
+        } else {
+            None
+        }
+    }
+
+    fn count(&mut self, crowd: LimitReached, last: IpAddr) {
+        let at = crowd as usize;
+        if let Some(refused) = self.status.refused.get_mut(at) {
+            *refused = refused.saturating_add(1);
+        }
+        if let Some(pending) = self.reports.get_mut(at) {
+            let first = RejectedConnections {
+                crowd,
+                count: 0,
+                last,
+            };
+            let pending = pending.get_or_insert(PendingReport {
+                next: first,
+                until: None,
+            });
+            pending.next.last = last;
+            pending.next.count = pending.next.count.saturating_add(1);
+        }
+    }
+
+    /// Whether per-address limits apply.
+    fn is_bounded(&self, host: Host) -> bool {
+        self.limits.bound_loopback || !matches!(host, Host::Loopback(_))
+    }
+
+    fn shaken(&mut self, host: Host) {
+        self.status.handshakes -= 1;
+        self.decrement(host, |open| open.handshaking -= 1);
+    }
+
+    /// Records a failed handshake.
+    fn failed(&mut self, host: Host, lingers: Instant) {
+        if self.is_bounded(host) {
+            self.failed = self.failed.wrapping_add(1);
+            self.lingering.insert((lingers, self.failed), host);
+        } else {
+            self.shaken(host);
+        }
+    }
+
+    /// Releases failed handshakes that have expired.
+    fn free(&mut self, now: Instant) {
+        while let Some(first) = self.lingering.first_entry()
+            && first.key().0 <= now
+        {
+            let host = first.remove();
+            self.shaken(host);
+        }
+    }
+
+    fn leave(&mut self, host: Host) {
+        self.status.open -= 1;
+        self.decrement(host, |open| open.all -= 1);
+    }
+
+    fn decrement(&mut self, host: Host, decrement: impl FnOnce(&mut Open)) {
+        if let Some(open) = self.hosts.get_mut(&host) {
+            decrement(open);
+            if (open.all, open.handshaking) == (0, 0) {
+                self.hosts.remove(&host);
+            }
+        }
+    }
+}
+
+/// Ignores poisoning, because no update under this lock can panic.
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

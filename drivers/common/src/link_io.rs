@@ -1,0 +1,265 @@
+//! Moves the bytes of one link between its transport and the core.
+
+use bytes::BytesMut;
+use tidings::code::CloseReason;
+use tidings::pump::{LinkIo, Machine};
+use tidings::{Instant, Intake, LinkId, Now, soonest};
+use tidings_tls::TlsFault;
+
+use crate::transport::SLICES;
+use crate::{IoCounters, Socket, Transport, not_now, timeouts};
+
+/// The driver's state for one link.
+///
+/// Call [`look`](Self::look), [`is_over`](Self::is_over), [`read`](Self::read) and
+/// [`write`](Self::write) in that order while either of the last two makes progress. Then wait for
+/// the socket, the core or the [`deadline`](Self::deadline). Only `look` needs the core's lock.
+/// Reading and writing do not block each other.
+#[derive(Debug)]
+pub struct LinkTask {
+    io: LinkIo,
+    /// Bytes written but not yet reported to the core.
+    wrote: usize,
+    /// Whether the input holds bytes that the core has not seen.
+    new_input: bool,
+    intake: Intake,
+    /// When to retry after `Intake::Later`.
+    retry_at: Option<Instant>,
+    /// Whether the core has output for this link.
+    has_output: bool,
+    /// Whether the core has rejected this link's input.
+    input_rejected: bool,
+    /// Whether a write has failed.
+    write_failed: bool,
+    /// Whether the peer's stream has ended.
+    ended: bool,
+    closing: Option<CloseReason>,
+    fault: Option<TlsFault>,
+    /// When a closing or broken link is dropped.
+    close_at: Option<Instant>,
+    shut: bool,
+}
+
+impl LinkTask {
+    /// Starts a link that `handle_link` has just created. `early` holds data already received.
+    pub fn new(link: LinkId, early: BytesMut) -> Self {
+        let mut io = LinkIo::new(link);
+        let new_input = !early.is_empty();
+        *io.input() = early;
+        Self {
+            io,
+            wrote: 0,
+            new_input,
+            intake: Intake::Open,
+            retry_at: None,
+            has_output: false,
+            input_rejected: false,
+            write_failed: false,
+            ended: false,
+            closing: None,
+            fault: None,
+            close_at: None,
+            shut: false,
+        }
+    }
+
+    /// The link's id in the core.
+    pub fn id(&self) -> LinkId {
+        self.io.link()
+    }
+
+    /// The reason to report in `LinkEvent::Down`.
+    pub fn reason(&self) -> CloseReason {
+        let fault = self.fault.map(reason);
+        self.closing.or(fault).unwrap_or(CloseReason::Io)
+    }
+
+    /// The TLS failure that ended the link, if any.
+    pub fn fault(&self) -> Option<TlsFault> {
+        self.fault
+    }
+
+    /// Starts closing. Remaining output has one second to be written. The first reason is kept.
+    pub fn close(&mut self, now: Now, reason: CloseReason) {
+        self.closing.get_or_insert(reason);
+        self.expire(now);
+    }
+
+    fn expire(&mut self, now: Now) {
+        let at = now.mono.saturating_add(timeouts::CLOSE_LINK);
+        self.close_at.get_or_insert(at);
+    }
+
+    /// Whether input is waiting because the driver is busy.
+    pub fn is_held(&self) -> bool {
+        !self.discards() && self.new_input
+    }
+
+    /// Whether input is waiting for a subscriber or a busy driver. Poll the link again when either
+    /// catches up.
+    pub fn is_paused(&self) -> bool {
+        !self.discards() && (self.intake == Intake::Paused || self.new_input)
+    }
+
+    /// When to poll the link even without an event.
+    pub fn deadline(&self) -> Option<Instant> {
+        soonest(self.close_at, self.retry_at)
+    }
+
+    /// Whether input is discarded.
+    fn discards(&self) -> bool {
+        self.input_rejected || self.closing.is_some()
+    }
+
+    /// Whether the link accepts more input.
+    pub fn reads(&self) -> bool {
+        !self.ended && (self.discards() || self.intake == Intake::Open && !self.new_input)
+    }
+
+    /// Whether the driver should wait for readability, for data or for the peer's close.
+    pub fn waits(&self) -> bool {
+        self.reads() || self.fault.is_some() && self.input_consumed()
+    }
+
+    /// Reads once if the link accepts input. Returns `true` on data or at the end of the stream.
+    pub fn read(
+        &mut self,
+        transport: &mut Transport<impl Socket>,
+        counters: &mut IoCounters,
+    ) -> bool {
+        if !self.reads() {
+            return false;
+        }
+        let input = self.io.input();
+        let before = input.len();
+        match transport.read(input) {
+            Ok(read) => {
+                self.new_input = input.len() > before;
+                self.ended = read.ended;
+                self.fault = read.fault;
+                counters.reads += u64::from(read.bytes > 0);
+                counters.bytes_read += read.bytes as u64;
+            }
+            Err(error) if not_now(&error) => {
+                if self.io.input().is_empty() {
+                    // Idle links keep no buffer, because there may be thousands.
+                    drop(std::mem::take(self.io.input()));
+                }
+                return false;
+            }
+            Err(_) => self.ended = true,
+        }
+        true
+    }
+
+    /// Reports the last write to the core, passes input unless `busy`, and gathers the next write.
+    /// Returns whether input was passed.
+    pub fn look(&mut self, machine: &mut impl Machine, now: Now, busy: bool) -> bool {
+        let wrote = std::mem::take(&mut self.wrote);
+        let pass_input = !busy && (self.new_input || self.intake != Intake::Open);
+        // The core needs the current time before it encodes the age of an event.
+        if wrote > 0 || !pass_input {
+            self.io.wrote(machine, now, wrote);
+        }
+        if self.fault.is_some() {
+            self.expire(now);
+        }
+        let takes = pass_input && !self.discards();
+        if self.discards() {
+            self.io.input().clear();
+            (self.new_input, self.retry_at) = (false, None);
+        } else if pass_input {
+            (self.new_input, self.retry_at) = (false, None);
+            match self.io.handle_read(machine, now) {
+                Ok(intake) => self.intake = intake,
+                // The core has queued a goodbye and an `Action::Close`.
+                Err(_) => (self.input_rejected, self.intake) = (true, Intake::Open),
+            }
+            if self.intake == Intake::Later {
+                // The core's next deadline may be unrelated to the budget.
+                let soonest = now.mono.saturating_add(timeouts::LATER);
+                let due = machine.poll_timeout().unwrap_or(soonest);
+                self.retry_at = Some(due.max(soonest));
+            }
+        } else if self.retry_at.is_some_and(|at| at <= now.mono) {
+            self.retry_at = Some(now.mono.saturating_add(timeouts::LATER));
+        }
+        self.has_output = !self.write_failed && self.fault.is_none() && self.io.fill(machine);
+        takes
+    }
+
+    /// Whether there is something to write.
+    pub fn writes(&self, transport: &Transport<impl Socket>) -> bool {
+        !self.write_failed && (self.has_output || transport.owes())
+    }
+
+    /// Writes once if there is output. Returns `true` if bytes were sent or the write failed.
+    pub fn write(
+        &mut self,
+        transport: &mut Transport<impl Socket>,
+        now: Now,
+        counters: &mut IoCounters,
+    ) -> bool {
+        if !self.writes(transport) {
+            return false;
+        }
+        let mut chunks = [&[][..]; SLICES];
+        let count = self.io.chunks(&mut chunks);
+        match transport.write(chunks.get(..count).unwrap_or_default()) {
+            Ok(written) if written.bytes > 0 => {
+                self.wrote = written.link;
+                counters.writes += 1;
+                counters.bytes_written += written.bytes as u64;
+                counters.partial_writes += u64::from(written.partial);
+                true
+            }
+            Err(error) if not_now(&error) => false,
+            // The peer is gone, but data that it sent may still be readable.
+            Ok(_) | Err(_) => {
+                self.write_failed = true;
+                self.expire(now);
+                true
+            }
+        }
+    }
+
+    /// Advances the shutdown and returns whether the socket can be dropped. Call it after `look`.
+    ///
+    /// A closing link waits briefly for the peer to close. Dropping a socket with unread data
+    /// resets the connection, which can discard the goodbye.
+    pub fn is_over(&mut self, transport: &mut Transport<impl Socket>, now: Now) -> bool {
+        if self.close_at.is_some_and(|at| now.mono >= at) {
+            return true;
+        }
+        if self.fault.is_some() {
+            // Send the alert and ignore further input.
+            let left = transport.leave();
+            return self.input_consumed() && !left.is_err_and(|error| not_now(&error));
+        }
+        if self.closing.is_none() {
+            return self.ended && self.input_consumed();
+        }
+        if !self.ended && !self.shut && !self.writes(transport) {
+            let closed = transport.close();
+            self.shut = closed.as_ref().is_ok_and(|all| *all);
+            return closed.is_err();
+        }
+        self.ended
+    }
+
+    /// Whether the core has seen all input that it should.
+    fn input_consumed(&self) -> bool {
+        self.discards() || self.intake == Intake::Open && !self.new_input
+    }
+}
+
+/// Maps a TLS failure to a close reason.
+fn reason(fault: TlsFault) -> CloseReason {
+    match fault {
+        TlsFault::Refused | TlsFault::NoRawKey | TlsFault::BadKeyForm => CloseReason::Refused,
+        _ => CloseReason::ProtocolError,
+    }
+}
+
+#[cfg(test)]
+mod tests;

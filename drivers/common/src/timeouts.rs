@@ -1,0 +1,34 @@
+//! Timeouts shared by all drivers. Protocol timeouts belong to the core.
+
+use std::time::Duration;
+
+/// How long one address may take to connect.
+pub const CONNECT: Duration = Duration::from_secs(10);
+
+/// How often an event loop checks for the result of a DNS lookup.
+pub const LOOK_UP: Duration = Duration::from_millis(10);
+
+/// How long a TLS handshake may take. The link handshake after it has another 30 s.
+pub const SECURE: Duration = Duration::from_secs(10);
+
+/// How long closing a node or a station waits for its links to close.
+pub const CLOSE: Duration = Duration::from_secs(2);
+
+/// How long a closing link may take to flush its output and see the peer close.
+pub const CLOSE_LINK: Duration = Duration::from_secs(1);
+
+/// How long draining a station may take: 5 s in the core, plus time to close the sockets.
+pub const DRAIN: Duration = Duration::from_secs(7);
+
+/// How long a publication waits for room before it is refused.
+pub const PUBLISH: Duration = Duration::from_secs(30);
+
+/// How long a listener pauses after a failed accept, such as for lack of file descriptors.
+pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The longest sleep while the core has a deadline. Timers stop during a system suspend, so this
+/// bounds how late the core detects one.
+pub const LOOK: Duration = Duration::from_secs(5);
+
+/// The shortest delay before retrying a link that has used up a budget.
+pub const LATER: Duration = Duration::from_millis(100);

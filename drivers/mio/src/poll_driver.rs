@@ -1,0 +1,281 @@
+//! Connects, accepts and polls the sockets of one client or station.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use mio::event::{Event, Source};
+use mio::net::{TcpListener, TcpStream};
+use mio::{Interest, Registry, Token};
+use tidings::{Action, Now, StationRef};
+use tidings_common::{
+    Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, IoCounters,
+    RejectedConnections, Reporter, Run, StartError, StationAddress, Step, Transport, dial_failure,
+    timeouts,
+};
+use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
+
+use crate::socket::EdgeTriggered;
+
+/// The most steps between two polls.
+pub(crate) const STEPS: usize = 64;
+/// Connections accepted in one step.
+const ACCEPTS: usize = 16;
+
+/// A `Client` or `Station` that runs in the caller's `mio::Poll` loop.
+///
+/// Poll for at most [`Self::timeout`], pass each event to [`Self::handle_event`], and call
+/// [`Self::turn`] until it returns `None`. Use [`Self::with`] to publish and subscribe.
+#[derive(Debug)]
+pub struct PollDriver<M> {
+    pub(crate) connections: Connections<M, EdgeTriggered>,
+    pub(crate) reporter: Reporter,
+    registry: Registry,
+    targets: Vec<StationAddress>,
+    tls: Option<Tls>,
+    /// The listener and its token, until the station closes.
+    listener: Option<(usize, TcpListener)>,
+    doors: Option<ConnectionLimiter>,
+    /// Steps left in this turn.
+    left: usize,
+}
+
+impl<M: Run> PollDriver<M> {
+    pub(crate) fn new(
+        machine: M,
+        clock: Clock,
+        reporter: Reporter,
+        registry: &Registry,
+        Token(first): Token,
+        targets: Vec<StationAddress>,
+        tls: Option<Tls>,
+    ) -> Result<Self, StartError> {
+        let registry = registry.try_clone();
+        Ok(Self {
+            connections: Connections::new(machine, clock, first),
+            registry: registry.map_err(|error| StartError::Io { kind: error.kind() })?,
+            reporter,
+            targets,
+            tls,
+            listener: None,
+            doors: None,
+            left: STEPS,
+        })
+    }
+
+    /// The client or station, for read access.
+    pub fn machine(&self) -> &M {
+        self.connections.machine()
+    }
+
+    /// Calls application methods of the core, such as `subscribe`, `publish` and `poll_item`. Leave
+    /// links, actions and timeouts to the driver.
+    pub fn with<R>(&mut self, call: impl FnOnce(&mut M, Now) -> R) -> R {
+        self.connections.with(call)
+    }
+
+    /// Socket statistics.
+    pub fn io(&self) -> IoCounters {
+        self.connections.io
+    }
+
+    /// TLS failures so far, by reason.
+    pub fn tls_faults(&self) -> TlsFaults {
+        self.connections.tls_faults
+    }
+
+    /// Counts a station's open and rejected connections.
+    pub fn doors(&self) -> ConnectionCounts {
+        self.doors
+            .as_ref()
+            .map(ConnectionLimiter::status)
+            .unwrap_or_default()
+    }
+
+    /// Returns a report of rejected connections, at most once per limit every 10 s.
+    pub fn turned_away(&self) -> Option<RejectedConnections> {
+        self.doors.as_ref()?.report(self.connections.now().mono)
+    }
+
+    /// How long the loop may wait for events. `None` means no limit.
+    pub fn timeout(&self) -> Option<Duration> {
+        self.connections.timeout()
+    }
+
+    /// Handles an event. Returns `false` if its token is below this driver's range.
+    pub fn handle_event(&mut self, event: &Event) -> bool {
+        let Token(token) = event.token();
+        if let Some(socket) = self.connections.socket(token) {
+            socket.handle_event(event);
+        }
+        let ours = self.connections.owns(token);
+        if ours {
+            self.connections.push(token);
+        }
+        ours
+    }
+
+    /// Does the ready work and returns the next action for the application: a readable
+    /// subscription, an outcome, a report or a question for `Client::answer`. Poll again after
+    /// `None`.
+    pub fn turn(&mut self) -> Option<Action> {
+        while self.left > 0 {
+            self.left -= 1;
+            match self.step() {
+                Step::Hand(action) => {
+                    if let Action::Report(diagnostic) = action {
+                        self.reporter.report(diagnostic);
+                    }
+                    return Some(action);
+                }
+                Step::Nothing => break,
+                _ => {}
+            }
+        }
+        self.left = STEPS;
+        None
+    }
+
+    /// Closes all links and stops listening and dialling. Keep polling until [`Self::is_closed`],
+    /// which takes at most a second.
+    pub fn close(&mut self) {
+        self.stop_listening();
+        self.connections.close();
+    }
+
+    /// Drops all sockets without a goodbye.
+    pub(crate) fn kill(&mut self) {
+        self.stop_listening();
+        self.connections.kill();
+    }
+
+    fn stop_listening(&mut self) {
+        if let Some((token, _)) = self.listener.take() {
+            self.connections.forget(token);
+        }
+    }
+
+    /// Whether closing has finished.
+    pub fn is_closed(&self) -> bool {
+        self.connections.is_closed()
+    }
+
+    pub(crate) fn listen(
+        &mut self,
+        mut listener: TcpListener,
+        doors: ConnectionLimiter,
+    ) -> io::Result<()> {
+        let token = self.register(&mut listener, Interest::READABLE)?;
+        self.listener = Some((token, listener));
+        self.doors = Some(doors);
+        Ok(())
+    }
+
+    /// Registers a socket under a new token and marks it ready.
+    fn register(&mut self, source: &mut impl Source, interest: Interest) -> io::Result<usize> {
+        let token = self.connections.number();
+        let registered = self.registry.register(source, Token(token), interest);
+        registered.map(|()| token)
+    }
+
+    /// Handles one action, one timeout or one ready token.
+    pub(crate) fn step(&mut self) -> Step {
+        match self.connections.step() {
+            Step::Dial(dial) => self.dial(dial),
+            Step::Found(dial, sockets) => {
+                if let Some(target) = self.targets.get_mut(usize::from(dial.station.0)) {
+                    target.sockets = sockets;
+                }
+                self.connect(dial);
+            }
+            Step::Turn(token) => self.accept(token),
+            other => return other,
+        }
+        Step::Something
+    }
+
+    /// Connects to a station, resolving its name first if necessary.
+    fn dial(&mut self, dial: Dial) {
+        match self.targets.get(usize::from(dial.station.0)) {
+            Some(target) if dial.next == 0 && target.is_named() => {
+                self.connections.look_up(dial, target)
+            }
+            _ => self.connect(dial),
+        }
+    }
+
+    /// Connects to a station's next address, or reports that none is left.
+    fn connect(&mut self, mut dial: Dial) {
+        while let Some(target) = self.targets.get(usize::from(dial.station.0))
+            && let Some(address) = target.sockets.get(dial.next)
+        {
+            dial.next += 1;
+            let (session, address) = (target.session(self.tls.as_ref()), *address);
+            let tried = session.map_err(TlsFault::text).and_then(|session| {
+                let to = Err((dial.station, dial.next));
+                let connecting = TcpStream::connect(address);
+                let admitted = connecting.and_then(|stream| self.admit(stream, session, to));
+                admitted.map_err(|error| dial_failure(&error))
+            });
+            match tried {
+                Ok(()) => return,
+                Err(failure) => dial.failure = failure,
+            }
+        }
+        self.connections.dial_failed(dial);
+    }
+
+    /// Accepts a batch of connections if `token` is the listener's.
+    fn accept(&mut self, token: usize) {
+        for _ in 0..ACCEPTS {
+            let (Some((_, listener)), Some(doors)) = (
+                self.listener.as_ref().filter(|(own, _)| *own == token),
+                &self.doors,
+            ) else {
+                return;
+            };
+            let admitted = match listener.accept() {
+                Ok((stream, from)) => {
+                    let now = self.connections.now().mono;
+                    let permit = doors.enter(from.ip(), self.tls.is_some(), now);
+                    if permit.is_err() && self.tls.is_none() {
+                        ConnectionLimiter::turn_away(&stream);
+                    }
+                    // A rejected connection is dropped before it costs a signature.
+                    permit.is_ok_and(|permit| {
+                        let session = self.tls.as_ref().map(Tls::answer).transpose();
+                        session.is_ok_and(|session| self.admit(stream, session, Ok(permit)).is_ok())
+                    })
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                // An aborted connection is harmless. Other errors need time to clear.
+                Err(error) if error.kind() != ErrorKind::ConnectionAborted => {
+                    self.connections.io.refused_connections += 1;
+                    let at = self
+                        .connections
+                        .now()
+                        .mono
+                        .saturating_add(timeouts::ACCEPT_PAUSE);
+                    return self.connections.arm(token, at);
+                }
+                Err(_) => false,
+            };
+            self.connections.io.refused_connections += u64::from(!admitted);
+        }
+        self.connections.push(token);
+    }
+
+    /// Registers an accepted connection with its permit, or a dialled one with its station.
+    fn admit(
+        &mut self,
+        mut stream: TcpStream,
+        session: Option<Session>,
+        between: Result<ConnectionPermit, (StationRef, usize)>,
+    ) -> io::Result<()> {
+        let token = self.register(&mut stream, Interest::READABLE | Interest::WRITABLE)?;
+        let dialled = between.as_ref().err().copied();
+        let socket = EdgeTriggered::new(stream, dialled.is_none());
+        let transport = Transport::new(socket, session, between.ok());
+        self.connections.admit(token, transport, dialled);
+        Ok(())
+    }
+}
