@@ -93,18 +93,21 @@ pub fn a_station_out_of_file_descriptors_goes_on_accepting_later<D: Driver>(driv
     if cfg!(not(unix)) {
         return;
     }
+    // One test binary may hold this case for several drivers.
+    let name = std::any::type_name::<D>();
+    let passed = format!("passed with {name}");
+    if std::env::var(INSIDE).is_ok_and(|wanted| wanted != name) {
+        return;
+    }
     if std::env::var_os(INSIDE).is_none() {
-        let inside = format!("ulimit -n 48; exec \"$0\" --exact {CASE}");
+        let inside = format!("ulimit -n 48; exec \"$0\" --test-threads=1 --nocapture {CASE}");
         let mut command = Command::new("sh");
-        command.arg("-c").arg(inside).env(INSIDE, "1");
+        command.arg("-c").arg(inside).env(INSIDE, name);
         command.arg(std::env::current_exe().expect("a program"));
         let output = command.output().expect("a shell");
         let said = String::from_utf8_lossy(&output.stdout);
         // A name that fits nothing would run nothing, and succeed.
-        assert!(
-            output.status.success() && said.contains("1 passed"),
-            "{said}"
-        );
+        assert!(output.status.success() && said.contains(&passed), "{said}");
         return;
     }
     let kit = Kit::new(driver);
@@ -124,4 +127,5 @@ pub fn a_station_out_of_file_descriptors_goes_on_accepting_later<D: Driver>(driv
     let late = kit.node(3, &[&station]);
     kit.routed(&late, numbered("sockets/exhausted", 1));
     kit.numbers(&mut facts, 1, 2);
+    println!("{passed}");
 }
