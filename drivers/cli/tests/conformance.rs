@@ -1,4 +1,4 @@
-//! The vectors of this repository, and what a runner must not let pass.
+//! The output and exit codes of `tidings conformance`.
 
 mod common;
 
@@ -15,7 +15,7 @@ fn read(file: &str) -> Value {
     serde_json::from_str(&std::fs::read_to_string(vectors().join(file)).unwrap()).unwrap()
 }
 
-/// Runs a folder that holds one family; the exit code and what was said.
+/// Runs a folder with one family. Returns the exit code and standard error.
 fn run_one(file: &str, family: &Value) -> (i32, String) {
     let dir = folder("vectors");
     std::fs::write(dir.join(file), family.to_string()).unwrap();
@@ -56,9 +56,9 @@ fn every_vector_of_the_repository_passes() {
 fn a_changed_expectation_fails() {
     let mut topics = read("topics.json");
     topics["entries"][0]["expect"]["segments"] = 99.into();
-    let (code, said) = run_one("topics.json", &topics);
+    let (code, message) = run_one("topics.json", &topics);
     assert_eq!(code, 1);
-    assert!(said.contains("wanted accepted"), "{said}");
+    assert!(message.contains("wanted accepted"), "{message}");
 }
 
 #[test]
@@ -71,26 +71,26 @@ fn fewer_entries_than_declared_fail() {
             .position(|entry| entry.get(kind).is_some())
             .unwrap();
         entries.remove(at);
-        let (code, said) = run_one("topics.json", &topics);
+        let (code, message) = run_one("topics.json", &topics);
         assert_eq!(code, 1, "{kind}");
-        assert!(said.contains("holds"), "{said}");
+        assert!(message.contains("holds"), "{message}");
     }
 }
 
 #[test]
-fn what_cannot_be_run_fails_and_is_not_skipped() {
+fn an_unknown_family_or_kind_fails() {
     let unknown =
         serde_json::json!({ "family": "dreams", "accepted": 0, "refused": 0, "entries": [] });
-    let (code, said) = run_one("dreams.json", &unknown);
+    let (code, message) = run_one("dreams.json", &unknown);
     assert_eq!(code, 1);
-    assert!(said.contains("cannot run"), "{said}");
+    assert!(message.contains("cannot run"), "{message}");
     let mut ids = read("ids.json");
     ids["entries"][0]["kind"] = "colour".into();
     assert_eq!(run_one("ids.json", &ids).0, 1);
 }
 
 #[test]
-fn a_folder_without_vectors_is_a_wrong_folder() {
+fn a_folder_without_vectors_is_a_usage_error() {
     for dir in [folder("none"), folder("none").join("gone")] {
         let output = run(&["conformance", dir.to_str().unwrap()]);
         assert_eq!(output.status.code(), Some(2));

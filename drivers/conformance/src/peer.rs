@@ -1,0 +1,205 @@
+//! The far end of a link to a real `Client` or `Station`. After the handshake it sends any bytes.
+
+use bytes::BytesMut;
+use tidings::code::{CloseReason, HandshakeRefusal};
+use tidings::crypto::{Profile, SecretKey, Signer};
+use tidings::link::{Link, LinkSettings, PROBE_EVERY_MAX, Step};
+use tidings::pump::Machine;
+use tidings::wire::{Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
+use tidings::{
+    Binding, Client, ClientConfig, Entropy, Intake, LinkEvent, LinkId, Now, Seed, Station,
+    StationConfig, StationRef, Turn,
+};
+
+use crate::entry::{Result, at, ensure, key, millis, refused};
+
+/// The most deadlines that one step may pass. It stops traces with absurd times.
+const MAX_DEADLINES: usize = 100_000;
+
+/// Builds a client with `stations` stations to dial. It probes as rarely as it can.
+pub(crate) fn client(
+    config: ClientConfig,
+    stations: u8,
+    seed: [u8; 32],
+    now: Now,
+) -> Result<Client> {
+    let config = (0..stations).fold(config, |config, _| config.station(None));
+    let config = config.allow_local(true).probe_every(PROBE_EVERY_MAX);
+    let entropy = Entropy::from_hardware([8; 32]);
+    Ok(Client::new(config.build()?, Seed::new(seed), entropy, now))
+}
+
+/// Builds a station that probes as rarely as it can. Its run ids depend on `entropy`.
+pub(crate) fn station(config: StationConfig, entropy: u8) -> Result<Station> {
+    let config = config.allow_local(true).probe_every(PROBE_EVERY_MAX);
+    let (seed, entropy) = (Seed::new([7; 32]), Entropy::from_hardware([entropy; 32]));
+    Ok(Station::new(config.build()?, seed, entropy, at(0)))
+}
+
+/// Fires every deadline up to `to`, each at its own time.
+pub(crate) fn advance(machine: &mut dyn Machine, to: Now) -> Result<()> {
+    for _ in 0..MAX_DEADLINES {
+        let Some(due) = machine.poll_timeout().filter(|due| *due <= to.mono) else {
+            return Ok(());
+        };
+        let wall = to.wall.saturating_sub(millis(to.mono) - millis(due));
+        if machine.handle_timeout(Now::new(due, wall)) != Turn::More {
+            let cleared = machine.poll_timeout().is_none_or(|next| next > due);
+            ensure!(cleared, "a deadline is still due after `Turn::Done`");
+        }
+    }
+    Err(format!("passes more than {MAX_DEADLINES} deadlines").into())
+}
+
+pub(crate) fn local_settings(key: &SecretKey, role: Role) -> LinkSettings {
+    LinkSettings {
+        allow_local: true,
+        ..LinkSettings::new(Profile::ED25519, key.public_key(), role)
+    }
+}
+
+/// The body of the next frame that `link` wants to send.
+pub(crate) fn next_body(link: &mut Link) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    link.poll_transmit(&mut out).then(|| out.split_off(PREFIX))
+}
+
+pub(crate) fn decode(body: &[u8]) -> Result<Frame<'_>> {
+    Ok(Frame::decode(body, Phase::Established)?)
+}
+
+pub(crate) fn framed(body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32).to_be_bytes(), body].concat()
+}
+
+pub(crate) struct Peer {
+    pub(crate) link: LinkId,
+    /// Bytes that were sent and that the machine has not consumed yet.
+    pending: BytesMut,
+}
+
+impl Peer {
+    /// Connects to `station` as a node that announces `capabilities`.
+    pub(crate) fn node(
+        station: &mut Station,
+        now: Now,
+        key: &SecretKey,
+        capabilities: u64,
+    ) -> Result<Self> {
+        let mut settings = local_settings(key, Role::Node);
+        settings.capabilities = capabilities;
+        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32])?;
+        let mut peer = Self::open(station, now, None)?;
+        peer.handshake(station, now, link, key, None)?;
+        Ok(peer)
+    }
+
+    /// Accepts the client's connection to its station number `index`.
+    pub(crate) fn station(client: &mut Client, now: Now, index: u8) -> Result<Self> {
+        Self::answer(client, now, index, None)
+    }
+
+    /// Like [`Self::station`], but can end the handshake with a refusal.
+    pub(crate) fn answer(
+        client: &mut Client,
+        now: Now,
+        index: u8,
+        refusal: Option<HandshakeRefusal>,
+    ) -> Result<Self> {
+        let key = key(index.wrapping_add(100));
+        let settings = local_settings(&key, Role::Station);
+        let link = Link::accept(now.mono, settings, Binding::Local, [8; 32])?;
+        let mut peer = Self::open(client, now, Some(StationRef(index.into())))?;
+        let result = peer.handshake(client, now, link, &key, refusal);
+        match refusal {
+            Some(_) => ensure!(result.is_err(), "the client ignored a refusal"),
+            None => result?,
+        }
+        Ok(peer)
+    }
+
+    fn open(machine: &mut dyn Machine, now: Now, dialled: Option<StationRef>) -> Result<Self> {
+        let binding = Binding::Local;
+        Ok(Self {
+            link: machine.handle_link(now, LinkEvent::Up { dialled, binding })?,
+            pending: BytesMut::new(),
+        })
+    }
+
+    fn handshake(
+        &mut self,
+        machine: &mut dyn Machine,
+        now: Now,
+        mut link: Link,
+        key: &SecretKey,
+        refusal: Option<HandshakeRefusal>,
+    ) -> Result<()> {
+        // Two round trips, then the answerer's `hello`.
+        for _ in 0..3 {
+            while let Some(body) = next_body(&mut link) {
+                self.send_bytes(machine, now, &framed(&body))?;
+            }
+            if link.is_up() {
+                return Ok(());
+            }
+            for body in self.receive(machine, now)? {
+                match (link.handle_frame(now, &body, key)?, refusal) {
+                    (Step::Verified(_), Some(refusal)) => _ = link.refuse(refusal),
+                    (Step::Verified(_), None) => _ = link.admit(key)?,
+                    _ => {}
+                }
+            }
+        }
+        ensure!(refusal.is_some(), "the handshake did not finish");
+        Ok(())
+    }
+
+    /// Sends raw bytes. If the machine ends the link, its reason is returned as a refusal.
+    pub(crate) fn send_bytes(
+        &mut self,
+        machine: &mut dyn Machine,
+        now: Now,
+        bytes: &[u8],
+    ) -> Result<()> {
+        self.pending.extend_from_slice(bytes);
+        let intake = machine.handle_input(now, self.link, &mut self.pending);
+        let intake = intake.map_err(|error| refused(error.text()))?;
+        ensure!(intake == Intake::Open, "reading stopped with {intake:?}");
+        Ok(())
+    }
+
+    pub(crate) fn send(
+        &mut self,
+        machine: &mut dyn Machine,
+        now: Now,
+        frame: &Frame<'_>,
+    ) -> Result<()> {
+        let mut bytes = Vec::new();
+        frame.encode_framed(&mut bytes);
+        self.send_bytes(machine, now, &bytes)
+    }
+
+    /// Reads the bodies of all frames that the machine has ready for this link.
+    pub(crate) fn receive(&self, machine: &mut dyn Machine, now: Now) -> Result<Vec<Vec<u8>>> {
+        let (mut bytes, mut head) = (Vec::new(), Vec::new());
+        while let Some(transmit) = machine.poll_transmit(self.link, &mut head) {
+            bytes.append(&mut head);
+            bytes.extend_from_slice(transmit.body());
+            machine.handle_written(now, self.link, transmit.len());
+        }
+        let (mut rest, mut bodies) = (bytes.as_slice(), Vec::new());
+        while let FrameSplit::Frame { body, taken } = next_frame(rest, u32::MAX)? {
+            bodies.push(body.to_vec());
+            rest = &rest[taken..];
+        }
+        ensure!(rest.is_empty(), "the output ends inside a frame");
+        Ok(bodies)
+    }
+
+    /// Closes the transport without a `goodbye`.
+    pub(crate) fn disconnect(self, machine: &mut dyn Machine, now: Now) -> Result<()> {
+        let (link, reason) = (self.link, CloseReason::Io);
+        machine.handle_link(now, LinkEvent::Down { link, reason })?;
+        Ok(())
+    }
+}

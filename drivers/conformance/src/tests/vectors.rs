@@ -1,0 +1,41 @@
+//! One test per family, so that a test filter can select a family.
+
+use super::{folder, path, read};
+use crate::{json_files, run_file};
+
+fn passes(family: &str) {
+    let report = run_file(&folder(), &path(family));
+    assert!(report.failed.is_empty(), "{}", report.failed.join("\n"));
+    assert!(report.accepted > 0);
+    // Traces with a `config` have no refused entries.
+    assert!(report.refused > 0 || read(family)["entries"][0]["config"].is_object());
+}
+
+macro_rules! families {
+    ($($folder:literal: $($name:ident)+;)+) => {
+        $($(
+            #[test]
+            fn $name() {
+                passes(concat!($folder, stringify!($name)));
+            }
+        )+)+
+
+        #[test]
+        fn every_file_has_a_test() {
+            let mut tested = [$($(path(concat!($folder, stringify!($name))),)+)+];
+            tested.sort();
+            assert_eq!(json_files(&folder()).unwrap(), tested);
+        }
+    };
+}
+
+families! {
+    "": cbor codes frames handshake ids keys objects positions publications seal topics
+        backoff continuity dedup guess links liveness order outcomes resume ring sources;
+    "rfc/": rfc8032 rfc8949;
+}
+
+#[test]
+fn every_code_has_a_vector() {
+    assert_eq!(read("codes")["accepted"], tidings::code::all().count());
+}

@@ -1,0 +1,12 @@
+//! Families that drive a state machine step by step and check its output after each step.
+
+pub(crate) mod backoff;
+pub(crate) mod continuity;
+pub(crate) mod dedup;
+pub(crate) mod links;
+pub(crate) mod liveness;
+pub(crate) mod order;
+pub(crate) mod outcomes;
+pub(crate) mod resume;
+pub(crate) mod ring;
+pub(crate) mod sources;

@@ -1,0 +1,139 @@
+//! `frames`: splitting a byte stream into frames, and decoding each body.
+
+use serde_json::{Value, json};
+use tidings::LinkError;
+use tidings::wire::{
+    Frame, FrameSplit, HANDSHAKE_CAP, Hello, InterestEntries, InterestEntry, Object, Phase,
+    Position, ResumeOutcome, next_frame,
+};
+
+use super::objects;
+use crate::entry::{Fields, Result, ensure, hex, refused, unknown, without_nulls};
+
+pub(crate) fn run(entry: &Value) -> Result<Value> {
+    let bytes = entry.bytes("hex")?;
+    match entry.text("kind")? {
+        "stream" if entry.flag("handshake_ended")? => stream(&bytes, entry.int("max_frame")?),
+        "stream" => stream(&bytes, HANDSHAKE_CAP),
+        "body" => body(&bytes, entry.text("phase")?),
+        other => unknown("kind", other),
+    }
+}
+
+fn stream(mut rest: &[u8], max_frame: u32) -> Result<Value> {
+    let mut frames = Vec::new();
+    loop {
+        match next_frame(rest, max_frame).map_err(|fault| refused(LinkError::from(fault).text()))? {
+            FrameSplit::Frame { body, taken } => {
+                frames.push(hex(body));
+                rest = &rest[taken..];
+            }
+            FrameSplit::More(0) => return Err("an incomplete frame lacks 0 bytes".into()),
+            FrameSplit::More(_) => return Ok(json!({ "frames": frames, "left": rest.len() })),
+        }
+    }
+}
+
+fn body(bytes: &[u8], phase: &str) -> Result<Value> {
+    let phase = match phase {
+        "open" => Phase::Established,
+        "opener" => Phase::Opener,
+        "challenge" | "challenge|hello" => Phase::Challenge,
+        "connect" => Phase::Connect,
+        "hello" => Phase::Hello,
+        other => return unknown("phase", other),
+    };
+    let frame = Frame::decode(bytes, phase).map_err(|error| refused(error.text()))?;
+    if let Frame::Unknown(frame_type) = frame {
+        return Ok(json!({ "frame_type": frame_type, "known": false }));
+    }
+    let mut encoded = Vec::new();
+    frame.encode(&mut encoded);
+    ensure!(encoded == bytes, "re-encoding gives {}", hex(&encoded));
+    ensure!(frame.encoded_len() == bytes.len(), "`encoded_len` is wrong");
+    Ok(json!({ "frame_type": frame.frame_type(), "known": true, "fields": fields(&frame)? }))
+}
+
+/// The keys of a frame other than `version` and `frame_type`.
+pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
+    Ok(without_nulls(match frame {
+        Frame::Opener(frame) => json!({ "first": frame.first, "last": frame.last }),
+        Frame::Challenge(frame) => json!({
+            "key": hex(frame.key), "mesh": hex(frame.mesh), "nonce": hex(frame.nonce),
+            "profile": frame.profile, "wall_ms": frame.wall.as_millis(),
+            "max_frame": frame.max_frame, "capabilities": frame.capabilities,
+        }),
+        Frame::Connect(frame) => json!({
+            "key": hex(frame.key), "role": frame.role.text(), "nonce": hex(frame.nonce),
+            "proof": hex(frame.proof), "profile": frame.profile,
+            "max_frame": frame.max_frame, "capabilities": frame.capabilities,
+        }),
+        Frame::Hello(Hello::Accepted(proof)) => json!({ "proof": hex(*proof) }),
+        Frame::Hello(Hello::Refused(refusal)) => json!({ "refusal": refusal.text() }),
+        Frame::Subscribe(frame) => json!({
+            "id": frame.id, "realm": frame.realm.to_string(), "filter": frame.filter,
+            "resume": frame.resume.map(position), "options": {},
+        }),
+        Frame::Subscribed(frame) => json!({
+            "id": frame.id, "resume": resume(frame.resume)?, "position": position(frame.position),
+        }),
+        Frame::Refused(frame) => json!({
+            "id": frame.id, "limit": frame.limit, "reason": frame.reason.text(),
+        }),
+        Frame::Unsubscribe(id) => json!({ "id": id }),
+        Frame::Publish(frame) => json!({
+            "id": frame.id, "route": frame.route.text(), "publication": object(frame.publication),
+        }),
+        Frame::Published(frame) => json!({
+            "id": frame.id, "outcome": frame.outcome.text(), "subscribers": frame.subscribers,
+            "limit": frame.limit, "reason": frame.reason.map(|reason| reason.text()),
+        }),
+        Frame::Event(frame) => json!({
+            "id": frame.id, "via": frame.via.text(), "offset": frame.offset,
+            "publication": object(frame.publication),
+        }),
+        Frame::Progress(frame) => json!({
+            "id": frame.id, "offset": frame.offset, "behind_ms": frame.behind_ms,
+        }),
+        Frame::Skipped(frame) => json!({
+            "id": frame.id, "to": frame.to, "from": frame.from, "count": frame.count,
+            "peer": frame.peer.map(|peer| peer.to_string()), "reason": frame.reason.text(),
+        }),
+        Frame::Ping(nonce) | Frame::Pong(nonce) => json!({ "nonce": hex(*nonce) }),
+        Frame::Goodbye(frame) => json!({ "detail": frame.detail, "reason": frame.reason.text() }),
+        Frame::Interest(frame) => json!({
+            "add": interests(frame.add)?, "remove": interests(frame.remove)?,
+            "to_version": frame.to_version, "from_version": frame.from_version,
+        }),
+        Frame::InterestWanted => json!({}),
+        other => return unknown("frame", other),
+    }))
+}
+
+pub(super) fn position(position: Position) -> Value {
+    json!({ "run": position.run.to_string(), "offset": position.offset })
+}
+
+pub(crate) fn resume(outcome: ResumeOutcome) -> Result<Value> {
+    match outcome {
+        ResumeOutcome::None => Ok(json!({ "outcome": "none" })),
+        ResumeOutcome::Resumed { count } => Ok(json!({ "outcome": "resumed", "count": count })),
+        ResumeOutcome::Expired { oldest } => Ok(json!({ "outcome": "expired", "oldest": oldest })),
+        other => unknown("resume outcome", other),
+    }
+}
+
+fn interests(entries: InterestEntries<'_>) -> Result<Value> {
+    let entries = entries.map(|entry| match entry {
+        InterestEntry::Topic(hash) => Ok(json!(hex(&hash))),
+        InterestEntry::Filter { realm, filter } => {
+            Ok(json!({ "realm": realm.to_string(), "filter": filter }))
+        }
+        other => unknown("interest", other),
+    });
+    entries.collect()
+}
+
+fn object(bytes: &[u8]) -> Value {
+    Object::parse(bytes).map_or_else(|_| "malformed".into(), objects::parts)
+}

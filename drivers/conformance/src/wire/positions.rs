@@ -1,0 +1,27 @@
+//! `positions`: the encoding of committed positions.
+
+use serde_json::{Value, json};
+use tidings::wire::Positions;
+
+use super::frames::position;
+use crate::entry::{Fields, Result, ensure, hex, refused};
+
+pub(crate) fn run(entry: &Value) -> Result<Value> {
+    let bytes = entry.bytes("hex")?;
+    let positions = Positions::decode(&bytes).map_err(|fault| refused(fault.text()))?;
+    ensure!(positions.encode() == bytes, "re-encoding changes the bytes");
+    let lanes = Value::from_iter(positions.lanes().iter().map(|lane| {
+        let untold = lane.untold.iter().flat_map(|(first, last)| [*first, *last]);
+        json!({
+            "seq": lane.seq, "epoch": lane.epoch, "topic": lane.topic,
+            "untold": Value::from_iter(untold), "publisher": lane.publisher.to_string(),
+        })
+    }));
+    let stations = Value::from_iter(positions.stations().iter().map(|station| {
+        json!({
+            "from": station.from.as_millis(), "mesh": hex(&station.mesh),
+            "station": station.station.to_string(), "position": position(station.position),
+        })
+    }));
+    Ok(json!({ "lanes": lanes, "version": 1, "stations": stations }))
+}
