@@ -93,17 +93,17 @@ impl fmt::Display for AddressError {
         match self {
             Self::BadNodeId { address } => write!(
                 f,
-                "bad node id in {address}: 64 hex digits stand before the @; the station prints its own when it starts"
+                "bad node id in {address}: expected 64 hex digits before the @; the station prints its own when it starts"
             ),
             Self::BadPort { address } => {
                 write!(
                     f,
-                    "bad port in {address}: a number from 0 to 65535 stands after the last colon"
+                    "bad port in {address}: expected a number from 0 to 65535 after the last colon"
                 )
             }
             Self::MissingNodeId { address } => write!(
                 f,
-                "no node id in {address}: tls is for one station, known by its key; write tls://NODE_ID@HOST:PORT; \
+                "no node id in {address}: TLS needs the station's id; write tls://NODE_ID@HOST:PORT; \
                  the station prints its own when it starts"
             ),
             Self::MissingPort { address } => {
@@ -111,18 +111,19 @@ impl fmt::Display for AddressError {
             }
             Self::NamedTwice { address, before } => write!(
                 f,
-                "{address} is the station that {before} names: one station counts once, however it is reached; \
-                 leave one of the two out, or write a name that has both addresses, which are then tried in turn"
+                "{address} and {before} are the same station, and one station counts once; \
+                 remove one, or use a host name that resolves to both addresses"
             ),
             Self::NotLoopback { address, resolved } => write!(
                 f,
-                "{address} is {resolved}, which is not this host: plain TCP is neither encrypted nor bound to the station's key, \
-                 so it is for loopback alone; write tls:// there, and tls://NODE_ID@HOST:PORT where it is dialled"
+                "{address} is {resolved}, which is not this host: plain TCP is not \
+                 encrypted and is limited to loopback; write tls:// there to listen, and \
+                 tls://NODE_ID@HOST:PORT to connect"
             ),
             Self::UnknownHost { address } => {
                 write!(
                     f,
-                    "unknown host in {address}: its name does not resolve here; check it, or write its number"
+                    "unknown host in {address}: its name does not resolve; check it, or use an IP address"
                 )
             }
             Self::UnknownScheme { address } => {
@@ -165,7 +166,7 @@ impl StationAddress {
         let (pin, host_port) = match rest.rsplit_once('@') {
             None if secure => return Err(AddressError::MissingNodeId { address: address() }),
             None => (None, rest),
-            Some((id, rest)) => match id.to_ascii_lowercase().parse() {
+            Some((id, rest)) => match NodeId::from_hex(id) {
                 Ok(id) => (Some(id), rest),
                 Err(_) => return Err(AddressError::BadNodeId { address: address() }),
             },
@@ -211,7 +212,7 @@ impl StationAddress {
         };
         match require_loopback(&self.text, &sockets, self.secure) {
             Ok(()) if sockets.is_empty() => Err("unknown_host"),
-            Ok(()) => Ok(sockets),
+            Ok(()) => Ok(interleave_families(sockets)),
             Err(_) => Err("not_loopback"),
         }
     }
@@ -259,6 +260,18 @@ impl ListenAddress {
             None => Err(AddressError::UnknownHost { address: address() }),
         }
     }
+}
+
+/// Alternates IPv6 and IPv4 addresses, so that a broken family costs one delay (RFC 8305).
+fn interleave_families(sockets: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let (mut seen, mut ranked) = ([0; 2], Vec::new());
+    for socket in sockets {
+        let rank = &mut seen[usize::from(socket.is_ipv6())];
+        *rank += 1;
+        ranked.push((*rank, socket));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, socket)| socket).collect()
 }
 
 /// Picks the address to listen on. IPv4 loopback is preferred, so that a station on `localhost` is
@@ -416,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_looked_up_when_it_is_dialled_and_one_that_means_nothing_may_come_to() {
+    fn names_are_resolved_on_each_dial() {
         let id = NodeId::new([7; 32]);
         let look_up = |text: &str| {
             let (done, told) = std::sync::mpsc::channel();
@@ -577,5 +590,12 @@ mod tests {
             let sockets = texts.map(|text| text.parse().unwrap());
             assert_eq!(listen_choice(&sockets), Some(&sockets[chosen]));
         }
+    }
+
+    #[test]
+    fn address_families_alternate() {
+        let [a, b, c, d] =
+            ["[::3]:1", "[::2]:1", "[::1]:1", "127.0.0.1:1"].map(|text| text.parse().unwrap());
+        assert_eq!(interleave_families(vec![a, b, c, d]), [a, d, b, c]);
     }
 }

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn connecting_and_shaking_hands_have_ten_seconds_each_and_leaving_one() {
+    fn each_phase_has_its_own_timeout() {
         let (mut here, _there) = ends();
         here.connected = false;
         let (dialling, _) = crate::transport::tests::sessions();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_connects_is_given_up() {
+    fn connecting_times_out() {
         let (mut here, _there) = ends();
         here.connected = false;
         let mut opening: Connecting<Pipe> =

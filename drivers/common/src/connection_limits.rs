@@ -223,7 +223,7 @@ impl ConnectionLimiter {
 
 /// Counts one connection against the limits until it is dropped. Store it with the socket.
 #[derive(Debug)]
-#[must_use = "the place is given up with it"]
+#[must_use = "dropping it releases the permit"]
 pub struct ConnectionPermit {
     state: Arc<Mutex<State>>,
     host: Host,

@@ -19,12 +19,22 @@ use crate::{
 #[derive(Debug)]
 enum Connection<S> {
     Link(Transport<S>, LinkTask),
-    /// A dialled connection also has its station and the index of the next address.
-    Connecting(Connecting<S>, Option<(StationRef, usize)>),
+    /// A dialled connection also has its station.
+    Connecting(Connecting<S>, Option<StationRef>),
 }
 
 /// The result of a DNS lookup: addresses or a failure code.
 type Found = Result<Vec<SocketAddr>, &'static str>;
+
+/// The parallel attempts to connect to one station.
+#[derive(Debug, Default)]
+struct Attempts {
+    tokens: Vec<usize>,
+    /// The index of the first address that has not been tried.
+    next: usize,
+    /// When to try that address, even though earlier attempts are still running.
+    next_at: Option<Instant>,
+}
 
 /// A request to connect to a station.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +52,8 @@ pub struct Dial {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Step {
-    /// Connect and call [`Connections::admit`], or report failure with [`Connections::dial_failed`].
+    /// Connect and call [`Connections::admit`], or report failure with
+    /// [`Connections::dial_failed`].
     Dial(Dial),
     /// A DNS lookup finished. Connect, and keep the addresses for the following attempts.
     Found(Dial, Vec<SocketAddr>),
@@ -67,6 +78,7 @@ pub struct Connections<M, S> {
     links: BTreeMap<LinkId, usize>,
     /// DNS lookups in progress.
     lookups: BTreeMap<usize, (Dial, Receiver<Found>)>,
+    attempts: BTreeMap<StationRef, Attempts>,
     ready: ReadyQueue,
     /// Socket statistics.
     pub io: IoCounters,
@@ -90,6 +102,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
             connections: BTreeMap::new(),
             links: BTreeMap::new(),
             lookups: BTreeMap::new(),
+            attempts: BTreeMap::new(),
             ready: ReadyQueue::default(),
             io: IoCounters::default(),
             tls_faults: TlsFaults::default(),
@@ -112,6 +125,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
     /// Calls the client or station.
     pub fn with<R>(&mut self, call: impl FnOnce(&mut M, Now) -> R) -> R {
         self.actions_pending = true;
+        // The call may publish.
+        self.machine.refresh_entropy();
         let result = call(&mut self.machine, self.clock.now());
         self.ready.retry();
         result
@@ -197,7 +212,15 @@ impl<M: Run, S: Socket> Connections<M, S> {
         transport: Transport<S>,
         dialled: Option<(StationRef, usize)>,
     ) {
-        let connecting = Connecting::new(transport, self.clock.now());
+        let now = self.clock.now();
+        if let Some((station, next)) = dialled {
+            let attempts = self.attempts.entry(station).or_default();
+            attempts.tokens.push(number);
+            attempts.next = next;
+            attempts.next_at = Some(now.mono.saturating_add(timeouts::NEXT_ADDRESS));
+        }
+        let dialled = dialled.map(|(station, _)| station);
+        let connecting = Connecting::new(transport, now);
         self.connections
             .insert(number, Connection::Connecting(connecting, dialled));
     }
@@ -238,8 +261,16 @@ impl<M: Run, S: Socket> Connections<M, S> {
         }
     }
 
-    /// Reports that no address of a station is left to try.
+    /// Reports that no address of a station is left to try. The dial fails once no attempt is
+    /// running.
     pub fn dial_failed(&mut self, dial: Dial) {
+        if let Some(attempts) = self.attempts.get_mut(&dial.station)
+            && !attempts.tokens.is_empty()
+        {
+            (attempts.next, attempts.next_at) = (dial.next, None);
+            return;
+        }
+        self.attempts.remove(&dial.station);
         self.actions_pending = true;
         let now = self.clock.now();
         self.machine.dial_failed(now, dial.station, dial.failure);
@@ -346,13 +377,14 @@ impl<M: Run, S: Socket> Connections<M, S> {
 
     /// Advances a connection that is not yet a link.
     fn poll_connecting(&mut self, number: usize, now: Now) -> Step {
-        let Some(Connection::Connecting(connecting, _)) = self.connections.get_mut(&number) else {
+        let Some(Connection::Connecting(connecting, dialled)) = self.connections.get_mut(&number)
+        else {
             return Step::Something;
         };
         let opened = connecting.step(now);
         if opened == Ok(None) {
-            self.ready.arm(number, Some(connecting.deadline()));
-            return Step::Something;
+            let (deadline, dialled) = (connecting.deadline(), *dialled);
+            return self.keep_waiting(number, dialled, deadline, now);
         }
         let Some(Connection::Connecting(connecting, dialled)) = self.remove(number) else {
             return Step::Something;
@@ -365,12 +397,16 @@ impl<M: Run, S: Socket> Connections<M, S> {
         let failure = match opened {
             Ok(None) => "",
             Ok(Some(binding)) => {
-                let dialled = dialled.map(|(station, _)| station);
+                self.machine.refresh_entropy();
                 let up = LinkEvent::Up { dialled, binding };
                 if let Ok(link) = self.machine.handle_link(now, up) {
                     let connection = Connection::Link(transport, LinkTask::new(link, early));
                     self.connections.insert(number, connection);
                     self.links.insert(link, number);
+                    let others = dialled.and_then(|station| self.attempts.remove(&station));
+                    for token in others.unwrap_or_default().tokens {
+                        self.remove(token);
+                    }
                     self.ready.push(number);
                     return Step::Something;
                 }
@@ -379,15 +415,40 @@ impl<M: Run, S: Socket> Connections<M, S> {
             Err(failure) => failure,
         };
         drop(transport);
-        let Some((station, next)) = dialled else {
+        let Some(station) = dialled else {
             self.io.refused_connections += 1;
             return Step::Something;
         };
         Step::Dial(Dial {
             station,
-            next,
+            next: self.attempts.entry(station).or_default().next,
             failure,
         })
+    }
+
+    /// Sets the deadline of an unfinished connection, and requests the next address when it is due.
+    fn keep_waiting(
+        &mut self,
+        number: usize,
+        dialled: Option<StationRef>,
+        deadline: Instant,
+        now: Now,
+    ) -> Step {
+        let (mut step, mut next_at) = (Step::Something, None);
+        if let Some(station) = dialled
+            && let Some(attempts) = self.attempts.get_mut(&station)
+        {
+            if attempts.next_at.take_if(|at| *at <= now.mono).is_some() {
+                step = Step::Dial(Dial {
+                    station,
+                    next: attempts.next,
+                    failure: "",
+                });
+            }
+            next_at = attempts.next_at;
+        }
+        self.ready.arm(number, soonest(Some(deadline), next_at));
+        step
     }
 
     /// Starts closing a link. Returns `false` if the token is not a link.
@@ -420,6 +481,11 @@ impl<M: Run, S: Socket> Connections<M, S> {
         let connection = self.connections.remove(&number)?;
         if let Connection::Link(_, link) = &connection {
             self.links.remove(&link.id());
+        }
+        if let Connection::Connecting(_, Some(station)) = &connection
+            && let Some(attempts) = self.attempts.get_mut(station)
+        {
+            attempts.tokens.retain(|token| *token != number);
         }
         Some(connection)
     }

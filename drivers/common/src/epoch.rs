@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_read_again_and_never_less() {
+    fn the_stored_epoch_never_decreases() {
         let folder = folder("kept");
         let path = folder.join("key.epoch");
         EpochFile::create(&path).unwrap();
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_missing_or_spoilt_is_said_with_the_next_step() {
+    fn a_missing_or_corrupt_file_names_the_next_step() {
         let folder = folder("spoilt");
         let path = folder.join("key.epoch");
         let open = |path: &Path| EpochFile::open(path.to_owned()).map(|file| file.kept());
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_takes_nothing_is_an_error_and_keeps_nothing() {
+    fn a_failed_write_reserves_nothing() {
         let folder = folder("gone");
         let path = folder.join("key.epoch");
         EpochFile::create(&path).unwrap();

@@ -44,28 +44,36 @@ pub enum StartError {
     },
     /// The key cannot be used for TLS.
     Tls(ConfigFault),
+    /// The tokio runtime lacks timers or I/O. Build it with `enable_all`.
+    IncompleteRuntime,
 }
 
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bind { address, kind } => {
-                write!(f, "cannot listen on {address}: {kind}; choose another address")
+                write!(
+                    f,
+                    "cannot listen on {address}: {kind}; choose another address"
+                )
             }
             Self::Config(error) => write!(f, "bad setting: {error}"),
             Self::EpochFile(error) => error.fmt(f),
             Self::Io { kind } => {
-                write!(f, "the operating system gave no thread or no way to wait for sockets: {kind}")
+                write!(
+                    f,
+                    "cannot create a thread or poll instance: {kind}; check ulimit"
+                )
             }
-            Self::NoRandomness => f.write_str(
-                "the operating system gave no randomness: keys and nonces need it, so nothing was started",
-            ),
+            Self::NoRandomness => {
+                f.write_str("the system's random source failed: check that getrandom is allowed")
+            }
             Self::NoRuntime => {
                 f.write_str("no tokio runtime here: call this from inside one (#[tokio::main])")
             }
-            Self::NoStation => {
-                f.write_str("no station: a node needs one to connect to; add `.station(\"tcp://…\")`")
-            }
+            Self::NoStation => f.write_str(
+                "no station: a node needs one to connect to; add `.station(\"tcp://…\")`",
+            ),
             Self::NotListening => {
                 f.write_str("no address to listen on: add `.listen(\"127.0.0.1:7400\")`")
             }
@@ -74,6 +82,9 @@ impl fmt::Display for StartError {
                 "{address} is in use: another process listens there; stop it, or choose another port (0 takes any)"
             ),
             Self::Tls(fault) => fault.fmt(f),
+            Self::IncompleteRuntime => {
+                f.write_str("the tokio runtime lacks timers or I/O: use `enable_all()`")
+            }
         }
     }
 }

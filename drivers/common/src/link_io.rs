@@ -37,6 +37,9 @@ pub struct LinkTask {
     fault: Option<TlsFault>,
     /// When a closing or broken link is dropped.
     close_at: Option<Instant>,
+    /// Whether the shutdown has begun, so that no new output is gathered.
+    finishing: bool,
+    /// Whether the sending half is closed.
     shut: bool,
 }
 
@@ -59,6 +62,7 @@ impl LinkTask {
             closing: None,
             fault: None,
             close_at: None,
+            finishing: false,
             shut: false,
         }
     }
@@ -147,7 +151,7 @@ impl LinkTask {
                 }
                 return false;
             }
-            Err(_) => self.ended = true,
+            Err(_) => (self.ended, self.write_failed) = (true, true),
         }
         true
     }
@@ -184,7 +188,9 @@ impl LinkTask {
         } else if self.retry_at.is_some_and(|at| at <= now.mono) {
             self.retry_at = Some(now.mono.saturating_add(timeouts::LATER));
         }
-        self.has_output = !self.write_failed && self.fault.is_none() && self.io.fill(machine);
+        self.has_output = !self.write_failed
+            && self.fault.is_none()
+            && (self.io.has_pending() || !self.finishing && self.io.fill(machine));
         takes
     }
 
@@ -236,15 +242,23 @@ impl LinkTask {
             let left = transport.leave();
             return self.input_consumed() && !left.is_err_and(|error| not_now(&error));
         }
-        if self.closing.is_none() {
-            return self.ended && self.input_consumed();
+        if self.closing.is_none() && !(self.ended && self.input_consumed()) {
+            return false;
         }
-        if !self.ended && !self.shut && !self.writes(transport) {
-            let closed = transport.close();
-            self.shut = closed.as_ref().is_ok_and(|all| *all);
-            return closed.is_err();
+        if self.write_failed {
+            return self.ended;
         }
-        self.ended
+        // After the peer's close, finish the current write and send `close_notify` (RFC 8446 6.1).
+        self.expire(now);
+        let flushed = !self.writes(transport);
+        self.finishing |= self.ended || flushed;
+        if flushed && !self.shut {
+            match transport.close() {
+                Ok(shut) => self.shut = shut,
+                Err(_) => return true,
+            }
+        }
+        self.ended && self.shut
     }
 
     /// Whether the core has seen all input that it should.

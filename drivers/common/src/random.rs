@@ -22,7 +22,16 @@ pub fn draw() -> Result<(Seed, Entropy), StartError> {
     Ok((Seed::new(*random()?), Entropy::from_os(*random()?)))
 }
 
-pub(crate) fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {
+/// Passes fresh random bytes to `mix`.
+pub(crate) fn top_up(mix: impl FnOnce(&[u8])) {
+    match random() {
+        Ok(bytes) => mix(&*bytes),
+        // The pool was seeded at start, so it stays safe unless the process was also cloned.
+        Err(error) => tracing::error!(target: "tidings", "{error}"),
+    }
+}
+
+fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {
     let mut bytes = Zeroizing::new([0; 32]);
     getrandom::fill(&mut *bytes).map_err(|_| StartError::NoRandomness)?;
     Ok(bytes)

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn each_has_one_place_in_the_order_of_asking() {
+    fn tokens_are_queued_once_in_order() {
         let mut queue = ReadyQueue::default();
         for token in [3, 1, 3, 2, 1] {
             queue.push(token);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_a_reader_has_a_turn_when_one_has_read_unless_it_left() {
+    fn retry_queues_paused_tokens() {
         let mut queue = ReadyQueue::default();
         queue.pause(1);
         queue.pause(2);

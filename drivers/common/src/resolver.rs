@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tidings::code::UnopenedReason;
-use tidings::inbound::sources::SourceAnswer;
+use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{Answer, KeyPeriods, KeyQuestion, NodeId, Question, RealmId, Source, SourceQuestion};
 
 /// The thread's name. Linux keeps 15 bytes.
@@ -61,7 +61,7 @@ pub struct NoResolver;
 impl Resolver for NoResolver {}
 
 /// Sends one answer from any thread. Dropping it reports that the answer is unknown.
-#[must_use = "dropped, it says that nothing could be found out"]
+#[must_use = "dropping it reports that the answer is unknown"]
 pub struct Reply<T>(Option<Box<dyn FnOnce(Option<T>) + Send>>);
 
 impl<T> Reply<T> {
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_asks_waits_and_of_what_waits_the_last_is_answered_first() {
+    fn the_newest_question_is_answered_first() {
         let (_answerer, tell, said) = ask(3);
         // The resolver is still working on the first question.
         assert!(said.try_recv().is_err());
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_panics_has_found_nothing_out_and_is_asked_again() {
+    fn a_panic_answers_unknown_and_the_resolver_continues() {
         let (_answerer, tell, said) = ask(3);
         for word in [true, false, true] {
             tell.send(word).unwrap();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_questions_those_asked_first_are_given_up() {
+    fn a_full_queue_evicts_the_oldest() {
         let many = MAX_QUEUED + 10;
         let (_answerer, tell, said) = ask(many);
         (0..many).for_each(|_| tell.send(true).unwrap());
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn when_its_node_is_gone_whoever_answers_is_asked_no_more() {
+    fn the_thread_stops_with_its_node() {
         let (answerer, tell, said) = ask(3);
         drop(answerer);
         // At most the question in progress is answered.

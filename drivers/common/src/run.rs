@@ -1,7 +1,9 @@
 //! Calls that a driver makes on a client or station, beyond link I/O.
 
 use tidings::pump::Machine;
-use tidings::{Answer, AskId, Client, GroupId, Now, Station, StationRef};
+use tidings::{Answer, AskId, Client, GroupId, LinkState, Now, Station, StationRef};
+
+use crate::random::top_up;
 
 /// A state machine that a driver can run.
 pub trait Run: Machine {
@@ -13,9 +15,17 @@ pub trait Run: Machine {
 
     /// Passes on the answer to an `Action::Ask`.
     fn answered(&mut self, _now: Now, _ask: AskId, _answer: Answer) {}
+
+    /// Mixes fresh system randomness into the machine's entropy. Call it before publishing and
+    /// before `LinkEvent::Up`, so that copies of a cloned process use different nonces.
+    fn refresh_entropy(&mut self) {}
 }
 
 impl Run for Client {
+    fn refresh_entropy(&mut self) {
+        top_up(|bytes| self.top_up_entropy(bytes));
+    }
+
     fn close(&mut self, now: Now) {
         Self::close(self, now);
     }
@@ -41,4 +51,13 @@ impl Run for Station {
 /// succeed.
 pub fn keys_pending(client: &Client, group: GroupId) -> bool {
     client.group(group).is_some_and(|status| status.pending)
+}
+
+/// The number of established links.
+pub fn links_up(client: &Client) -> usize {
+    let links = client.status().links;
+    links
+        .iter()
+        .filter(|link| link.state == LinkState::Up)
+        .count()
 }

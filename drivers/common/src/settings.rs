@@ -85,8 +85,8 @@ impl NodeSettings {
     }
 
     /// Sets the resolver for group keys and publisher lookups. It runs on its own thread and may
-    /// block. Default: [`NoResolver`](crate::NoResolver). An application that runs its own poll loop
-    /// receives `Action::Ask` instead.
+    /// block. Default: [`NoResolver`](crate::NoResolver). An application that runs its own poll
+    /// loop receives `Action::Ask` instead.
     pub fn answers(mut self, answers: impl Resolver + 'static) -> Self {
         self.answers = ResolverThread::new(answers);
         self

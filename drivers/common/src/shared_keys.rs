@@ -2,15 +2,16 @@
 //! agree within five minutes.
 //!
 //! The secret yields all past and future keys. To remove a member, give the others a new secret. A
-//! group can hold several secrets during the change ([`StaticResolver::group`](crate::StaticResolver::group)). The
-//! old secret is no longer needed 70 minutes after the last publisher has switched.
+//! group can hold several secrets during the change
+//! ([`StaticResolver::group`](crate::StaticResolver::group)). The old secret is no longer needed 70
+//! minutes after the last publisher has switched.
 
 use std::fmt;
 
 use hkdf::Hkdf;
 use sha2::Sha384;
 use tidings::code::{SealPolicy, UnopenedReason};
-use tidings::keyring::{ACCEPT_MS, KeyPeriod, MAX_ROTATION_MS, MIN_ROTATION_MS, Which};
+use tidings::keyring::{ACCEPT_MS, KeyPeriod, KeySelector, MAX_ROTATION_MS, MIN_ROTATION_MS};
 use tidings::topic;
 use tidings::wire::SKEW_MS;
 use tidings::{KeyPeriods, RealmId, WallMs};
@@ -43,8 +44,8 @@ pub enum SharedKeysFault {
 impl fmt::Display for SharedKeysFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Prefix => "a group's prefix is a topic of two segments at least, such as demo/acme, and none of the system's",
-            Self::Rotation => "a group's keys change after 1m to 24h",
+            Self::Prefix => "a group's prefix needs at least two segments, such as demo/acme, and must not be reserved",
+            Self::Rotation => "a group's rotation period must be 1m to 24h",
         })
     }
 }
@@ -105,23 +106,23 @@ impl SharedKeys {
     ///
     /// # Errors
     /// `UnknownPeriod` if no currently valid period has the requested id.
-    pub fn periods(&self, which: Which, wall: WallMs) -> Result<KeyPeriods, UnopenedReason> {
+    pub fn periods(&self, which: KeySelector, wall: WallMs) -> Result<KeyPeriods, UnopenedReason> {
         let given = self.work_out(which, wall);
         wipe_stack();
         given
     }
 
     #[inline(never)]
-    fn work_out(&self, which: Which, wall: WallMs) -> Result<KeyPeriods, UnopenedReason> {
+    fn work_out(&self, which: KeySelector, wall: WallMs) -> Result<KeyPeriods, UnopenedReason> {
         let now = self.number(wall);
         let periods = match which {
-            Which::Current => {
+            KeySelector::Current => {
                 let window = wall.saturating_add(self.rotation_ms / 3);
                 (now..=self.number(window))
                     .map(|n| self.period(n))
                     .collect()
             }
-            Which::One(id) => {
+            KeySelector::One(id) => {
                 let oldest = wall.saturating_sub(ACCEPT_MS + SKEW_MS + self.rotation_ms);
                 let newest = wall.saturating_add(SKEW_MS + self.rotation_ms / 3);
                 let mut some = self.number(oldest)..=self.number(newest);
@@ -210,7 +211,7 @@ mod tests {
         .unwrap()
     }
 
-    fn ids(keys: &SharedKeys, which: Which, at: u64) -> Vec<([u8; 8], u64)> {
+    fn ids(keys: &SharedKeys, which: KeySelector, at: u64) -> Vec<([u8; 8], u64)> {
         let given = keys.periods(which, WallMs::new(at)).unwrap();
         let periods = given.periods.iter();
         periods
@@ -220,11 +221,19 @@ mod tests {
 
     #[test]
     fn holders_of_one_secret_agree_and_all_else_differs() {
-        let one = ids(&keys("demo/acme", 15 * MINUTE, 1), Which::Current, START);
+        let one = ids(
+            &keys("demo/acme", 15 * MINUTE, 1),
+            KeySelector::Current,
+            START,
+        );
         assert_eq!(one.len(), 1);
         assert_eq!(
             one,
-            ids(&keys("demo/acme", 15 * MINUTE, 1), Which::Current, START)
+            ids(
+                &keys("demo/acme", 15 * MINUTE, 1),
+                KeySelector::Current,
+                START
+            )
         );
         let others = [
             keys("demo/acme", 15 * MINUTE, 2),
@@ -232,7 +241,7 @@ mod tests {
             keys("demo/acme", 30 * MINUTE, 1),
         ];
         for other in others {
-            assert_ne!(one, ids(&other, Which::Current, START), "{other:?}");
+            assert_ne!(one, ids(&other, KeySelector::Current, START), "{other:?}");
         }
     }
 
@@ -240,11 +249,14 @@ mod tests {
     fn the_next_period_is_given_out_in_the_last_third_of_the_current_one() {
         let keys = keys("demo/acme", 15 * MINUTE, 1);
         let last = START + 10 * MINUTE - 1;
-        assert_eq!(ids(&keys, Which::Current, last).len(), 1);
-        let both = ids(&keys, Which::Current, last + 1);
+        assert_eq!(ids(&keys, KeySelector::Current, last).len(), 1);
+        let both = ids(&keys, KeySelector::Current, last + 1);
         assert_eq!(both.len(), 2);
         assert_eq!(both[1].1, START + 15 * MINUTE);
-        assert_eq!(ids(&keys, Which::Current, START + 15 * MINUTE)[0], both[1]);
+        assert_eq!(
+            ids(&keys, KeySelector::Current, START + 15 * MINUTE)[0],
+            both[1]
+        );
     }
 
     #[test]
@@ -253,18 +265,22 @@ mod tests {
             let rotation = minutes * MINUTE;
             let keys = keys("demo/acme", rotation, 1);
             let from = START - START % rotation;
-            let (id, _) = ids(&keys, Which::Current, from)[0];
+            let (id, _) = ids(&keys, KeySelector::Current, from)[0];
             let opens = from + rotation + ACCEPT_MS + SKEW_MS;
             for at in [from - SKEW_MS, from, opens] {
-                assert_eq!(ids(&keys, Which::One(id), at), [(id, from)], "{minutes}");
+                assert_eq!(
+                    ids(&keys, KeySelector::One(id), at),
+                    [(id, from)],
+                    "{minutes}"
+                );
             }
-            let late = keys.periods(Which::One(id), WallMs::new(opens + 2 * rotation));
+            let late = keys.periods(KeySelector::One(id), WallMs::new(opens + 2 * rotation));
             assert_eq!(late.unwrap_err(), UnopenedReason::UnknownPeriod);
         }
     }
 
     #[test]
-    fn what_a_keyring_would_refuse_is_refused_here() {
+    fn invalid_parameters_are_rejected() {
         let realm = RealmId::of_name("demo");
         let make = |prefix: &str, rotation| {
             SharedKeys::new(realm, prefix, SealPolicy::Required, rotation, &[1; 32]).map(|_| ())

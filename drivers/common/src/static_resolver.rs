@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use tidings::code::{SourceRefusal, UnopenedReason};
-use tidings::inbound::sources::SourceAnswer;
-use tidings::keyring::Which;
+use tidings::inbound::verdicts::SourceAnswer;
+use tidings::keyring::KeySelector;
 use tidings::{KeyPeriods, KeyQuestion, NodeId, RealmId, Source, WallMs};
 
 use crate::{Clock, Reply, Resolver, SharedKeys};
@@ -73,7 +73,7 @@ impl StaticResolver {
         let first = found.next().ok_or(UnopenedReason::NoDistributor)?;
         let given = first.periods(question.which, wall);
         match question.which {
-            Which::Current => given,
+            KeySelector::Current => given,
             one => found.fold(given, |given, older| {
                 given.or_else(|_| older.periods(one, wall))
             }),
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_realm_that_is_known_refuses_whoever_is_not_listed_and_another_says_nothing() {
+    fn only_a_complete_realm_refuses_unlisted_publishers() {
         let (realm, other) = (RealmId::of_name("demo"), RealmId::of_name("other"));
         let [member, node, stranger] = [1, 2, 3].map(|n| NodeId::new([n; 32]));
         let table = StaticResolver::new()

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// How long one address may take to connect.
 pub const CONNECT: Duration = Duration::from_secs(10);
 
+/// How long an attempt runs before the next address is tried in parallel (RFC 8305).
+pub const NEXT_ADDRESS: Duration = Duration::from_millis(250);
+
 /// How often an event loop checks for the result of a DNS lookup.
 pub const LOOK_UP: Duration = Duration::from_millis(10);
 
@@ -19,6 +22,9 @@ pub const CLOSE_LINK: Duration = Duration::from_secs(1);
 
 /// How long draining a station may take: 5 s in the core, plus time to close the sockets.
 pub const DRAIN: Duration = Duration::from_secs(7);
+
+/// How long `Node::connect` and `Node::subscribe_to` wait for a station.
+pub const STATION: Duration = Duration::from_secs(10);
 
 /// How long a publication waits for room before it is refused.
 pub const PUBLISH: Duration = Duration::from_secs(30);

@@ -1,27 +1,18 @@
 //! A station, a node and one fact, in one process and without a runtime.
 
 use std::time::Duration;
-use tidings::{Item, Publish, RealmId, Sources, Subscribe, crypto::SecretKey};
-use tidings_mio::{Node, NodeSettings, StationServer, StationSettings};
-
-const PATIENCE: Duration = Duration::from_secs(5);
+use tidings::{Item, Sources};
+use tidings_mio::{Node, StationServer, StationSettings, generate_key};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let listening = StationSettings::new(SecretKey::from_seed([1; 32])).listen("127.0.0.1:0")?;
-    let station = StationServer::start(listening)?;
-    let dialling = NodeSettings::new(SecretKey::from_seed([2; 32])).station(&station.address())?;
-    let node = Node::start(dialling)?;
+    let settings = StationSettings::new(generate_key()?).listen("127.0.0.1:0")?;
+    let station = StationServer::start(settings)?;
 
-    let (realm, topic) = (RealmId::of_name("example"), "greetings");
-    let request = Subscribe::new(realm, topic, Sources::Nodes(vec![node.id()]));
-    let mut facts = node.subscribe(request)?;
-    facts.carried(1, PATIENCE)?;
-    node.publish(Publish::new(realm, topic, "hello")?)?;
-
-    if let Some(Item::Fact(fact)) = facts.next(PATIENCE) {
+    let node = Node::connect(&station.address())?;
+    let mut facts = node.subscribe_to("demo/hello", Sources::Open)?;
+    node.publish_to("demo/hello", "hello")?;
+    if let Some(Item::Fact(fact)) = facts.next(Duration::from_secs(5)) {
         println!("{} says {:?}", fact.publisher(), fact.decode::<String>()?);
     }
-    node.close();
-    station.close();
     Ok(())
 }

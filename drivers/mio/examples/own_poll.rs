@@ -5,13 +5,11 @@
 
 use std::io::{BufRead, ErrorKind, Read};
 use std::os::unix::net::UnixStream as Pair;
-use std::time::Duration;
 
 use mio::net::UnixStream;
 use mio::{Events, Interest, Poll, Token};
-use tidings::crypto::SecretKey;
 use tidings::{Action, Client, Item, Publish, Ready, RealmId, Sources, Subscribe};
-use tidings_mio::{NodeSettings, PollDriver, StationServer, StationSettings};
+use tidings_mio::{NodeSettings, PollDriver, StationServer, StationSettings, generate_key};
 
 type Error = Box<dyn std::error::Error>;
 
@@ -22,18 +20,17 @@ const NODE: Token = Token(1);
 const TOPIC: &str = "example/lines";
 
 fn main() -> Result<(), Error> {
-    let listening = StationSettings::new(SecretKey::from_seed([1; 32])).listen("127.0.0.1:0")?;
+    let listening = StationSettings::new(generate_key()?).listen("127.0.0.1:0")?;
     let station = StationServer::start(listening)?;
     let realm = RealmId::of_name("example");
 
     let mut poll = Poll::new()?;
     let mut lines = typed()?;
-    let registry = poll.registry();
-    registry.register(&mut lines, LINES, Interest::READABLE)?;
-    let dialling = NodeSettings::new(SecretKey::from_seed([2; 32])).station(&station.address())?;
-    let (mut node, _no_epochs) = PollDriver::node(dialling, registry, NODE)?;
+    let dialling = NodeSettings::new(generate_key()?).station(&station.address())?;
+    let (mut node, _no_epochs) = PollDriver::node(dialling, poll.registry(), NODE)?;
     let request = Subscribe::new(realm, TOPIC, Sources::Open);
-    node.with(|client, now| client.subscribe(now, request))?;
+    let subscription = node.with(|client, now| client.subscribe(now, request))?;
+    let mut accepted = false;
 
     let mut events = Events::with_capacity(64);
     while !node.is_closed() {
@@ -51,6 +48,13 @@ fn main() -> Result<(), Error> {
         while let Some(action) = node.turn() {
             act(&mut node, action)?;
         }
+        // Read input only after the station has accepted the subscription.
+        let status = node.machine().subscription(subscription);
+        if !accepted && status.is_some_and(|status| status.carriers > 0) {
+            accepted = true;
+            poll.registry()
+                .register(&mut lines, LINES, Interest::READABLE)?;
+        }
     }
     station.close();
     Ok(())
@@ -62,7 +66,7 @@ fn act(node: &mut PollDriver<Client>, action: Action) -> Result<(), Error> {
         Action::Ready(Ready::Subscription(stream)) => {
             while let Some(item) = node.with(|client, _| client.poll_item(stream)) {
                 match item {
-                    Item::Fact(fact) => println!("heard {:?}", fact.decode::<String>()?),
+                    Item::Fact(fact) => println!("received {:?}", fact.decode::<String>()?),
                     notice => println!("{notice:?}"),
                 }
             }
@@ -90,7 +94,7 @@ fn read(
         for line in String::from_utf8_lossy(&bytes[..count]).lines() {
             let request = Publish::new(realm, TOPIC, line)?;
             match node.with(|client, now| client.publish(now, request)) {
-                Ok(ticket) => println!("{ticket}: on its way"),
+                Ok(ticket) => println!("{ticket}: sent"),
                 Err(refused) => println!("not published: {refused}"),
             }
         }
@@ -102,10 +106,8 @@ fn typed() -> Result<UnixStream, Error> {
     let (near, mut far) = Pair::pair()?;
     near.set_nonblocking(true)?;
     std::thread::spawn(move || {
-        // The node needs a moment to connect.
-        std::thread::sleep(Duration::from_millis(500));
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-            if std::io::Write::write_all(&mut far, line.as_bytes()).is_err() {
+            if std::io::Write::write_all(&mut far, (line + "\n").as_bytes()).is_err() {
                 return;
             }
         }

@@ -2,8 +2,8 @@
 //!
 //! A [`Node`] or [`StationServer`] has one thread that polls its sockets and verifies signatures.
 //! Handles call the core under the same lock, and subscriptions read directly from its bounded
-//! queues. The [`Resolver`] runs on a second thread on demand. Diagnostics are logged with `tracing`
-//! under the target `tidings`.
+//! queues. The [`Resolver`] runs on a second thread on demand. Diagnostics are logged with
+//! `tracing` under the target `tidings`.
 //!
 //! ```
 #![doc = include_str!("../examples/hello.rs")]
@@ -11,8 +11,8 @@
 //!
 //! # In your own event loop
 //!
-//! [`PollDriver::node`] and [`PollDriver::station`] start no thread. They register their sockets with your
-//! `mio::Poll`.
+//! [`PollDriver::node`] and [`PollDriver::station`] start no thread. They register their sockets
+//! with your `mio::Poll`.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/own_poll.rs")]
@@ -22,17 +22,20 @@ mod deprecated;
 mod node;
 mod poll_driver;
 mod server;
+mod shortcuts;
 mod socket;
+mod subscription;
 mod thread;
 
 pub use deprecated::*;
-pub use node::{Node, Pending, Subscription};
+pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
 pub use server::StationServer;
+pub use subscription::Subscription;
 pub use tidings_common::{
-    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, IoCounters,
-    LimitReached, NoResolver, NodeSettings, RejectedConnections, Reply, Resolver, SharedKeys,
-    SharedKeysFault, StartError, StateFileError, StaticResolver, StationSettings, WaitError,
-    generate_key,
+    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
+    IoCounters, LimitReached, NoResolver, NodeError, NodeSettings, RejectedConnections, Reply,
+    Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
+    StationSettings, WaitError, generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -5,19 +5,17 @@ use std::time::{Duration, Instant};
 
 use mio::{Registry, Token};
 use tidings::{
-    Client, ClientStatus, Delivery, Group, GroupId, Item, LinkState, Misuse, NodeId, Notice, Now,
-    Outcome, Publish, Refusal, Refused, Subscribe, SubscriptionId, SubscriptionStatus, Ticket,
+    Client, ClientStatus, Group, GroupId, Misuse, NodeId, Now, Outcome, Publish, Refusal, Refused,
+    Subscribe, Ticket,
 };
 use tidings_common::{
-    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, timeouts,
+    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, links_up, timeouts,
 };
 use tidings_tls::TlsFaults;
 
+use crate::Subscription;
 use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};
-
-/// The number of items read between retries of paused links.
-const RETRY_EVERY: u32 = 32;
 
 impl PollDriver<Client> {
     /// Creates a node that registers its sockets with `registry`, using tokens from `first`
@@ -74,7 +72,7 @@ impl Node {
         Ok(Self(Arc::new(Inner { shared, id, epochs })))
     }
 
-    fn shared(&self) -> &Shared<Client> {
+    pub(crate) fn shared(&self) -> &Shared<Client> {
         &self.0.shared
     }
 
@@ -111,12 +109,7 @@ impl Node {
     /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         let id = self.with(|client, now| client.subscribe(now, request))?;
-        Ok(Subscription {
-            node: self.clone(),
-            id,
-            ended: false,
-            taken: 0,
-        })
+        Ok(Subscription::new(self.clone(), id))
     }
 
     /// Waits until at least `stations` links are up and returns their number.
@@ -124,14 +117,11 @@ impl Node {
     /// # Errors
     /// The timeout expired or the node was closed.
     pub fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        self.reach(stations, within, |client| {
-            let links = client.status().links;
-            let up = links.iter().filter(|link| link.state == LinkState::Up);
-            Some(up.count())
-        })
+        self.wait_for_count(stations, within, |client| Some(links_up(client)))
     }
 
-    fn reach(
+    /// Waits until `count` reaches `wanted`. A count of `None` ends the wait.
+    pub(crate) fn wait_for_count(
         &self,
         wanted: usize,
         within: Duration,
@@ -265,95 +255,5 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         self.node.shared().lock().tickets.remove(&self.ticket);
-    }
-}
-
-/// A stream of facts and notices. Dropping it unsubscribes.
-#[derive(Debug)]
-pub struct Subscription {
-    node: Node,
-    id: SubscriptionId,
-    ended: bool,
-    /// Items read since the waiting links were last tried again.
-    taken: u32,
-}
-
-impl Subscription {
-    /// The subscription's id in the node's status.
-    pub fn id(&self) -> SubscriptionId {
-        self.id
-    }
-
-    /// Waits for the next item. Returns `None` if the timeout expires, and after the `Ended`
-    /// notice.
-    pub fn next(&mut self, within: Duration) -> Option<Item> {
-        let (id, taken) = (self.id, &mut self.taken);
-        let shared = self.node.shared();
-        let item = shared.wait(&shared.items, within, |state| {
-            let connections = &mut state.driver.connections;
-            // Reading a notice can produce actions in the core. Reading a fact cannot.
-            let quiet = |item: &Option<Item>| !matches!(item, Some(Item::Notice(_)));
-            let item = connections.take(|client| client.poll_item(id), quiet);
-            *taken += 1;
-            if item.is_none() || *taken >= RETRY_EVERY {
-                *taken = 0;
-                connections.retry();
-            }
-            match item {
-                None if state.ended => Some(None),
-                None => None,
-                Some(item) => Some(Some(item)),
-            }
-        });
-        let item = item.flatten()?;
-        if let Item::Notice(notice) = &item {
-            self.ended |= matches!(**notice, Notice::Ended { .. });
-        }
-        Some(item)
-    }
-
-    /// Whether the stream's `Ended` notice was read.
-    pub fn has_ended(&self) -> bool {
-        self.ended
-    }
-
-    /// The subscription's carriers, counters and queue length. `None` once it has ended.
-    pub fn status(&self) -> Option<SubscriptionStatus> {
-        let state = self.node.shared().lock();
-        state.driver.machine().subscription(self.id)
-    }
-
-    /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
-    ///
-    /// # Errors
-    /// The errors of `Client::commit`.
-    pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
-        let mut state = self.node.shared().lock();
-        state
-            .driver
-            .connections
-            .take(|client| client.commit(self.id, delivery), |_| true)
-    }
-
-    /// Waits until at least `stations` stations have accepted the subscription and returns their
-    /// number.
-    ///
-    /// # Errors
-    /// The timeout expired, or the subscription or node has ended.
-    pub fn carried(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        self.node.reach(stations, within, |client| {
-            client.subscription(self.id).map(|status| status.carriers)
-        })
-    }
-}
-
-impl Drop for Subscription {
-    fn drop(&mut self) {
-        let id = self.id;
-        self.node.with(|client, now| {
-            // This fails harmlessly if the subscription has ended.
-            client.unsubscribe(now, id).ok();
-            while client.poll_item(id).is_some() {}
-        });
     }
 }

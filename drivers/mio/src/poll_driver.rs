@@ -279,3 +279,40 @@ impl<M: Run> PollDriver<M> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+
+    use tidings_suite::help::{PATIENCE, key};
+
+    use super::*;
+
+    #[test]
+    fn a_silent_first_address_is_overtaken_and_closed() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let settings = crate::StationSettings::new(key(1)).listen("127.0.0.1:0");
+        let station = crate::StationServer::start(settings.unwrap()).unwrap();
+        let settings = crate::NodeSettings::new(key(2)).station(&station.address());
+        let (mut poll, mut events) = (mio::Poll::new().unwrap(), mio::Events::with_capacity(8));
+        let (mut node, _) = PollDriver::node(settings.unwrap(), poll.registry(), Token(0)).unwrap();
+        node.targets[0]
+            .sockets
+            .insert(0, silent.local_addr().unwrap());
+        while tidings_common::links_up(node.machine()) == 0 {
+            poll.poll(&mut events, node.timeout()).unwrap();
+            for event in &events {
+                node.handle_event(event);
+            }
+            while let Some(action) = node.turn() {
+                assert!(!matches!(action, Action::Report(_)), "{action:?}");
+            }
+        }
+        // The first attempt was abandoned before it could time out.
+        assert_eq!(node.tls_faults().total(), 0);
+        let (mut abandoned, _) = silent.accept().unwrap();
+        abandoned.set_read_timeout(Some(PATIENCE)).unwrap();
+        assert!(abandoned.read_to_end(&mut Vec::new()).unwrap() > 0);
+    }
+}

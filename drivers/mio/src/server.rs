@@ -1,6 +1,5 @@
 //! A station server: the core's `Station` with a listening socket.
 
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use mio::{Registry, Token};
 use tidings::{NodeId, Now, Station, StationStatus};
 use tidings_common::{
     ConnectionCounts, IoCounters, RejectedConnections, ResolverThread, StartError, StationSettings,
-    timeouts,
+    tcp, timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -28,13 +27,7 @@ impl PollDriver<Station> {
         first: Token,
     ) -> Result<(Self, SocketAddr), StartError> {
         let parts = settings.build()?;
-        let address = parts.listen.socket;
-        let failed = |error: std::io::Error| match error.kind() {
-            ErrorKind::AddrInUse => StartError::PortInUse { address },
-            kind => StartError::Bind { address, kind },
-        };
-        let listener = TcpListener::bind(address).map_err(failed)?;
-        let bound = listener.local_addr().map_err(failed)?;
+        let (listener, address) = tcp::listen(parts.listen.socket, None)?;
         let (station, clock, tls) = (parts.station, parts.clock, parts.tls);
         let mut driver = Self::new(
             station,
@@ -45,8 +38,13 @@ impl PollDriver<Station> {
             Vec::new(),
             tls,
         )?;
-        driver.listen(listener, parts.doors).map_err(failed)?;
-        Ok((driver, bound))
+        driver
+            .listen(TcpListener::from_std(listener), parts.doors)
+            .map_err(|error| StartError::Bind {
+                address,
+                kind: error.kind(),
+            })?;
+        Ok((driver, address))
     }
 }
 

@@ -55,7 +55,7 @@ impl Socket for EdgeTriggered {
             }
             match self.stream.peer_addr() {
                 Ok(_) => self.connected = true,
-                Err(error) if error.kind() == ErrorKind::NotConnected => return Ok(false),
+                Err(error) if is_connecting(&error) => return Ok(false),
                 Err(error) => return Err(error),
             }
         }
@@ -63,6 +63,15 @@ impl Socket for EdgeTriggered {
         self.stream.set_nodelay(true)?;
         Ok(true)
     }
+}
+
+/// Whether an error of `peer_addr` means that the connection attempt is still running.
+fn is_connecting(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    if error.raw_os_error() == Some(libc::EINPROGRESS) {
+        return true;
+    }
+    error.kind() == ErrorKind::NotConnected
 }
 
 /// Runs `call` if the socket is ready, and clears readiness on `WouldBlock`.
@@ -74,4 +83,16 @@ fn edge(ready: &mut bool, call: impl FnOnce() -> io::Result<usize>) -> io::Resul
     let error = result.as_ref().err().map(io::Error::kind);
     *ready = error != Some(ErrorKind::WouldBlock);
     result
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_in_progress_has_not_failed() {
+        let codes = [libc::EINPROGRESS, libc::ENOTCONN, libc::ECONNREFUSED];
+        let connecting = codes.map(|code| is_connecting(&io::Error::from_raw_os_error(code)));
+        assert_eq!(connecting, [true, true, false]);
+    }
 }

@@ -1,5 +1,4 @@
-//! Nobody does anything, and nothing is done: a hot loop anywhere shows here. Alone in its process, because it counts the process's
-//! time.
+//! Detects busy loops. This test has its own binary, because it measures the process's CPU time.
 #![cfg(target_os = "linux")]
 
 mod common;
@@ -14,7 +13,7 @@ use tidings_mio::Node;
 /// Processor time of this process so far, in ticks of 10 ms.
 fn ticks() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
-    // The name before it may hold spaces; user and system time are the 12th and 13th field after it.
+    // The process name may contain spaces. User and system time are fields 12 and 13 after it.
     let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
     let times = fields.skip(11).take(2);
     times.map(|field| field.parse::<u64>().unwrap()).sum()
@@ -26,7 +25,7 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     let streams: Vec<_> = (10..30)
         .map(|part| subscribe(&node(part, &station.address()), open("idle/topic")))
         .collect();
-    // One whose stream is full and whose link is therefore not read.
+    // A node whose link is paused by a full queue.
     let paused = node(2, &station.address());
     let full = open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
     let mut full = subscribe(&paused, full);
@@ -35,8 +34,8 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
         let pending = writer.try_publish(numbered("idle/paused", n)).unwrap();
         pending.wait();
     }
-    // One whose station is not there, one that is closed and kept, and one whose station says nothing.
-    let lonely = Node::start(dialling(4, "tcp://127.0.0.1:9")).unwrap();
+    // A node without a reachable station, a closed node, and a node whose station is silent.
+    let lonely = Node::start(dialling(4, &common::closed_address())).unwrap();
     let closed = node(5, &station.address());
     closed.close();
     let silent = TcpStream::connect(station.local_addr()).unwrap();

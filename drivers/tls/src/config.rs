@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
+use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, version};
 use tidings::NodeId;
@@ -34,8 +34,8 @@ impl fmt::Display for ConfigFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::BadKeyForm => "the signer's public key is not a well-formed ed25519 key",
-            Self::Profile => "the signer's profile has no form in tls: it needs ed25519",
-            Self::Provider => "the provider of tls's cryptography lacks tls 1.3",
+            Self::Profile => "TLS needs a signer with the ed25519 profile",
+            Self::Provider => "the crypto provider does not support TLS 1.3",
         })
     }
 }
@@ -85,7 +85,7 @@ impl Tls {
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|_| ConfigFault::Provider)?
             .with_client_cert_verifier(any_peer)
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified)));
+            .with_cert_resolver(Arc::new(RequireAlpn(certified)));
         server.alpn_protocols = vec![ALPN.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
@@ -127,6 +127,21 @@ impl Tls {
         ServerConnection::new(Arc::clone(&self.server))
             .map(|connection| Session::new(connection.into(), self.id))
             .map_err(|error| TlsFault::of(&error))
+    }
+}
+
+/// Presents the station's key only to clients that offer ALPN. rustls rejects a wrong protocol, but
+/// would accept a client that offers none. Without a key it sends a fatal alert and signs nothing.
+#[derive(Debug)]
+struct RequireAlpn(Arc<CertifiedKey>);
+
+impl ResolvesServerCert for RequireAlpn {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        hello.alpn().map(|_| Arc::clone(&self.0))
+    }
+
+    fn only_raw_public_keys(&self) -> bool {
+        true
     }
 }
 

@@ -108,6 +108,8 @@ impl TlsFault {
             Error::AlertReceived(
                 AlertDescription::UnsupportedCertificate | AlertDescription::CertificateRequired,
             ) => Self::NoRawKey,
+            // `RequireAlpn` withheld the key.
+            Error::General(text) if text.contains("no server certificate") => Self::WrongAlpn,
             Error::AlertReceived(_) => Self::Refused,
             Error::InvalidMessage(
                 InvalidMessage::InvalidContentType
@@ -133,18 +135,18 @@ impl From<TlsFault> for Error {
 impl fmt::Display for TlsFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::BadKeyForm => "the other side's key is not a well-formed ed25519 key",
+            Self::BadKeyForm => "the peer's key is not a well-formed ed25519 key",
             Self::Closed => "the station closed the connection before the handshake",
-            Self::HandshakeTimeout => "the tls handshake took too long",
-            Self::Io => "the connection ended before the tls handshake was over",
-            Self::NoRawKey => "the other side shows no raw public key, so it is no tidings node",
-            Self::NotTls => "what answers there does not speak tls",
-            Self::ProofInvalid => "the other side does not hold the key it shows",
-            Self::Protocol => "the other side breaks the rules of tls",
-            Self::Refused => "the other side refused this one",
-            Self::SignerFailed => "this side's signer could not sign",
-            Self::UnsupportedVersion => "the two sides have no version or cipher of tls in common",
-            Self::WrongAlpn => "the other side does not speak tidings/1",
+            Self::HandshakeTimeout => "the TLS handshake timed out",
+            Self::Io => "the connection ended during the TLS handshake",
+            Self::NoRawKey => "the peer has no raw public key, so it is not a tidings node",
+            Self::NotTls => "the peer does not speak tls",
+            Self::ProofInvalid => "the peer's signature does not match its key",
+            Self::Protocol => "the peer violated the TLS protocol",
+            Self::Refused => "the peer refused the connection",
+            Self::SignerFailed => "the local signer failed",
+            Self::UnsupportedVersion => "the peer has no TLS version or cipher in common",
+            Self::WrongAlpn => "the peer does not speak tidings/1",
             Self::WrongStation => "the station there has another key than the one that was named",
             Self::TlsRequired => "that station speaks TLS: write tls://NODE_ID@HOST:PORT",
         })

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_small_order_or_another_form_is_none() {
+    fn malformed_and_small_order_keys_are_rejected() {
         let key = SecretKey::from_seed([3; 32]).public_key();
         let mut identity = [0; 32];
         identity[0] = 1;

@@ -80,7 +80,7 @@ impl Session {
             self.ended = state.peer_has_closed();
         }
         if self.channel.is_none() && !self.connection.is_handshaking() {
-            self.channel = Some(self.establish()?);
+            self.channel = Some(self.establish().inspect_err(|_| self.close())?);
         }
         Ok(())
     }

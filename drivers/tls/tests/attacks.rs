@@ -1,12 +1,11 @@
-//! Attacks on the secure channel, each with its transcript: who said what to whom, how it ended and what it cost either side.
+//! In-memory attacks on the TLS handshake, each compared with an expected transcript.
 //!
-//! A transcript stands in its test as it must be; a test that fails prints the one there was. `signed` and `verified` count signatures
-//! of Ed25519, `out` and `in` bytes of the socket. The handshake inside the channel has attacks of its own, in `core/tests/attacks`.
+//! `signed` and `verified` count Ed25519 operations. `out` and `in` count socket bytes.
+//! `core/tests/attacks` covers the link handshake inside TLS.
 //!
-//! What TLS 1.3 gives: the station shows its key first, so a well-formed `client_hello` costs it a key exchange and one signature whoever
-//! sent it, and the same bytes cost that again on the next connection. The attacker pays for them once. So it is not the order of the
-//! frames that bounds this but the drivers: caps on connections per address and in total, refused before anything is signed, and ten
-//! seconds for a handshake. Nothing else is signed for anybody before their own signature has held.
+//! In TLS 1.3 the station authenticates first, so any well-formed or replayed `client_hello` costs
+//! it a key exchange and a signature. The drivers bound that cost with connection limits and a 10 s
+//! handshake timeout. The station signs nothing else until it has verified the peer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +22,7 @@ use tidings::crypto::{Profile, SecretKey, SignError, Signer};
 use tidings_suite::help::Anything;
 use tidings_tls::{ALPN, NodeKey, Session, Tls, TlsFault};
 
-/// Whose key is which.
+/// The key seed of each party.
 const NODE: u8 = 1;
 const STATION: u8 = 2;
 const ATTACKER: u8 = 3;
@@ -65,7 +64,7 @@ impl Signer for Counted {
     }
 }
 
-/// The attacker's own side of a channel: any public key, signed for with its own.
+/// Credentials that present any public key but sign with the attacker's key.
 fn certified(shown: [u8; 32], own: &Counted) -> Arc<CertifiedKey> {
     const SPKI_HEAD: [u8; 12] = [48, 42, 48, 5, 6, 3, 43, 101, 112, 3, 33, 0];
     let carried = CertificateDer::from([&SPKI_HEAD[..], &shown].concat());
@@ -132,14 +131,14 @@ impl End {
         Self::new("station", STATION, |tls| tls.answer().unwrap())
     }
 
-    /// The other side's signature was looked at.
+    /// Whether the peer's signature was checked.
     fn verified(&self) -> usize {
         let held = self.session.channel().is_some();
         usize::from(held || self.fault == Some(TlsFault::ProofInvalid))
     }
 }
 
-/// The records of a flight in a few words. What is sealed shows its length alone.
+/// Summarises a flight of records. Encrypted records reveal only their length.
 fn words(mut flight: &[u8]) -> String {
     let mut said: Vec<String> = Vec::new();
     while let [kind, _, _, high, low, rest @ ..] = flight {
@@ -161,7 +160,7 @@ fn words(mut flight: &[u8]) -> String {
     said.join(", ")
 }
 
-/// What passes, and what it costs the attacker.
+/// The transcript and the attacker's costs.
 struct Scene {
     lines: Vec<String>,
     attacker: Counted,
@@ -179,7 +178,7 @@ impl Scene {
         }
     }
 
-    /// The attacker reads what an end wants to say.
+    /// The attacker reads an endpoint's output.
     fn hear(&mut self, end: &mut End) -> Vec<u8> {
         let mut flight = Vec::new();
         while end.session.wants_write() {
@@ -194,7 +193,7 @@ impl Scene {
         flight
     }
 
-    /// The attacker hands bytes to an end.
+    /// The attacker sends bytes to an endpoint.
     fn say(&mut self, end: &mut End, flight: &[u8]) {
         self.lines
             .push(format!("attacker > {}: {}", end.name, words(flight)));
@@ -218,7 +217,7 @@ impl Scene {
         }
     }
 
-    /// The attacker's own side and an end talk until nothing moves.
+    /// Exchanges records between the attacker and an endpoint until both are idle.
     fn talk(&mut self, own: &mut Connection, end: &mut End) {
         loop {
             let mut flight = Vec::new();
@@ -235,13 +234,13 @@ impl Scene {
             }
             let mut bytes = &heard[..];
             while !bytes.is_empty() && matches!(own.read_tls(&mut bytes), Ok(1..)) {
-                // Whatever it makes of that is its own affair.
+                // Errors on the attacker's side do not matter.
                 drop(own.process_new_packets());
             }
         }
     }
 
-    /// The attacker carries everything between two ends, the first flight changed on its way.
+    /// Relays between two endpoints and modifies the first flight.
     fn carry(&mut self, left: &mut End, right: &mut End, change: impl FnOnce(&mut Vec<u8>)) {
         let mut change = Some(change);
         loop {
@@ -262,7 +261,7 @@ impl Scene {
         }
     }
 
-    /// Compares all that passed, and what it cost, with the transcript as it must be.
+    /// Compares the transcript and costs with the expected text.
     fn shows(mut self, ends: &[&End], transcript: &str) {
         for end in ends {
             self.lines.push(format!(
@@ -297,7 +296,7 @@ fn replace(flight: &mut [u8], old: &[u8], new: &[u8]) -> usize {
     found
 }
 
-/// What the attacks are measured against.
+/// The baseline without an attack.
 #[test]
 fn two_honest_sides_have_a_channel() {
     let (mut scene, mut node, mut station) = (Scene::new(), End::node(), End::station());
@@ -320,7 +319,7 @@ fn two_honest_sides_have_a_channel() {
     );
 }
 
-/// A `client_hello` and not another word, then the same bytes to another connection.
+/// A lone `client_hello` is replayed on a second connection.
 #[test]
 fn a_client_hello_costs_one_signature_each_time() {
     let (mut scene, mut first, mut second) = (Scene::new(), End::station(), End::station());
@@ -346,7 +345,7 @@ fn a_client_hello_costs_one_signature_each_time() {
     );
 }
 
-/// Half a `client_hello`, and then nothing: no more is done than to keep it.
+/// An incomplete `client_hello` is only buffered.
 #[test]
 fn half_a_client_hello_costs_no_signature() {
     let (mut scene, mut node, mut station) = (Scene::new(), End::node(), End::station());
@@ -365,9 +364,9 @@ fn half_a_client_hello_costs_no_signature() {
     );
 }
 
-/// A record longer than any may be, and a message longer than any may be: refused from their heads.
+/// Oversized records and messages are rejected from their headers.
 #[test]
-fn what_is_too_long_is_refused_before_anything_is_signed() {
+fn oversized_input_is_rejected_before_signing() {
     for (flight, fault) in [
         // A record of 65,535 bytes.
         (&[22, 3, 1, 0xff, 0xff][..], TlsFault::NotTls),
@@ -404,7 +403,7 @@ fn another_key_than_the_one_named_gets_nothing_signed() {
 
 /// The attacker shows the station's key, which it does not hold.
 #[test]
-fn the_stations_public_key_makes_nobody_the_station() {
+fn a_public_key_cannot_impersonate_the_station() {
     let (mut scene, mut node) = (Scene::new(), End::node());
     let own = scene.attacker.clone();
     let stolen = Counted::new(STATION).public_key();
@@ -424,7 +423,7 @@ fn the_stations_public_key_makes_nobody_the_station() {
 
 /// The attacker shows the node's key, which it does not hold.
 #[test]
-fn a_nodes_public_key_makes_nobody_the_node() {
+fn a_public_key_cannot_impersonate_the_node() {
     let (mut scene, mut station) = (Scene::new(), End::station());
     let own = scene.attacker.clone();
     let stolen = Counted::new(NODE).public_key();
@@ -443,9 +442,10 @@ fn a_nodes_public_key_makes_nobody_the_node() {
     );
 }
 
-/// Under the neutral element, one signature would fit everything. It is no key, so no signature is looked at.
+/// One signature would verify every message under the neutral element. The key is rejected before
+/// any signature is checked.
 #[test]
-fn a_key_of_small_order_is_none() {
+fn a_small_order_key_is_rejected() {
     let (mut scene, mut station) = (Scene::new(), End::station());
     let own = scene.attacker.clone();
     let mut neutral = [0; 32];
@@ -465,9 +465,9 @@ fn a_key_of_small_order_is_none() {
     );
 }
 
-/// All that a node said in an earlier handshake, said again.
+/// Replays the node's side of an earlier handshake.
 #[test]
-fn a_recorded_node_is_no_node() {
+fn a_replayed_handshake_is_rejected() {
     let (mut scene, mut node, mut station) = (Scene::new(), End::node(), End::station());
     let hello = scene.hear(&mut node);
     scene.say(&mut station, &hello);
@@ -493,9 +493,9 @@ fn a_recorded_node_is_no_node() {
     );
 }
 
-/// What the node says comes back to it; what the station says, to the station.
+/// Reflects each endpoint's output back to it.
 #[test]
-fn nobody_talks_to_an_echo() {
+fn a_reflected_handshake_is_rejected() {
     let (mut scene, mut node, mut station) = (Scene::new(), End::node(), End::station());
     let hello = scene.hear(&mut node);
     scene.say(&mut node, &hello);
@@ -523,12 +523,13 @@ fn nobody_talks_to_an_echo() {
     );
 }
 
-/// The post-quantum group is taken out of the `client_hello`, so that a weaker one is agreed on. What the station signs says so.
+/// Removes the post-quantum group from the `client_hello`. The signed transcript exposes the
+/// downgrade.
 #[test]
 fn a_weaker_key_exchange_forced_on_the_way_is_noticed() {
     let (mut scene, mut node, mut station) = (Scene::new(), End::node(), End::station());
     scene.carry(&mut node, &mut station, |hello| {
-        // X25519MLKEM768 in the list of groups and as a key share becomes a group nobody has.
+        // Replace X25519MLKEM768 with an unknown group, in the group list and the key share.
         assert!(replace(hello, &[0x11, 0xec], &[0x1a, 0x1a]) >= 2);
     });
     scene.shows(
@@ -576,7 +577,7 @@ fn another_protocol_forced_on_the_way_makes_no_channel() {
     );
 }
 
-/// The channel comes about: it is the handshake inside that knows its own key (`own_link`), before it signs anything.
+/// TLS succeeds. The link handshake then fails with `own_link` before it signs anything.
 #[test]
 fn a_station_that_dials_itself_is_left_to_the_handshake_inside() {
     let own = Counted::new(STATION).key().node_id();

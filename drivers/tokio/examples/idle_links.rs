@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::link::{Binding, Link, LinkSettings, Step};
-use tidings::wire::{Frame, Phase, Role, Split, next_frame};
+use tidings::wire::{Frame, FrameSplit, Phase, Role, next_frame};
 use tidings::{Now, WallMs};
 use tidings_tokio::StationServer;
 
@@ -38,7 +38,7 @@ fn resident() -> Result<u64, Error> {
 
 #[tokio::main]
 async fn serve(links: &str) -> Result<(), Error> {
-    let station = StationServer::builder(SecretKey::from_seed([1; 32]));
+    let station = StationServer::builder(tidings_tokio::generate_key()?);
     let station = station.listen("tcp://127.0.0.1:0")?.start().await?;
     let before = resident()?;
     let mut child = Command::new(std::env::current_exe()?)
@@ -87,7 +87,7 @@ fn connect(address: &str, number: u64) -> Result<TcpStream, Error> {
         let mut bytes = [0; 1024];
         let count = stream.read(&mut bytes)?;
         input.extend_from_slice(&bytes[..count]);
-        while let Ok(Split::Frame { body, taken }) = next_frame(&input, 4096) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&input, 4096) {
             let step = link.handle_frame(now(), body, &key)?;
             assert!(matches!(step, Step::Continue | Step::Established(_)));
             input.drain(..taken);
@@ -127,7 +127,7 @@ fn answer(streams: &mut [TcpStream]) -> Result<u64, Error> {
             continue;
         };
         let mut rest = &bytes[..count];
-        while let Ok(Split::Frame { body, taken }) = next_frame(rest, 4096) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, 4096) {
             if let Ok(Frame::Ping(nonce)) = Frame::decode(body, Phase::Established) {
                 let mut out = Vec::new();
                 Frame::Pong(nonce).encode_framed(&mut out);

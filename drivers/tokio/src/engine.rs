@@ -12,7 +12,7 @@ use tidings::code::CloseReason;
 use tidings::diagnostic::Diagnostic;
 use tidings::pump::Machine;
 use tidings::{Action, Instant, LinkEvent, LinkId, Misuse, Now, Outcome, Ready, StationRef, Turn};
-use tidings_common::{Clock, IoCounters, Reporter, timeouts};
+use tidings_common::{Clock, IoCounters, Reporter, Run, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -47,7 +47,7 @@ impl AfterUnlock {
 
 /// The behaviour that differs between a node and a station.
 pub(crate) trait Host: Send + Sized + 'static {
-    type Machine: Machine + Send + 'static;
+    type Machine: Run + Send + 'static;
 
     fn machine(&mut self) -> &mut Self::Machine;
 
@@ -64,7 +64,7 @@ pub(crate) trait Host: Send + Sized + 'static {
     }
 
     /// Called when a link was read or closed, which may have made room to publish.
-    fn moved(&mut self);
+    fn moved(&mut self) {}
 
     /// Whether all links must stop reading until [`State::wake_paused`].
     fn is_busy(&self) -> bool {
@@ -292,6 +292,7 @@ impl<H: Host> Engine<H> {
             if state.lifecycle != Lifecycle::Running {
                 return Err(Misuse::DeadHandle);
             }
+            state.host.machine().refresh_entropy();
             let up = LinkEvent::Up { dialled, binding };
             let link = state.host.machine().handle_link(now, up)?;
             let entry = Entry {

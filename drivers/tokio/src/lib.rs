@@ -10,13 +10,16 @@
 //! ```
 
 mod deprecated;
+mod dial;
 mod engine;
 mod groups;
 mod link;
 mod node;
 mod publish;
 mod publisher;
+mod runtime;
 mod server;
+mod shortcuts;
 mod subscription;
 mod transport;
 mod verify;
@@ -28,9 +31,9 @@ pub use publisher::Publisher;
 pub use server::{StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings_common::{
-    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, IoCounters,
-    LimitReached, NoResolver, RejectedConnections, Reply, Resolver, SharedKeys, SharedKeysFault,
-    StartError, StateFileError, StaticResolver, StationAddress, StationSettings, WaitError,
-    generate_key,
+    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
+    IoCounters, LimitReached, NoResolver, NodeError, RejectedConnections, Reply, Resolver,
+    SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver, StationAddress,
+    StationSettings, WaitError, generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

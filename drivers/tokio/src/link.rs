@@ -13,6 +13,10 @@ use tokio::time::Instant;
 use crate::engine::{Host, Lifecycle, LinkHandle};
 use crate::transport::Stream;
 
+/// Bytes read before a task yields. Verifying them takes milliseconds, so tokio's own budget of
+/// 128 operations would let one link starve the others.
+const YIELD_AFTER: u64 = 16 * 1024;
+
 struct Task<H: Host> {
     /// Declared first, so that the socket closes before the link is reported as down.
     transport: Transport<Stream>,
@@ -39,13 +43,18 @@ pub(crate) async fn run<H: Host>(
         write_at: None,
         counters: IoCounters::default(),
     };
+    let mut processed = 0;
     loop {
+        processed += task.counters.bytes_read;
         let (lifecycle, now) = task.look();
         if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
             break;
         }
         let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
-        if moved {
+        if moved && processed >= YIELD_AFTER {
+            processed = 0;
+            tokio::task::yield_now().await;
+        } else if moved {
             tokio::task::consume_budget().await;
         } else if task.link.is_held() && H::help(&task.handle.engine) {
             // Let subscribers read the verified facts.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Waker;
@@ -12,21 +11,16 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
-    Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, LinkState, MemoryReport,
-    NodeId, Now, Outcome, Question, Ready, Refused, StationRef, Subscribe, SubscriptionId, Ticket,
-    Verification,
+    Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, MemoryReport, NodeId, Now,
+    Outcome, Question, Ready, Refused, StationRef, Subscribe, SubscriptionId, Ticket, Verification,
 };
-use tidings_common::{
-    NodeSettings, Resolver, ResolverThread, Run, StationAddress, dial_failure, timeouts,
-};
-use tidings_tls::{Tls, TlsFault, TlsFaults};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio::runtime::Handle;
+use tidings_common::{NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up};
+use tidings_tls::{Tls, TlsFaults};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
+use crate::dial::dial;
 use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
-use crate::transport::{self, Connected};
 use crate::verify::{self, Pool};
 use crate::{AddressError, EpochFile, IoCounters, StartError, Subscription, WaitError};
 
@@ -47,6 +41,7 @@ pub(crate) struct NodeHost {
     pool: Option<Pool>,
     targets: Vec<StationAddress>,
     tls: Option<Tls>,
+    /// The latest dial task of each station.
     dials: BTreeMap<StationRef, AbortHandle>,
     closed: bool,
     /// Verification threads that are exiting and have not been joined.
@@ -54,14 +49,6 @@ pub(crate) struct NodeHost {
 }
 
 impl NodeHost {
-    fn connected(&self) -> usize {
-        let links = self.client.status().links;
-        links
-            .iter()
-            .filter(|link| link.state == LinkState::Up)
-            .count()
-    }
-
     pub(crate) fn pool(&self) -> Option<&Pool> {
         self.pool.as_ref()
     }
@@ -92,8 +79,11 @@ impl Host for NodeHost {
                     .extend(waiting.map(|waiting| (waiting, outcome)));
             }
             Action::Dial { station } if !self.closed => {
-                let attempt = engine.runtime.spawn(dial(Arc::clone(engine), station));
-                self.dials.insert(station, attempt.abort_handle());
+                if let Some(target) = self.targets.get(usize::from(station.0)).cloned() {
+                    let dial = dial(Arc::clone(engine), station, target, self.tls.clone());
+                    self.dials
+                        .insert(station, engine.runtime.spawn(dial).abort_handle());
+                }
             }
             Action::Ask {
                 ask,
@@ -153,87 +143,6 @@ impl Host for NodeHost {
     }
 }
 
-/// Connects to one station and reports how it went.
-async fn dial(engine: Arc<Engine<NodeHost>>, station: StationRef) {
-    let (target, tls) = {
-        let host = &engine.lock().host;
-        (
-            host.targets.get(usize::from(station.0)).cloned(),
-            host.tls.clone(),
-        )
-    };
-    let mut failure = "";
-    if let Some(target) = target {
-        let sockets = sockets(&target).await.unwrap_or_else(|reason| {
-            failure = reason;
-            Vec::new()
-        });
-        for socket in sockets {
-            match reach(&engine, socket, &target, tls.as_ref()).await {
-                Ok(connected) => {
-                    engine.lock().host.dials.remove(&station);
-                    if engine.attach(connected, Some(station)).is_ok() {
-                        return;
-                    }
-                    break;
-                }
-                Err(reason) => failure = reason,
-            }
-        }
-    }
-    engine.with(|state, now| {
-        state.host.dials.remove(&station);
-        let client = &mut state.host.client;
-        client.handle_dial_failed(now, station, failure).ok();
-    });
-}
-
-/// Where a station is by now, or in a word why nobody knows.
-async fn sockets(target: &StationAddress) -> Result<Vec<SocketAddr>, &'static str> {
-    if !target.is_named() {
-        return Ok(target.sockets.clone());
-    }
-    let (tell, told) = oneshot::channel();
-    // Whoever asked may be gone by then.
-    target.look_up(|found| tell.send(found).unwrap_or_default());
-    told.await.unwrap_or_else(|_| Err(TlsFault::Io.text()))
-}
-
-/// One attempt at one address, or in a word why it failed.
-async fn reach(
-    engine: &Engine<NodeHost>,
-    socket: SocketAddr,
-    target: &StationAddress,
-    tls: Option<&Tls>,
-) -> Result<Connected, &'static str> {
-    let connecting = tokio::time::timeout(timeouts::CONNECT, connect(socket, engine.tuning));
-    let stream = match connecting.await {
-        Ok(connected) => connected.map_err(|error| dial_failure(&error))?,
-        Err(_) => return Err("connect_timeout"),
-    };
-    let session = target.session(tls).map_err(TlsFault::text)?;
-    let opened = transport::open(stream, session, None, &engine.clock);
-    opened.await.map_err(|(failure, fault)| {
-        if let Some(fault) = fault {
-            engine.lock().tls_faults.count(fault);
-        }
-        failure
-    })
-}
-
-async fn connect(target: SocketAddr, tuning: Tuning) -> std::io::Result<TcpStream> {
-    let socket = if target.is_ipv4() {
-        TcpSocket::new_v4()?
-    } else {
-        TcpSocket::new_v6()?
-    };
-    if let Some(bytes) = tuning.socket_buffers {
-        socket.set_send_buffer_size(bytes)?;
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    socket.connect(target).await
-}
-
 /// Configures a node. Created by [`Node::builder`].
 #[derive(Debug)]
 #[must_use = "nothing runs before `start`"]
@@ -254,7 +163,7 @@ impl NodeBuilder {
         }
     }
 
-    /// Adds a station, up to `ClientLimits::links`. See [`StationAddress`](crate::StationAddress)
+    /// Adds a station, up to `ClientLimits::links`. See [`StationAddress`]
     /// for the syntax.
     ///
     /// Host names are resolved on every connection attempt. For `tcp://`, this call also resolves
@@ -351,7 +260,7 @@ impl NodeBuilder {
     /// # Errors
     /// [`StartError`].
     pub fn start(self) -> Result<Node, StartError> {
-        let runtime = Handle::try_current().map_err(|_| StartError::NoRuntime)?;
+        let runtime = crate::runtime::current()?;
         let threads = self.verify_threads.unwrap_or_else(verify::default_threads);
         let asked = threads > 0 && verify::fits_limits(&self.limits);
         let pool = asked.then(|| Pool::new(threads, &self.limits));
@@ -364,6 +273,7 @@ impl NodeBuilder {
             .configure(|config| config.verification(verification).limits(self.limits));
         let answers = settings.answerer();
         let parts = settings.build()?;
+        crate::runtime::check_drivers()?;
         let id = parts.client.id();
         let host = NodeHost {
             client: parts.client,
@@ -476,24 +386,28 @@ impl Node {
     /// # Errors
     /// The timeout expired or the node was closed.
     pub async fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        let engine = self.engine();
-        let found = engine.wait(within, |state| {
-            if state.lifecycle != Lifecycle::Running {
-                return Some(Err(WaitError::Ended));
-            }
-            let up = state.host.connected();
-            (up >= stations).then_some(Ok(up))
+        self.wait_for_count(stations, within, |client| Some(links_up(client)))
+            .await
+    }
+
+    /// Waits until `count` reaches `wanted`. A count of `None` ends the wait.
+    pub(crate) async fn wait_for_count(
+        &self,
+        wanted: usize,
+        within: Duration,
+        count: impl Fn(&Client) -> Option<usize>,
+    ) -> Result<usize, WaitError> {
+        let mut reached = 0;
+        let found = self.engine().wait(within, |state| {
+            reached = match count(&state.host.client) {
+                Some(count) if state.lifecycle == Lifecycle::Running => count,
+                _ => return Some(Err(WaitError::Ended)),
+            };
+            (reached >= wanted).then_some(Ok(reached))
         });
-        match found.await {
-            Some(result) => result,
-            None => {
-                let reached = engine.lock().host.connected();
-                Err(WaitError::TimedOut {
-                    reached,
-                    wanted: stations,
-                })
-            }
-        }
+        found
+            .await
+            .unwrap_or(Err(WaitError::TimedOut { reached, wanted }))
     }
 
     /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
@@ -531,5 +445,43 @@ impl fmt::Debug for Node {
         f.debug_struct("Node")
             .field("id", &self.shared.id)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+
+    use tidings_suite::help::{PATIENCE, key};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_first_address_is_overtaken_and_closed() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let station = crate::StationServer::builder(key(1)).listen("127.0.0.1:0");
+        let station = station.unwrap().start().await.unwrap();
+        let builder = Node::builder(key(2)).station(&station.address()).unwrap();
+        let node = builder.start().unwrap();
+        // Replace the first dial before it has run.
+        node.engine().with(|state, _| {
+            let (host, station) = (&mut state.host, StationRef(0));
+            host.dials[&station].abort();
+            host.targets[0]
+                .sockets
+                .insert(0, silent.local_addr().unwrap());
+            host.act(
+                node.engine(),
+                Action::Dial { station },
+                &mut AfterUnlock::default(),
+            );
+        });
+        node.connected(1, PATIENCE).await.unwrap();
+        // The first attempt was abandoned before it could time out.
+        assert_eq!(node.tls_faults().total(), 0);
+        let (mut abandoned, _) = silent.accept().unwrap();
+        abandoned.set_read_timeout(Some(PATIENCE)).unwrap();
+        assert!(abandoned.read_to_end(&mut Vec::new()).unwrap() > 0);
     }
 }

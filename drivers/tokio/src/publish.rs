@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tidings::{GroupId, Misuse, Outcome, Publish, Refusal, Refused, Ticket};
-use tidings_common::keys_pending;
+use tidings_common::{Run, keys_pending};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -78,6 +78,7 @@ impl Node {
                 if let Some(upto) = kept {
                     host.client.epochs_kept(upto);
                 }
+                host.client.refresh_entropy();
                 match host.client.publish(now, request) {
                     Ok(ticket) => {
                         host.tickets

@@ -14,19 +14,15 @@ use tidings::{
 };
 use tidings_common::{
     ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, RejectedConnections,
-    StationSettings, timeouts,
+    StationSettings, tcp, timeouts,
 };
 use tidings_tls::{Tls, TlsFaults};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::runtime::Handle;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::engine::{AfterUnlock, Engine, Host, Tuning};
 use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
-
-/// Connections the operating system keeps until they are accepted.
-const BACKLOG: u32 = 1024;
 
 #[derive(Debug)]
 struct StationHost {
@@ -43,8 +39,6 @@ impl Host for StationHost {
     fn act(&mut self, _: &Arc<Engine<Self>>, _: Action, _: &mut AfterUnlock) {
         // The engine handles all actions of a station.
     }
-
-    fn moved(&mut self) {}
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {
         self.station.close(now);
@@ -147,14 +141,14 @@ impl StationServerBuilder {
         reason = "listening is asynchronous on other transports"
     )]
     pub async fn start(self) -> Result<StationServer, StartError> {
-        let runtime = Handle::try_current().map_err(|_| StartError::NoRuntime)?;
+        let runtime = crate::runtime::current()?;
         let parts = self.settings.build()?;
-        let address = parts.listen.socket;
-        let listener = bind(address, self.tuning).map_err(|error| match error.kind() {
-            ErrorKind::AddrInUse => StartError::PortInUse { address },
-            kind => StartError::Bind { address, kind },
+        crate::runtime::check_drivers()?;
+        let (listener, address) = tcp::listen(parts.listen.socket, self.tuning.socket_buffers)?;
+        let listener = TcpListener::from_std(listener).map_err(|error| StartError::Bind {
+            address,
+            kind: error.kind(),
         })?;
-        let address = listener.local_addr().unwrap_or(address);
         let (station, doors) = (parts.station, parts.doors);
         let id = station.id();
         let engine = Engine::start(
@@ -179,24 +173,6 @@ impl StationServerBuilder {
             doors,
         })
     }
-}
-
-fn bind(address: SocketAddr, tuning: Tuning) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv4() {
-        TcpSocket::new_v4()?
-    } else {
-        TcpSocket::new_v6()?
-    };
-    // A station that was restarted finds its port again while old connections linger.
-    #[cfg(unix)]
-    socket.set_reuseaddr(true)?;
-    if let Some(bytes) = tuning.socket_buffers {
-        // Accepted sockets inherit them.
-        socket.set_send_buffer_size(bytes)?;
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// Tells the engine on drop that the listening socket is closed.

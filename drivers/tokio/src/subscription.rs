@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
+use tidings::code::EndReason;
 use tidings::{Delivery, Item, Misuse, Notice, SubscriptionId, SubscriptionStatus};
 
-use crate::engine::Lifecycle;
-use crate::{Node, WaitError};
+use crate::{Handlers, Node, WaitError};
 
 /// The number of items read between retries of paused links.
 const WAKE_EVERY: u32 = 32;
@@ -70,21 +70,16 @@ impl Subscription {
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
     pub async fn carried(&mut self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        let (engine, id) = (self.node.engine(), self.id);
-        let found = engine.wait(within, |state| match state.host.client.subscription(id) {
-            Some(status) if state.lifecycle == Lifecycle::Running => {
-                (status.carriers >= stations).then_some(Ok(status.carriers))
-            }
-            _ => Some(Err(WaitError::Ended)),
-        });
-        match found.await {
-            Some(result) => result,
-            None => {
-                let reached = self.status().map_or(0, |status| status.carriers);
-                Err(WaitError::TimedOut {
-                    reached,
-                    wanted: stations,
-                })
+        let carriers = |client: &tidings::Client| Some(client.subscription(self.id)?.carriers);
+        self.node.wait_for_count(stations, within, carriers).await
+    }
+
+    /// Passes every item to `handlers` until the subscription ends, and returns the reason.
+    /// Returns `None` if the `Ended` notice was read before. Dropping the future unsubscribes.
+    pub async fn run(mut self, mut handlers: Handlers<'_>) -> Option<EndReason> {
+        loop {
+            if let Some(reason) = handlers.handle(self.next().await?) {
+                return Some(reason);
             }
         }
     }

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_leaves_something_to_every_other_hand_and_is_a_milliseconds_work_at_most() {
+    fn batches_are_fair_and_bounded() {
         for (waiting, workers, taken) in [
             (0, 2, 0),
             (1, 2, 1),
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_read_brings_fits_beside_what_is_open() {
+    fn one_read_fits_beside_the_backlog() {
         let limits = ClientLimits::default();
         assert!(fits_limits(&limits));
         let backlog = Backlog::new(&limits);

@@ -1,5 +1,4 @@
-//! Nobody does anything, and nothing is done: a hot loop anywhere shows here. Alone in its process,
-//! because it counts the process's time.
+//! Detects busy loops. This test has its own binary, because it measures the process's CPU time.
 #![cfg(target_os = "linux")]
 
 mod common;
@@ -13,8 +12,7 @@ use tidings_tokio::Node;
 /// Processor time of this process so far, in ticks of 10 ms.
 fn ticks() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
-    // The name before it may hold spaces; user and system time are the 12th and 13th field after
-    // it.
+    // The process name may contain spaces. User and system time are fields 12 and 13 after it.
     let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
     fields
         .skip(11)
@@ -31,7 +29,7 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
         let reader = up(node(part, &station)).await;
         streams.push(subscribe(&reader, open("idle/topic")).await);
     }
-    // One whose stream is full and whose link is therefore not read.
+    // A node whose link is paused by a full queue.
     let paused = up(node(2, &station)).await;
     let full = open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
     let mut full = subscribe(&paused, full).await;
@@ -42,9 +40,9 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
             .unwrap()
             .await;
     }
-    // One whose station is not there, and one that is closed and kept.
+    // A node without a reachable station, and a closed node.
     let lonely = Node::builder(key(4))
-        .station("tcp://127.0.0.1:9")
+        .station(&common::closed_address())
         .unwrap()
         .start()
         .unwrap();

@@ -1,4 +1,4 @@
-//! Signatures that threads of the node's own check. One test alone in its process: it counts threads.
+//! The verification pool. This test has its own binary, because it counts the process's threads.
 #![cfg(target_os = "linux")]
 
 mod common;
@@ -22,7 +22,8 @@ async fn threads_start_when_needed_and_end_with_the_node_and_a_burst_waits_for_t
     let mut facts = subscribe(&reader, open("verify/burst").queue_capacity(10_000)).await;
     assert_eq!(verifiers(), 0);
 
-    // The station signs faster than two threads verify, and says more at once than may be asked at once.
+    // The station signs faster than two threads verify, and its burst exceeds the limit on pending
+    // checks.
     const BURST: u64 = 6000;
     let reading = tokio::spawn(async move {
         for n in 0..BURST {

@@ -33,9 +33,9 @@ fn an_address_has_its_share_and_others_have_theirs() {
     let refused = doors.enter(at("192.0.2.1"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::AddressHandshakes));
     let other = doors.enter(at("192.0.2.2"), true, NOW).unwrap();
-    // Who shakes no hands is within the bound of those who do.
+    // Plain TCP does not count against the handshake limit.
     assert!(doors.enter(at("192.0.2.1"), false, NOW).is_ok());
-    // A link is no handshake any more, but still its address's.
+    // An established link still counts for its address.
     one.shaken();
     one.shaken();
     let mut three = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
@@ -60,7 +60,7 @@ fn an_address_has_its_share_and_others_have_theirs() {
 }
 
 #[test]
-fn all_together_have_a_bound_on_handshakes_and_one_on_connections() {
+fn total_handshakes_and_connections_are_limited() {
     let doors = ConnectionLimiter::new(limits(), 7);
     let handshaking: Vec<ConnectionPermit> = (0..5)
         .map(|n| doors.enter(at(&format!("192.0.2.{n}")), true, NOW).unwrap())
@@ -102,7 +102,7 @@ fn an_ipv6_host_is_its_first_64_bits_and_a_mapped_address_is_ipv4() {
 }
 
 #[test]
-fn this_host_is_bounded_by_the_totals_unless_it_is_asked_for() {
+fn loopback_is_exempt_from_address_limits_by_default() {
     for (bound_loopback, crowd) in [
         (false, LimitReached::Links),
         (true, LimitReached::AddressLinks),
@@ -129,14 +129,14 @@ fn this_host_is_bounded_by_the_totals_unless_it_is_asked_for() {
     }
 }
 
-/// What is signed for one address, and what for all, is bounded by the second however fast its handshakes end.
+/// Signatures per second are limited, however quickly handshakes fail.
 #[test]
-fn a_handshake_that_failed_takes_its_place_for_a_second_and_one_that_did_not_takes_none() {
+fn only_a_failed_handshake_counts_for_a_second() {
     let doors = ConnectionLimiter::new(limits(), 100);
     let (mut signed, mut others) = ([0; 3], 0);
     for milli in 0..2999 {
         let now = Instant::from_millis(milli);
-        // Answered at once, and then it leaves.
+        // The peer disconnects right after the station's reply.
         let entered = doors.enter(at("192.0.2.1"), true, now).is_ok();
         signed[milli as usize / 1000] += usize::from(entered);
         let mut link = doors.enter(at("192.0.2.2"), true, now).unwrap();
@@ -144,7 +144,7 @@ fn a_handshake_that_failed_takes_its_place_for_a_second_and_one_that_did_not_tak
         others += 1;
     }
     assert_eq!((signed, others), ([2, 2, 2], 2999));
-    // Nothing of that is open, and nothing is kept of it after a second.
+    // No connection is open, and the entries expire after a second.
     let status = doors.status();
     assert_eq!(
         (status.open, status.handshakes, status.addresses),
@@ -153,11 +153,11 @@ fn a_handshake_that_failed_takes_its_place_for_a_second_and_one_that_did_not_tak
     let _last = doors.enter(at("192.0.2.3"), true, second(9)).unwrap();
     assert_eq!(lock(&doors.0).hosts.len(), 1);
     assert!(lock(&doors.0).lingering.is_empty());
-    // Many addresses have the total between them.
+    // The total limit applies across addresses.
     let failed = |n| doors.enter(at(&format!("198.51.100.{n}")), true, second(10));
     let kept = (0..99).filter(|n| failed(*n).is_ok()).count();
     assert_eq!(kept, limits().handshakes - 1);
-    // One that took longer is gone with its connection; this host is not bounded.
+    // Slow handshakes and loopback handshakes are released at once.
     let doors = ConnectionLimiter::new(limits(), 100);
     let long = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
     drop((long, doors.enter(at("192.0.2.1"), true, NOW).unwrap()));
@@ -167,7 +167,7 @@ fn a_handshake_that_failed_takes_its_place_for_a_second_and_one_that_did_not_tak
 }
 
 #[test]
-fn the_first_turned_away_is_reported_at_once_and_the_others_together() {
+fn rejections_are_reported_at_once_and_then_in_batches() {
     let doors = ConnectionLimiter::new(limits(), 100);
     assert_eq!(doors.report(second(0)), None);
     let _inside = [

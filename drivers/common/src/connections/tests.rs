@@ -24,7 +24,7 @@ fn relay() -> Relay {
     Connections::new(parts.station, parts.clock, 1000)
 }
 
-/// What the node wants to be connected to first.
+/// The node's first dial request.
 fn dial(node: &mut Node) -> Dial {
     match node.step() {
         Step::Dial(dial) => dial,
@@ -32,7 +32,7 @@ fn dial(node: &mut Node) -> Dial {
     }
 }
 
-/// Both ends of one connection in memory, where nothing tells of events.
+/// Connects both sides in memory, without readiness events.
 fn connect(node: &mut Node, relay: &mut Relay) -> [usize; 2] {
     let dial = dial(node);
     let ((near, far), (dialling, answering)) = (ends(), sessions());
@@ -43,7 +43,7 @@ fn connect(node: &mut Node, relay: &mut Relay) -> [usize; 2] {
     numbers
 }
 
-/// Lets both go on until it holds.
+/// Steps both sides until the condition holds.
 fn run(
     node: &mut Node,
     relay: &mut Relay,
@@ -83,14 +83,14 @@ fn a_connection_becomes_a_link_and_ends_on_both_sides() {
         node.is_closed() && relay.machine().status().links.is_empty()
     });
     assert!(node.socket(numbers[0]).is_none());
-    // A closed one dials no more, and a killed one has nothing left.
+    // A closed node stops dialling, and a killed station has no sockets.
     assert!(!matches!(node.step(), Step::Dial(_)));
     relay.kill();
     assert!(relay.is_closed());
 }
 
 #[test]
-fn an_attempt_that_came_to_nothing_asks_for_the_next_address_and_says_why() {
+fn a_failed_attempt_requests_the_next_address() {
     let (mut node, mut relay) = (node(), relay());
     let first = dial(&mut node);
     assert_eq!((first.next, first.failure), (0, ""));
@@ -110,7 +110,7 @@ fn an_attempt_that_came_to_nothing_asks_for_the_next_address_and_says_why() {
         node.machine().status().links[0].dial_failure,
         Some("closed")
     );
-    // One that was accepted is nobody's to dial again, and is counted.
+    // A failed incoming connection is counted and not redialled.
     let (near, mut far) = ends();
     far.shut().unwrap();
     let number = relay.number();
@@ -124,7 +124,7 @@ fn an_attempt_that_came_to_nothing_asks_for_the_next_address_and_says_why() {
 }
 
 #[test]
-fn the_turn_of_what_is_no_connection_is_the_loops() {
+fn a_listener_token_is_returned_to_the_loop() {
     let mut relay = relay();
     let number = relay.number();
     let turn =
@@ -140,7 +140,7 @@ fn the_turn_of_what_is_no_connection_is_the_loops() {
 }
 
 #[test]
-fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
+fn lookups_run_in_the_background_and_stop_at_close() {
     let mut node = node();
     let first = dial(&mut node);
     let named = StationAddress::parse("tcp://localhost:7400").unwrap();
@@ -157,7 +157,7 @@ fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
     let (again, sockets) = found(&mut node).expect("this host has its name");
     assert_eq!((again.station, again.next), (first.station, 0));
     assert!(sockets.iter().all(|socket| socket.ip().is_loopback()));
-    // Nobody is called so, which is told like any other dial that came to nothing.
+    // An unknown host is reported as a failed dial.
     let nowhere = StationAddress::parse("tcp://nowhere..invalid:7400").unwrap();
     node.look_up(again, &nowhere);
     let told = |node: &Node| node.machine().status().links[0].dial_failure;
@@ -176,4 +176,91 @@ fn a_name_is_looked_up_beside_the_loop_and_nobody_connects_after_the_end() {
         assert!(!matches!(node.step(), Step::Found(..)));
     }
     assert!(node.is_closed());
+}
+
+#[test]
+fn a_dial_fails_only_when_its_last_attempt_has_failed() {
+    let mut node = node();
+    let station = dial(&mut node).station;
+    let attempts = [1, 2].map(|next| {
+        let (number, (near, far)) = (node.number(), ends());
+        node.admit(
+            number,
+            Transport::new(near, Some(sessions().0), None),
+            Some((station, next)),
+        );
+        (number, far)
+    });
+    for ((number, mut far), expected) in attempts.into_iter().zip([None, Some("closed")]) {
+        far.shut().unwrap();
+        node.push(number);
+        for _ in 0..8 {
+            if let Step::Dial(dial) = node.step() {
+                assert_eq!(dial.next, 2, "no address is tried twice");
+                node.dial_failed(dial);
+                break;
+            }
+        }
+        assert_eq!(node.machine().status().links[0].dial_failure, expected);
+    }
+}
+
+/// The handshake bytes that a client and a station send from fixed entropy, as a cloned process
+/// would. `called` selects the sides that are first called through the driver.
+fn handshake_of_a_clone(called: [bool; 2]) -> Vec<u8> {
+    use tidings::{Binding, ClientConfig, Entropy, Seed, StationConfig, WallMs};
+
+    let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
+    let config = ClientConfig::new(key(2))
+        .station(None)
+        .allow_local(true)
+        .build()
+        .unwrap();
+    let client = Client::new(config, Seed::new([1; 32]), Entropy::from_os([2; 32]), now);
+    let config = StationConfig::new(key(1))
+        .allow_local(true)
+        .build()
+        .unwrap();
+    let station = Station::new(config, Seed::new([3; 32]), Entropy::from_os([4; 32]), now);
+    let mut node = Node::new(client, Clock::start(), 0);
+    let mut relay = Relay::new(station, Clock::start(), 0);
+    if called[0] {
+        node.with(|_, _| ());
+    }
+    if called[1] {
+        relay.with(|_, _| ());
+    }
+    let up = |dialled| LinkEvent::Up {
+        dialled,
+        binding: Binding::Local,
+    };
+    let dialled = Some(dial(&mut node).station);
+    let (mut client, mut station) = (node.machine, relay.machine);
+    let near = client.handle_link(now, up(dialled)).unwrap();
+    let far = station.handle_link(now, up(None)).unwrap();
+    let mut transcript = Vec::new();
+    for _ in 0..3 {
+        let (mut request, mut reply) = (Vec::new(), Vec::new());
+        while client.poll_transmit(near, &mut request).is_some() {}
+        assert!(
+            station
+                .handle_input(now, far, &mut request[..].into())
+                .is_ok()
+        );
+        while station.poll_transmit(far, &mut reply).is_some() {}
+        assert!(
+            client
+                .handle_input(now, near, &mut reply[..].into())
+                .is_ok()
+        );
+        transcript.extend([request, reply].concat());
+    }
+    transcript
+}
+
+#[test]
+fn clones_draw_different_nonces_after_a_call_through_the_driver() {
+    let repeats = |called| handshake_of_a_clone(called) == handshake_of_a_clone(called);
+    assert!(repeats([false, false]));
+    assert!(!repeats([true, false]));
 }

@@ -37,7 +37,7 @@ fn linked() -> (StationParts, Transport<Pipe>, LinkTask, Session, Pipe) {
 }
 
 #[test]
-fn a_late_fault_of_tls_is_told_to_the_other_side_and_to_whoever_counts() {
+fn a_tls_failure_on_a_link_sends_an_alert() {
     let (mut parts, mut transport, mut link, mut dialling, mut far) = linked();
     let mut counters = IoCounters::default();
     assert!(!link.look(&mut parts.station, second(1), false));
@@ -61,7 +61,7 @@ fn a_late_fault_of_tls_is_told_to_the_other_side_and_to_whoever_counts() {
 }
 
 #[test]
-fn whoever_does_not_hear_why_is_left_after_a_second() {
+fn a_peer_that_ignores_the_alert_is_dropped_after_a_second() {
     let (mut parts, mut transport, mut link, _, mut far) = linked();
     far.say(&[23, 3, 3, 0, 32]);
     far.say(&[7; 32]);
@@ -72,7 +72,7 @@ fn whoever_does_not_hear_why_is_left_after_a_second() {
 }
 
 #[test]
-fn a_busy_host_is_handed_what_was_read_later_and_no_deadline_stays_behind() {
+fn input_waits_while_the_driver_is_busy() {
     let (mut parts, mut transport, mut link, mut dialling, mut far) = linked();
     dialling.seal(&[&[0, 0]]);
     let mut said = Vec::new();
@@ -84,4 +84,28 @@ fn a_busy_host_is_handed_what_was_read_later_and_no_deadline_stays_behind() {
     assert!(link.look(&mut parts.station, second(1), false));
     assert!(!link.is_held() && link.reads());
     assert_eq!(link.deadline(), None);
+}
+
+#[test]
+fn a_peer_that_closes_first_gets_close_notify() {
+    for notifies in [true, false] {
+        let (mut parts, mut transport, mut link, mut peer, mut far) = linked();
+        if notifies {
+            let mut record = Vec::new();
+            peer.close();
+            peer.write_to(&mut record).unwrap();
+            far.say(&record);
+        } else {
+            far.shut().unwrap();
+        }
+        let mut counters = IoCounters::default();
+        let over = (0..5).any(|_| {
+            link.read(&mut transport, &mut counters);
+            link.write(&mut transport, second(1), &mut counters);
+            link.look(&mut parts.station, second(1), false);
+            link.is_over(&mut transport, second(1))
+        });
+        peer.receive(&far.hear(), &mut BytesMut::new()).unwrap();
+        assert!(over && peer.has_ended() && far.has_ended(), "{notifies}");
+    }
 }

@@ -13,7 +13,7 @@ struct Way {
     ended: bool,
 }
 
-/// One end of a connection in memory, with a network's moods.
+/// One end of an in-memory connection that can block or be interrupted.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     incoming: Rc<RefCell<Way>>,
@@ -21,7 +21,7 @@ pub(crate) struct Pipe {
     pub(crate) connected: bool,
     /// Bytes it takes before it would block.
     pub(crate) read_size: usize,
-    /// Every other call is broken off by a signal.
+    /// Whether every other call fails with `Interrupted`.
     pub(crate) signals: bool,
     calls: u32,
     /// Reads that reached the socket.
@@ -50,12 +50,12 @@ pub(crate) fn sessions() -> (Session, Session) {
 }
 
 impl Pipe {
-    /// Sends as the bare socket it is.
+    /// Sends raw bytes.
     pub(crate) fn say(&mut self, bytes: &[u8]) {
         self.outgoing.borrow_mut().bytes.extend(bytes);
     }
 
-    /// Everything that came.
+    /// Takes all received bytes.
     pub(crate) fn hear(&mut self) -> Vec<u8> {
         self.incoming.borrow_mut().bytes.drain(..).collect()
     }
@@ -117,7 +117,7 @@ impl Drop for Pipe {
     }
 }
 
-/// Two wires, and what came before each was a link's.
+/// Two transports, each with its early link data.
 fn wires() -> [(Transport<Pipe>, BytesMut); 2] {
     let ((near, far), (dialling, answering)) = (ends(), sessions());
     [(near, dialling), (far, answering)].map(|(pipe, session)| {
@@ -127,7 +127,7 @@ fn wires() -> [(Transport<Pipe>, BytesMut); 2] {
 }
 
 #[test]
-fn a_handshake_goes_on_behind_every_signal() {
+fn a_handshake_retries_interrupted_calls() {
     let [(mut near, mut early), (mut far, mut later)] = wires();
     (near.socket.signals, far.socket.signals) = (true, true);
     let mut opened = [None; 2];
@@ -137,13 +137,13 @@ fn a_handshake_goes_on_behind_every_signal() {
             far.shake(&mut later).unwrap(),
         ];
     }
-    // Each of them read and wrote until it would have blocked, and not until it was broken off.
+    // Both sides retried after interruptions and stopped only at `WouldBlock`.
     assert!(matches!(opened[0], Some(Binding::Proved { .. })));
     assert!(matches!(opened[1], Some(Binding::Proved { .. })));
 }
 
 #[test]
-fn whoever_does_not_take_the_handshake_is_not_read() {
+fn a_blocked_handshake_stops_reading() {
     let [(mut near, mut early), (mut far, mut later)] = wires();
     assert_eq!(near.shake(&mut early), Ok(None));
     far.socket.read_size = 100;
@@ -155,7 +155,7 @@ fn whoever_does_not_take_the_handshake_is_not_read() {
         assert_eq!(far.shake(&mut later), Ok(None));
     }
     assert_eq!((far.socket.reads, later.len()), (reads, 0));
-    // The dialler has its channel before its last words are gone, and is as patient.
+    // The client also waits until its last flight is written.
     let [(mut near, mut early), (mut far, mut later)] = wires();
     near.shake(&mut early).unwrap();
     far.shake(&mut later).unwrap();
@@ -170,7 +170,7 @@ fn whoever_does_not_take_the_handshake_is_not_read() {
 }
 
 #[test]
-fn a_station_that_closes_before_it_says_anything_is_told_apart_from_one_that_breaks_off() {
+fn a_close_before_any_data_has_its_own_fault() {
     let [(mut near, mut early), (far, _)] = wires();
     assert_eq!(near.shake(&mut early), Ok(None));
     drop(far);
@@ -182,7 +182,7 @@ fn a_station_that_closes_before_it_says_anything_is_told_apart_from_one_that_bre
     assert_eq!(near.shake(&mut early), Ok(None));
     drop(far);
     assert_eq!(near.shake(&mut early), Err(TlsFault::Io));
-    // A station does not say of who left that it is full.
+    // A station never reports `Closed`, which indicates a full peer.
     let doors = crate::ConnectionLimiter::new(crate::ConnectionLimits::default(), 1);
     let permit = doors.enter([192, 0, 2, 1].into(), true, tidings::Instant::ORIGIN);
     let ((near, far), (_, answering)) = (ends(), sessions());
@@ -192,7 +192,7 @@ fn a_station_that_closes_before_it_says_anything_is_told_apart_from_one_that_bre
 }
 
 #[test]
-fn whoever_goes_on_talking_after_a_refusal_is_left_however_often_that_is_asked() {
+fn discarding_a_rejected_peers_input_is_bounded() {
     let (near, mut far) = ends();
     let mut transport = Transport::new(near, None, None);
     let mut calls = 0;
@@ -207,7 +207,7 @@ fn whoever_goes_on_talking_after_a_refusal_is_left_however_often_that_is_asked()
     assert_eq!(end, ErrorKind::ConnectionAborted);
     assert!(far.has_ended());
     assert!(calls <= 64 && transport.socket.reads == 64, "{calls}");
-    // One that goes is no trouble.
+    // A peer that closes causes no error.
     let (near, mut far) = ends();
     let mut transport = Transport::new(near, None, None);
     far.say(b"well then");
@@ -216,32 +216,32 @@ fn whoever_goes_on_talking_after_a_refusal_is_left_however_often_that_is_asked()
 }
 
 #[test]
-fn a_plain_read_has_room_for_what_comes_and_takes_little_where_little_does() {
+fn the_plain_read_size_adapts() {
     let (near, mut far) = ends();
     let (mut transport, mut into) = (Transport::new(near, None, None), BytesMut::new());
     far.say(&vec![7; 1_000_000]);
-    let mut read = Vec::new();
+    let mut sizes = Vec::new();
     loop {
         match transport.read(&mut into) {
-            Ok(read) => read.push(read.bytes),
+            Ok(read) => sizes.push(read.bytes),
             Err(error) => {
                 assert!(not_now(&error));
                 break;
             }
         }
         assert!(into.iter().all(|byte| *byte == 7));
-        assert_eq!(into.len(), *read.last().unwrap());
+        assert_eq!(into.len(), *sizes.last().unwrap());
         into.clear();
     }
-    assert_eq!(read[..5], [4096, 8192, 16_384, 32_768, MOST_READ]);
-    assert_eq!(read.iter().sum::<usize>(), 1_000_000);
+    assert_eq!(sizes[..5], [4096, 8192, 16_384, 32_768, MOST_READ]);
+    assert_eq!(sizes.iter().sum::<usize>(), 1_000_000);
     assert!(into.is_empty(), "nothing of a read that would block");
     for _ in 0..5 {
         far.say(b"a word");
         transport.read(&mut into).unwrap();
     }
     assert_eq!((transport.read_size, into.len()), (MIN_READ, 30));
-    // A frame that began has its place beside what comes, and one longer than a read is read as fast as any.
+    // A partial frame shares the buffer with the next read. Longer frames still get full reads.
     far.say(&[7; 3 * MOST_READ]);
     let [begun, longer, more] = [50_000, MOST_READ - 1, 5 * MOST_READ];
     for (begun, read_size) in [

@@ -1,4 +1,4 @@
-//! Two sides in memory, some of them with something wrong.
+//! In-memory sessions with valid and faulty peers.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, version};
 use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::link::{Link, LinkSettings, Step};
-use tidings::wire::{Role, Split, next_frame};
+use tidings::wire::{FrameSplit, Role, next_frame};
 use tidings::{LinkError, Now, WallMs};
 
 use super::*;
@@ -27,7 +27,7 @@ fn tls(part: u8) -> Tls {
     Tls::new(&NodeKey::new(secret(part))).unwrap()
 }
 
-/// A pair that is meant to come about.
+/// A valid client and server.
 fn pair() -> (Session, Session) {
     let (node, station) = (tls(1), tls(2));
     (node.dial(station.id()).unwrap(), station.answer().unwrap())
@@ -41,7 +41,7 @@ fn sent(session: &mut Session) -> Vec<u8> {
     bytes
 }
 
-/// Carries bytes both ways until nothing moves: what each side ended with, and what the link got.
+/// Exchanges bytes until both sides are idle. Returns each side's fault and plaintext.
 fn carry(left: &mut Session, right: &mut Session) -> [(Option<TlsFault>, Vec<u8>); 2] {
     let mut ends = [(None, Vec::new()), (None, Vec::new())];
     let (near, far) = ends.split_at_mut(1);
@@ -63,12 +63,12 @@ fn carry(left: &mut Session, right: &mut Session) -> [(Option<TlsFault>, Vec<u8>
     }
 }
 
-/// What each side of a channel that does not come about says.
+/// The fault that each side reports for a failed handshake.
 fn faults(left: &mut Session, right: &mut Session) -> [Option<TlsFault>; 2] {
     carry(left, right).map(|(fault, _)| fault)
 }
 
-/// How a side that is not ours differs from one of ours.
+/// Settings for a faulty peer.
 #[derive(Clone, Copy)]
 struct Odd {
     shown: [u8; 32],
@@ -133,7 +133,7 @@ fn answerer(resolver: Arc<dyn ResolvesServerCert>, protocols: Vec<Vec<u8>>) -> S
     Session::new(connection.into(), secret(9).node_id())
 }
 
-/// What a channel with that exporter and this key at its other end is bound to.
+/// The binding with this channel's exporter and the given peer key.
 fn proved(channel: Binding, key: u8) -> Binding {
     let Binding::Proved { exporter, .. } = channel else {
         panic!("{channel:?}");
@@ -149,7 +149,7 @@ fn both_sides_learn_the_others_key_and_export_the_same() {
     let (near, far) = (node.channel().unwrap(), station.channel().unwrap());
     assert_eq!(near, proved(near, 2));
     assert_eq!(far, proved(near, 1));
-    // Of another session between the same two it is another.
+    // Another session between the same peers has a different exporter.
     let (mut node, mut station) = pair();
     carry(&mut node, &mut station);
     assert_ne!(node.channel().unwrap(), near);
@@ -166,7 +166,7 @@ fn the_key_exchange_withstands_a_quantum_computer() {
 }
 
 #[test]
-fn a_dialler_names_nobody_and_a_station_gives_no_tickets() {
+fn there_is_no_sni_and_no_session_ticket() {
     let (mut node, mut station) = pair();
     let hello = sent(&mut node);
     let mut acceptor = Acceptor::default();
@@ -246,7 +246,7 @@ fn a_key_of_small_order_lets_nobody_in() {
 }
 
 #[test]
-fn a_station_with_a_certificate_is_none() {
+fn a_station_with_a_certificate_is_rejected() {
     #[derive(Debug)]
     struct Certificate(Arc<CertifiedKey>);
     impl ResolvesServerCert for Certificate {
@@ -257,7 +257,8 @@ fn a_station_with_a_certificate_is_none() {
     let resolver = Arc::new(Certificate(Odd::of(2).certified()));
     let mut node = tls(1).dial(secret(2).node_id()).unwrap();
     let [said, _] = faults(&mut node, &mut answerer(resolver, vec![ALPN.to_vec()]));
-    // This one refuses whoever offers raw keys alone; one that never heard of them goes on, and shows it.
+    // This server refuses clients that offer only raw keys. A server without RFC 7250 would send
+    // its certificate.
     assert_eq!(said, Some(TlsFault::Refused));
     let unheard = rustls::PeerIncompatible::IncorrectCertificateTypeExtension;
     assert_eq!(TlsFault::of(&unheard.into()), TlsFault::NoRawKey);
@@ -265,7 +266,7 @@ fn a_station_with_a_certificate_is_none() {
 }
 
 #[test]
-fn a_node_without_a_key_is_none() {
+fn a_node_without_a_key_is_rejected() {
     let mut config = client().with_no_client_auth();
     config.alpn_protocols = vec![ALPN.to_vec()];
     let mut station = tls(2).answer().unwrap();
@@ -281,7 +282,9 @@ fn another_protocol_is_refused_by_either_side() {
             ..Odd::of(part)
         };
         let mut station = tls(2).answer().unwrap();
-        let [_, said] = faults(&mut odd(1).dials(), &mut station);
+        let [alert, said] = faults(&mut odd(1).dials(), &mut station);
+        let expected = alpn.map_or(TlsFault::Refused, |_| TlsFault::WrongAlpn);
+        assert_eq!(alert, Some(expected), "the client gets an alert");
         assert_eq!(said, Some(TlsFault::WrongAlpn), "{alpn:?}");
         assert!(station.channel().is_none());
         let mut node = tls(1).dial(secret(2).node_id()).unwrap();
@@ -292,7 +295,7 @@ fn another_protocol_is_refused_by_either_side() {
 }
 
 #[test]
-fn what_is_not_tls_is_said_to_be_none() {
+fn plaintext_is_reported_as_not_tls() {
     let (mut node, mut station) = pair();
     let mut opener = Vec::new();
     tidings::wire::Frame::Opener(tidings::wire::Opener { first: 1, last: 1 })
@@ -303,7 +306,7 @@ fn what_is_not_tls_is_said_to_be_none() {
         assert_eq!(fresh.receive(plain, &mut none), Err(TlsFault::NotTls));
         assert!(none.is_empty());
     }
-    // A dialler that is answered in plain hears the same.
+    // A client reports the same fault for a plaintext reply.
     sent(&mut node);
     let mut none = BytesMut::new();
     assert_eq!(node.receive(&opener, &mut none), Err(TlsFault::NotTls));
@@ -311,7 +314,7 @@ fn what_is_not_tls_is_said_to_be_none() {
 }
 
 #[test]
-fn what_is_sealed_comes_out_and_is_written_when_the_socket_took_it() {
+fn partial_writes_account_for_all_plaintext() {
     /// Takes so many bytes at a time.
     struct Narrow(Vec<u8>, usize);
     impl Write for Narrow {
@@ -374,13 +377,13 @@ fn a_changed_byte_ends_the_channel() {
     assert_eq!(&got[..], b"one", "what came before it counts");
 }
 
-/// The two ends of a link whose frames are carried by hand.
+/// Two ends of a link whose frames the test carries.
 fn links(dialler: Binding, answerer: Binding) -> Result<(), LinkError> {
     let now = Now::new(tidings::Instant::ORIGIN, WallMs::new(1_790_000_000_000));
     let (node, station) = (secret(1), secret(2));
     let settings =
         |key: &SecretKey, role| LinkSettings::new(Profile::ED25519, key.public_key(), role);
-    // Nobody is pinned here: the binding alone is what is looked at.
+    // No key is pinned, so only the binding is tested.
     let mut near = Link::dial(
         now.mono,
         settings(&node, Role::Node),
@@ -397,14 +400,14 @@ fn links(dialler: Binding, answerer: Binding) -> Result<(), LinkError> {
     while !near.is_up() {
         let mut out = Vec::new();
         while near.poll_transmit(&mut out) {}
-        if let Ok(Split::Frame { body, .. }) = next_frame(&out, 4096)
+        if let Ok(FrameSplit::Frame { body, .. }) = next_frame(&out, 4096)
             && let Step::Verified(_) = far.handle_frame(now, body, &station)?
         {
             far.admit(&station)?;
         }
         let mut out = Vec::new();
         while far.poll_transmit(&mut out) {}
-        if let Ok(Split::Frame { body, .. }) = next_frame(&out, 4096) {
+        if let Ok(FrameSplit::Frame { body, .. }) = next_frame(&out, 4096) {
             near.handle_frame(now, body, &node)?;
         }
     }
@@ -413,7 +416,7 @@ fn links(dialler: Binding, answerer: Binding) -> Result<(), LinkError> {
 
 #[test]
 fn a_handshake_relayed_between_two_channels_is_refused() {
-    // The one in the middle holds a key of its own, which both sides may even expect.
+    // The relay has its own key, which both sides may even expect.
     let middle = tls(3);
     let (mut node, mut near) = (tls(1).dial(middle.id()).unwrap(), middle.answer().unwrap());
     let (mut far, mut station) = (
@@ -424,7 +427,7 @@ fn a_handshake_relayed_between_two_channels_is_refused() {
     assert_eq!(faults(&mut far, &mut station), [None, None]);
     let (here, there) = (node.channel().unwrap(), station.channel().unwrap());
     assert_eq!(links(here, there), Err(LinkError::KeyMismatch));
-    // Even who overlooked whose key that is would find that the proof is for another channel.
+    // Even without the key check, the proof is for a different channel.
     let relayed = links(proved(here, 2), proved(there, 1));
     assert_eq!(relayed, Err(LinkError::ProofInvalid));
     let one = links(proved(here, 2), proved(here, 1));

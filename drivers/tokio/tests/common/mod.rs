@@ -1,4 +1,4 @@
-//! What the driver's own tests share.
+//! Shared test helpers.
 #![allow(dead_code, unused_imports, reason = "each test takes what it needs")]
 
 use tidings::{Delivery, Item, Subscribe};
@@ -38,4 +38,10 @@ pub(crate) async fn fact(subscription: &mut Subscription) -> Delivery {
         Item::Fact(fact) => fact,
         other => panic!("a fact, not {other:?}"),
     }
+}
+
+/// The address of a listener that has just been closed.
+pub(crate) fn closed_address() -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    format!("tcp://{}", listener.local_addr().unwrap())
 }

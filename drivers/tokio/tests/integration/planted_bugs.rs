@@ -1,6 +1,4 @@
-//! The suite is worth something: a driver with a bug fails it.
-
-mod driver;
+//! Checks that the driver suite catches planted bugs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -10,9 +8,9 @@ use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
 use tidings_suite::{Driver, Seen};
 use tidings_tokio::{Node, Resolver, StationServer, StationSettings, Subscription};
 
-type Tokio = driver::On<false>;
+type Tokio = crate::driver::On<false>;
 
-/// What a planted bug does to the items of a stream.
+/// The planted bugs.
 const DUPLICATES: u8 = 0;
 const LOSES: u8 = 1;
 const SWAPS: u8 = 2;
@@ -23,7 +21,7 @@ const TAKES_ANY_ADDRESS: u8 = 5;
 /// The driver, with one bug.
 struct Broken<const BUG: u8>(Tokio);
 
-/// A subscription, what it has still to give, and how much it gave.
+/// A subscription with its held-back items and a count of items read.
 struct Bent {
     inner: Subscription,
     kept: Vec<Item>,
@@ -69,7 +67,7 @@ impl<const BUG: u8> Driver for Broken<BUG> {
     }
 
     fn start_node(&self, key: SecretKey, stations: &[String]) -> Result<Node, Self::Error> {
-        let elsewhere = ["tcp://127.0.0.1:9".to_owned()];
+        let elsewhere = [crate::common::closed_address()];
         let stations = if BUG == TAKES_ANY_ADDRESS {
             &elsewhere
         } else {

@@ -1,18 +1,18 @@
-//! What sockets do to a driver: end by halves, come in bursts.
-
-mod common;
+//! Edge-triggered readiness, half-closed sockets and bursts of connections.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use common::{PATIENCE, dialling, fact, node, number, numbered, open, station, subscribe, until};
+use crate::common::{
+    PATIENCE, dialling, fact, node, number, numbered, open, station, subscribe, until,
+};
 use tidings::OnFull;
 use tidings_mio::{Node, StationServer};
 
 #[test]
-fn br_72_a_paused_link_is_read_again_without_a_new_edge() {
+fn a_paused_link_resumes_without_a_new_edge() {
     let station = station();
     let reader = node(2, &station.address());
     let full = open("sockets/paused")
@@ -23,7 +23,7 @@ fn br_72_a_paused_link_is_read_again_without_a_new_edge() {
     let pending: Vec<_> = (0..200)
         .map(|n| writer.try_publish(numbered("sockets/paused", n)).unwrap())
         .collect();
-    // All of it was written to the socket long before anybody reads.
+    // Let all data reach the socket before the subscriber reads.
     thread::sleep(Duration::from_millis(300));
     assert!(facts.status().unwrap().delivered < 10, "it waits");
     for n in 0..200 {
@@ -35,7 +35,7 @@ fn br_72_a_paused_link_is_read_again_without_a_new_edge() {
 }
 
 #[test]
-fn what_came_before_the_other_sides_end_is_read_and_the_end_is_noticed_at_once() {
+fn data_before_a_close_is_read_and_the_close_is_detected() {
     let station = station();
     let before = station.status().links.len();
     for reset in [false, true] {
@@ -81,7 +81,22 @@ fn a_station_that_comes_later_is_dialled_again_until_it_is_there() {
     drop(probe);
     let node = Node::start(dialling(2, &format!("tcp://{at}"))).unwrap();
     assert!(node.connected(1, Duration::from_millis(300)).is_err());
-    let settings = tidings_mio::StationSettings::new(common::key(1));
+    let settings = tidings_mio::StationSettings::new(crate::common::key(1));
     let _station = StationServer::start(settings.listen(&format!("tcp://{at}")).unwrap()).unwrap();
     node.connected(1, PATIENCE).unwrap();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_listener_queues_more_than_128_connections() {
+    let (poll, settings) = (mio::Poll::new().unwrap(), crate::common::settings());
+    // The station is never polled, so it accepts nothing.
+    let station = tidings_mio::PollDriver::station(settings, poll.registry(), mio::Token(0));
+    let (_station, address) = station.unwrap();
+    for n in 0..200 {
+        assert!(
+            TcpStream::connect_timeout(&address, PATIENCE).is_ok(),
+            "connection {n}"
+        );
+    }
 }

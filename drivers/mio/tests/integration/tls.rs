@@ -1,10 +1,8 @@
-//! Secure links: long facts.
-
-mod common;
+//! Large facts over TLS.
 
 use std::thread;
 
-use common::{fact, key, node, open, subscribe};
+use crate::common::{fact, key, node, open, subscribe};
 use tidings_mio::{StationServer, StationSettings};
 
 fn secure() -> StationServer {
@@ -22,7 +20,8 @@ fn long_facts_and_slow_sockets_go_through_tls_whole() {
         let large: String = "x".repeat(300_000);
         let pending: Vec<_> = (0..40_u64)
             .map(|n| {
-                let request = tidings::Publish::new(common::realm(), "tls/long", &(n, &large));
+                let request =
+                    tidings::Publish::new(crate::common::realm(), "tls/long", &(n, &large));
                 writer.try_publish(request.unwrap()).unwrap()
             })
             .collect();

@@ -1,12 +1,10 @@
-//! Secure links: who is let in, and what a listener on the way sees.
-
-mod common;
+//! TLS authentication and confidentiality.
 
 use std::io::{Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::{PATIENCE, fact, key, open, realm, subscribe, up};
+use crate::common::{PATIENCE, fact, key, open, realm, subscribe, up};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
@@ -59,7 +57,7 @@ async fn keyless(at: std::net::SocketAddr, alpn: &'static [u8]) {
     tokio::task::spawn_blocking(attempt).await.unwrap();
 }
 
-/// A client without a key, which asks for that protocol, gets no link and is counted as that fault.
+/// Checks that a keyless client with this ALPN is rejected with the given fault.
 async fn is_turned_away(alpn: &'static [u8], fault: TlsFault) {
     let station = station().await;
     keyless(station.local_addr(), alpn).await;
@@ -78,7 +76,7 @@ async fn another_protocol_is_turned_away() {
     is_turned_away(b"h2", TlsFault::WrongAlpn).await;
 }
 
-/// Forwards one connection and keeps all that passes.
+/// Forwards one connection and records its traffic.
 async fn recorder(to: std::net::SocketAddr) -> (std::net::SocketAddr, Arc<Mutex<Vec<u8>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
@@ -128,7 +126,7 @@ async fn a_recorded_link_shows_neither_payload_nor_topic_nor_who_it_was() {
             realm.as_bytes(),
         ];
         for secret in secrets {
-            // Without TLS they are all there, so the search finds what it looks for.
+            // Control: without TLS, the search finds every value.
             assert_eq!(said(&tape, secret), scheme == "tcp", "{secret:?}");
         }
     }

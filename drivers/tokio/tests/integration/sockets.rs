@@ -1,10 +1,8 @@
-//! What sockets do to a driver: race, vanish with their runtime.
-
-mod common;
+//! Racing connections and runtime shutdown.
 
 use std::time::Duration;
 
-use common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
+use crate::common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
 
 #[tokio::test]
 async fn copies_that_race_over_a_slowed_station_are_one_fact() {
@@ -51,7 +49,7 @@ async fn signatures_checked_by_other_threads_change_nothing_else() {
 }
 
 #[test]
-fn a_runtime_that_ends_first_takes_nobody_with_it() {
+fn handles_survive_runtime_shutdown() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (station, node, facts, pending) = runtime.block_on(async {
         let station = station().start().await.unwrap();

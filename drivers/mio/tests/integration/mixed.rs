@@ -1,15 +1,13 @@
-//! The two drivers with each other: what one publishes through a station of the other is heard by both.
-
-mod common;
+//! Interoperability of the mio and tokio drivers.
 
 use std::time::Duration;
 
-use common::{PATIENCE, fact, key, node, number, numbered, open, realm, subscribe};
+use crate::common::{PATIENCE, fact, key, node, number, numbered, open, realm, subscribe};
 use tidings::{Item, Outcome, Sources, Subscribe};
 use tidings_mio::{StationServer, StationSettings};
 use tokio::runtime::Runtime;
 
-/// Each of a node here and a node there publishes; each hears both, in order.
+/// A mio node and a tokio node publish. Each must receive both streams in order.
 fn meet(address: &str, runtime: &Runtime) {
     let here = node(2, address);
     let mut heard_here = subscribe(&here, open("mixed/*"));

@@ -1,11 +1,9 @@
-//! Machines in a loop of the application's, and handles of many threads.
-
-mod common;
+//! Application-owned event loops, and handles used from many threads.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use common::{
+use crate::common::{
     dialling, fact, key, node, number, numbered, open, settings, station, subscribe, until,
 };
 use mio::{Events, Poll, Token};
@@ -30,7 +28,7 @@ fn a_station_and_a_node_share_one_loop_and_one_thread() {
     let start = Instant::now();
     while !(node.is_closed() && station.is_closed()) {
         assert!(
-            start.elapsed() < common::PATIENCE,
+            start.elapsed() < crate::common::PATIENCE,
             "{published} {heard} {routed}"
         );
         let wait = [node.timeout(), station.timeout()]
@@ -118,7 +116,7 @@ fn a_publication_waits_for_room_and_none_is_lost() {
     let station = station();
     let node = node(2, &station.address());
     let mut facts = subscribe(&node, open("loops/room"));
-    // More than the publish window holds, and none is waited for before the last.
+    // Exceed the publish window without waiting for outcomes.
     let mut pending = Vec::new();
     let mut waited = 0;
     for n in 0..2000 {
@@ -133,7 +131,7 @@ fn a_publication_waits_for_room_and_none_is_lost() {
             }
         }
         while facts.status().unwrap().queued > 100 {
-            // At one time: more may come between two looks.
+            // Take one snapshot, because more may arrive between two calls.
             let status = facts.status().unwrap();
             let first = status.delivered - status.queued as u64;
             assert_eq!(number(&fact(&mut facts)), first);
@@ -146,7 +144,7 @@ fn a_publication_waits_for_room_and_none_is_lost() {
 }
 
 #[test]
-fn a_stream_goes_on_in_the_next_run_where_it_was_committed() {
+fn a_subscription_resumes_from_its_checkpoint() {
     let station = station();
     let writer = node(3, &station.address());
     let reader = node(2, &station.address());
@@ -168,7 +166,7 @@ fn a_stream_goes_on_in_the_next_run_where_it_was_committed() {
     let again = node(2, &station.address());
     let request = open("loops/commit").resume_from(&kept).unwrap();
     let mut facts = subscribe(&again, request);
-    let Some(Item::Notice(notice)) = facts.next(common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
         panic!("the end of the interruption");
     };
     assert!(matches!(*notice, Notice::Resumed { .. }), "{notice:?}");
@@ -192,21 +190,21 @@ fn the_last_handle_dropped_says_goodbye_and_a_closed_node_answers() {
     let mut facts = subscribe(&node_two, open("loops/drop"));
     node_two.close();
     node_two.close();
-    let Some(Item::Notice(notice)) = facts.next(common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
         panic!("the stream ends");
     };
     assert!(matches!(*notice, Notice::Ended { .. }), "{notice:?}");
-    assert!(facts.has_ended() && facts.next(common::PATIENCE).is_none());
+    assert!(facts.has_ended() && facts.next(crate::common::PATIENCE).is_none());
     let refused = node_two.publish(numbered("loops/drop", 1)).unwrap_err();
     assert_eq!(refused.reason, Refusal::Closed);
     assert_eq!(
-        node_two.connected(1, common::PATIENCE),
+        node_two.connected(1, crate::common::PATIENCE),
         Err(WaitError::Ended)
     );
 }
 
 #[test]
-fn in_a_loop_of_the_applications_own_questions_are_handed_out_to_be_answered_there() {
+fn a_poll_driver_returns_questions_to_the_application() {
     let station = station();
     let realm = tidings_suite::help::realm();
     let keys = SharedKeys::new(realm, "loops/acme", SealPolicy::Required, 60_000, &[5; 32]);
@@ -235,7 +233,7 @@ fn in_a_loop_of_the_applications_own_questions_are_handed_out_to_be_answered_the
         }
     }
     assert_eq!(ready, Some(Ok(SealPolicy::Required)));
-    // No station is there yet, but the key is.
+    // The group's key is available although no station is connected.
     let sealed = numbered("loops/acme/one", 1).group(group);
     let refused = node.with(|client, now| client.publish(now, sealed).unwrap_err());
     assert_eq!(refused.reason, Refusal::NoStation);
@@ -248,7 +246,7 @@ fn a_node_without_stations_does_not_start() {
 }
 
 #[test]
-fn a_station_that_drains_lets_its_readers_have_all_there_is() {
+fn draining_delivers_all_retained_facts() {
     let station = station();
     let reader = node(2, &station.address());
     let mut facts = subscribe(&reader, open("loops/drain"));
@@ -259,7 +257,7 @@ fn a_station_that_drains_lets_its_readers_have_all_there_is() {
     for n in 0..100 {
         assert_eq!(number(&fact(&mut facts)), n);
     }
-    let Some(Item::Notice(notice)) = facts.next(common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
         panic!("an interruption");
     };
     assert!(matches!(*notice, Notice::Interrupted { .. }), "{notice:?}");

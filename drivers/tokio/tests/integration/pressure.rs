@@ -1,14 +1,12 @@
-//! Slow sockets and slow readers: less speed, nothing lost.
-
-mod common;
+//! Back-pressure from slow sockets and slow subscribers.
 
 use std::time::Duration;
 
-use common::{PATIENCE, fact, node, number, numbered, open, realm, station, subscribe, up};
+use crate::common::{PATIENCE, fact, node, number, numbered, open, realm, station, subscribe, up};
 use tidings::{ClientLimits, OnFull, Outcome, Publish, Refusal, StationLimits};
 
 #[tokio::test]
-async fn writes_that_are_taken_in_part_go_on_where_they_stopped() {
+async fn partial_writes_resume() {
     let station = station().socket_buffers(4096).start().await.unwrap();
     let reader = up(node(2, &station).socket_buffers(4096)).await;
     let writer = up(node(3, &station).socket_buffers(4096)).await;
@@ -101,7 +99,7 @@ async fn a_paused_reader_loses_nothing_of_50_000_facts() {
     let writer = publisher.await.unwrap();
     let status = facts.status().unwrap();
     assert_eq!(status.delivered, FACTS, "{status:?}");
-    // Many frames go with each write: the writer's, and the station's events and answers.
+    // The publisher and the station both batch frames into their writes.
     let (sent, relayed) = (writer.io(), station.io());
     assert!(sent.writes <= FACTS / 16, "{sent:?}");
     assert!(relayed.writes <= FACTS / 16, "{relayed:?}");

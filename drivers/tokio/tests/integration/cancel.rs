@@ -1,10 +1,8 @@
-//! Futures that are dropped half way lose nothing they do not say they lose.
-
-mod common;
+//! Cancel safety of the driver's futures.
 
 use std::time::Duration;
 
-use common::{fact, node, number, numbered, open, station, subscribe, up};
+use crate::common::{fact, node, number, numbered, open, station, subscribe, up};
 use tidings::{Item, Notice, Outcome};
 use tidings_tokio::WaitError;
 
@@ -46,13 +44,13 @@ async fn a_dropped_pending_cancels_nothing_and_cancel_does() {
     let pending = writer.try_publish(numbered("cancel/pending", 1)).unwrap();
     pending.cancel().unwrap();
     assert_eq!(pending.await, Outcome::Cancelled);
-    // The next one is not held up, whether the cancelled one was heard or not.
+    // The next publication arrives whether or not the cancelled one did.
     writer.publish(numbered("cancel/pending", 2)).await.unwrap();
     loop {
         match facts.next().await.unwrap() {
             Item::Fact(fact) if number(&fact) == 2 => break,
             Item::Fact(fact) => assert_eq!(number(&fact), 1),
-            // Its number stays used, so its reader is told.
+            // The sequence number was used, so the subscriber gets a notice.
             Item::Notice(notice) => assert!(matches!(
                 *notice,
                 Notice::Skipped {
@@ -72,18 +70,18 @@ async fn waits_can_be_dropped_and_asked_again() {
     let reader = node(2, &station).start().unwrap();
     let mut facts = reader.subscribe(open("cancel/waits")).unwrap();
     for _ in 0..20 {
-        tokio::time::timeout(Duration::ZERO, reader.connected(1, common::PATIENCE))
+        tokio::time::timeout(Duration::ZERO, reader.connected(1, crate::common::PATIENCE))
             .await
             .ok();
-        tokio::time::timeout(Duration::ZERO, facts.carried(1, common::PATIENCE))
+        tokio::time::timeout(Duration::ZERO, facts.carried(1, crate::common::PATIENCE))
             .await
             .ok();
         tokio::time::timeout(Duration::ZERO, reader.ready_to_publish())
             .await
             .ok();
     }
-    assert_eq!(reader.connected(1, common::PATIENCE).await, Ok(1));
-    assert_eq!(facts.carried(1, common::PATIENCE).await, Ok(1));
+    assert_eq!(reader.connected(1, crate::common::PATIENCE).await, Ok(1));
+    assert_eq!(facts.carried(1, crate::common::PATIENCE).await, Ok(1));
     let short = Duration::from_millis(20);
     let expected = WaitError::TimedOut {
         reached: 1,

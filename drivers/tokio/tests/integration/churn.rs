@@ -1,10 +1,8 @@
-//! Nodes and connections that come and go leave nothing behind.
-
-mod common;
+//! Connection churn must not leak resources.
 
 use std::time::Duration;
 
-use common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
+use crate::common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
 use tidings_tokio::{Node, StartError, StationServer};
 use tokio::net::TcpStream;
 
@@ -25,7 +23,7 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
     let mut facts = subscribe(&reader, open("churn/facts")).await;
     let mut before = 0;
     for round in 0..1000u64 {
-        // One that joins in the middle waits this long for what may come before its first fact.
+        // A late subscriber waits this long for earlier sequence numbers.
         let joins = node(4, &station).order_timeout(Duration::from_millis(1));
         let passing = up(joins).await;
         let mut heard = subscribe(&passing, open("churn/facts")).await;
@@ -47,7 +45,7 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
     }
     links(&station, 2).await;
     let after = station.memory().bytes();
-    // 900 facts more are in the ring and remembered; the 900 nodes are not.
+    // The station retains 900 more facts, but no state for the 900 nodes.
     assert!(after < before + 900 * 1024, "{before} bytes, then {after}");
 }
 
@@ -122,4 +120,19 @@ fn starting_without_a_runtime_or_a_station_is_refused() {
         Node::builder(key(2)).start().err(),
         Some(StartError::NoStation)
     );
+}
+
+#[test]
+fn a_runtime_without_timers_or_io_is_refused_at_start() {
+    use tokio::runtime::Builder;
+
+    for enable in [Builder::enable_io, Builder::enable_time] {
+        let runtime = enable(&mut Builder::new_current_thread()).build().unwrap();
+        runtime.block_on(async {
+            let node = Node::builder(key(2)).station(&crate::common::closed_address());
+            let expected = tidings_tokio::StartError::IncompleteRuntime;
+            assert_eq!(node.unwrap().start().unwrap_err(), expected);
+            assert_eq!(station().start().await.unwrap_err(), expected);
+        });
+    }
 }

@@ -1,12 +1,10 @@
-//! Stations die and come back under load, one at a time: nothing is lost, nothing comes twice.
-
-mod common;
+//! Stations restart one at a time under load, without losses or duplicates.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use common::{PATIENCE, key, number, numbered, open};
+use crate::common::{PATIENCE, key, number, numbered, open};
 use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
 use tidings_tokio::{Node, StationServer};
@@ -57,7 +55,7 @@ async fn stations_that_die_in_turn_lose_nothing() {
     let reading = tokio::spawn(async move {
         let mut expected = 0;
         loop {
-            // Each station is a mesh of its own: what it alone admitted may have died with it, and it says so.
+            // The stations are independent, so a crash is reported as a possible gap.
             let item = facts.next().await.expect("the stream goes on");
             let fact = match item {
                 Item::Fact(fact) => fact,
@@ -85,14 +83,14 @@ async fn stations_that_die_in_turn_lose_nothing() {
         stations[dies].kill().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
         stations[dies] = start(u8::try_from(dies).unwrap() + 1, &at).await;
-        // Both carry again before the other one dies.
+        // Wait until both stations carry the subscription before the next crash.
         watch.carried(2, PATIENCE).await.unwrap();
         reader.connected(2, PATIENCE).await.unwrap();
         writer.connected(2, PATIENCE).await.unwrap();
     }
     over.store(true, Ordering::SeqCst);
     let published = publishing.await.unwrap();
-    let last = tidings::Publish::new(common::realm(), "chaos/facts", "last").unwrap();
+    let last = tidings::Publish::new(crate::common::realm(), "chaos/facts", "last").unwrap();
     writer.publish(last).await.unwrap();
     assert_eq!(reading.await.unwrap(), published);
     assert!(

@@ -1,10 +1,8 @@
 //! Publishers, and epochs that outlive a run.
 
-mod common;
-
 use std::path::PathBuf;
 
-use common::{PATIENCE, fact, node, number, numbered, open, station, subscribe, up};
+use crate::common::{PATIENCE, fact, node, number, numbered, open, station, subscribe, up};
 use tidings::{Delivery, Item, Outcome, Refusal};
 use tidings_tokio::{EpochFile, EpochFileError, Node, StartError, Subscription};
 
@@ -24,14 +22,14 @@ fn read(path: &PathBuf) -> u64 {
 }
 
 #[tokio::test]
-async fn a_restart_goes_on_above_every_epoch_before_though_the_wall_went_back() {
+async fn epochs_increase_across_restarts_despite_a_clock_change() {
     let folder = folder("epochs");
     let file = folder.join("key.epoch");
     EpochFile::create(&file).unwrap();
     let station = station().start().await.unwrap();
     let reader = up(node(2, &station)).await;
     let mut facts = subscribe(&reader, open("epochs/**")).await;
-    // A run whose clock was an hour ahead, seen from the next one.
+    // Simulate a previous run whose clock was an hour ahead.
     let first = up(node(4, &station)).await;
     first.publish(numbered("elsewhere", 0)).await.unwrap();
     let ahead = first.last_epoch() + 3_600_000_000;
@@ -45,13 +43,13 @@ async fn a_restart_goes_on_above_every_epoch_before_though_the_wall_went_back() 
         assert!(heard > last, "run {run}: {heard} is not above {last}");
         assert!(read(&file) >= heard, "it was written before it was used");
         last = heard;
-        // Not closed: it just goes.
+        // The node is dropped without `close`.
         drop(writer);
     }
     std::fs::remove_dir_all(&folder).unwrap();
 }
 
-/// The epoch of the fact that says `wanted`; notices of a restart may come before it.
+/// The epoch of the fact with payload `wanted`. Restart notices are skipped.
 async fn epoch_of(facts: &mut Subscription, wanted: u64) -> u64 {
     loop {
         let item = tokio::time::timeout(PATIENCE, facts.next()).await.unwrap();
@@ -63,7 +61,7 @@ async fn epoch_of(facts: &mut Subscription, wanted: u64) -> u64 {
 }
 
 #[tokio::test]
-async fn a_missing_or_spoilt_epoch_file_is_said_and_nothing_starts() {
+async fn a_missing_or_corrupt_epoch_file_prevents_start() {
     let folder = folder("spoilt");
     let file = folder.join("key.epoch");
     let station = station().start().await.unwrap();
@@ -88,7 +86,7 @@ async fn nothing_is_published_under_an_epoch_that_cannot_be_written_down() {
     let refused = writer.publish(numbered("epochs/a", 0)).await.unwrap_err();
     assert!(matches!(refused.reason, Refusal::EpochNotKept { .. }));
     assert_eq!(writer.last_epoch(), 0);
-    // The same publication goes out once it can be.
+    // The retry succeeds once the file is writable.
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(&file, "0\n").unwrap();
     writer.publish(refused.request).await.unwrap();
@@ -124,7 +122,7 @@ async fn a_publisher_is_announced_from_its_first_publication_to_its_end() {
         texts(&mut announced, 2).await,
         ["pubsub.publish_started_v1", "pubsub.publish_completed_v1"]
     );
-    // One that does not announce is not heard.
+    // A publisher without `announce` sends no announcements.
     let quiet = writer.publisher(false).unwrap();
     quiet.publish(numbered("publisher/a", 1)).await.unwrap();
     drop(quiet);

@@ -1,0 +1,124 @@
+//! A subscription with blocking reads. Items stay in the core's queue until they are read.
+
+use std::time::Duration;
+
+use tidings::code::EndReason;
+use tidings::{Delivery, Item, Misuse, Notice, SubscriptionId, SubscriptionStatus};
+
+use crate::{Handlers, Node, WaitError};
+
+/// The number of items read between retries of paused links.
+const RETRY_EVERY: u32 = 32;
+
+/// A stream of facts and notices. Dropping it unsubscribes.
+#[derive(Debug)]
+pub struct Subscription {
+    node: Node,
+    id: SubscriptionId,
+    ended: bool,
+    /// Items read since the waiting links were last tried again.
+    taken: u32,
+}
+
+impl Subscription {
+    pub(crate) fn new(node: Node, id: SubscriptionId) -> Self {
+        Self {
+            node,
+            id,
+            ended: false,
+            taken: 0,
+        }
+    }
+
+    /// The subscription's id in the node's status.
+    pub fn id(&self) -> SubscriptionId {
+        self.id
+    }
+
+    /// Waits for the next item. Returns `None` if the timeout expires, and after the `Ended`
+    /// notice.
+    pub fn next(&mut self, within: Duration) -> Option<Item> {
+        if self.ended {
+            return None;
+        }
+        let (id, taken) = (self.id, &mut self.taken);
+        let shared = self.node.shared();
+        let item = shared.wait(&shared.items, within, |state| {
+            let connections = &mut state.driver.connections;
+            // Reading a notice can produce actions in the core. Reading a fact cannot.
+            let quiet = |item: &Option<Item>| !matches!(item, Some(Item::Notice(_)));
+            let item = connections.take(|client| client.poll_item(id), quiet);
+            *taken += 1;
+            if item.is_none() || *taken >= RETRY_EVERY {
+                *taken = 0;
+                connections.retry();
+            }
+            match item {
+                None if state.ended => Some(None),
+                None => None,
+                Some(item) => Some(Some(item)),
+            }
+        });
+        let item = item.flatten()?;
+        if let Item::Notice(notice) = &item {
+            self.ended |= matches!(**notice, Notice::Ended { .. });
+        }
+        Some(item)
+    }
+
+    /// Passes every item to `handlers` until the subscription ends, and returns the reason.
+    /// Returns `None` if the `Ended` notice was read before. To stop it, close the node from a
+    /// handler or another thread.
+    pub fn run(mut self, mut handlers: Handlers<'_>) -> Option<EndReason> {
+        loop {
+            if let Some(reason) = handlers.handle(self.next(Duration::MAX)?) {
+                return Some(reason);
+            }
+        }
+    }
+
+    /// Whether the stream's `Ended` notice was read.
+    pub fn has_ended(&self) -> bool {
+        self.ended
+    }
+
+    /// The subscription's carriers, counters and queue length. `None` once it has ended.
+    pub fn status(&self) -> Option<SubscriptionStatus> {
+        let state = self.node.shared().lock();
+        state.driver.machine().subscription(self.id)
+    }
+
+    /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
+    ///
+    /// # Errors
+    /// The errors of `Client::commit`.
+    pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
+        let mut state = self.node.shared().lock();
+        state
+            .driver
+            .connections
+            .take(|client| client.commit(self.id, delivery), |_| true)
+    }
+
+    /// Waits until at least `stations` stations have accepted the subscription and returns their
+    /// number.
+    ///
+    /// # Errors
+    /// The timeout expired, or the subscription or node has ended.
+    pub fn carried(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
+        self.node.wait_for_count(stations, within, |client| {
+            client.subscription(self.id).map(|status| status.carriers)
+        })
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let id = self.id;
+        self.node.with(|client, now| {
+            // This fails harmlessly if the subscription has ended.
+            client.unsubscribe(now, id).ok();
+            while client.poll_item(id).is_some() {}
+        });
+    }
+}

@@ -1,0 +1,19 @@
+//! The driver's integration tests. They share one binary, so that their waits overlap.
+
+#[path = "../common/mod.rs"]
+mod common;
+mod driver;
+mod event_loops;
+mod mixed;
+mod shortcuts;
+mod sockets;
+mod tls;
+
+// Tests start in alphabetical order, and these include the longest timeouts.
+mod black_box_tcp {
+    tidings_suite::suite!(crate::driver::Mio<false>);
+}
+
+mod black_box_tls {
+    tidings_suite::suite!(crate::driver::Mio<true>);
+}

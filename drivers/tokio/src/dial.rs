@@ -1,0 +1,88 @@
+//! Connects to a station, racing its addresses as in RFC 8305.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tidings::StationRef;
+use tidings_common::{Run, StationAddress, dial_failure, tcp, timeouts};
+use tidings_tls::{Session, Tls, TlsFault};
+use tokio::net::TcpSocket;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::engine::{Engine, Host};
+use crate::transport::{self, Connected};
+
+/// Starts a link to the station, or reports the failure to the core.
+pub(crate) async fn dial<H: Host>(
+    engine: Arc<Engine<H>>,
+    station: StationRef,
+    target: StationAddress,
+    tls: Option<Tls>,
+) {
+    let connected = race(&engine, &target, tls.as_ref()).await;
+    let attach = |connected| engine.attach(connected, Some(station)).map_err(|_| "");
+    if let Err(failure) = connected.and_then(attach) {
+        engine.with(|state, now| state.host.machine().dial_failed(now, station, failure));
+    }
+}
+
+/// Returns the first connection to succeed, or the last failure. The other attempts are aborted.
+async fn race<H: Host>(
+    engine: &Arc<Engine<H>>,
+    target: &StationAddress,
+    tls: Option<&Tls>,
+) -> Result<Connected, &'static str> {
+    let mut addresses = resolve(target).await?.into_iter();
+    let mut attempts = JoinSet::new();
+    let mut failure = "";
+    loop {
+        if let Some(address) = addresses.next() {
+            let session = target.session(tls).map_err(TlsFault::text)?;
+            attempts.spawn(attempt(Arc::clone(engine), address, session));
+        }
+        tokio::select! {
+            () = sleep(timeouts::NEXT_ADDRESS), if addresses.len() > 0 => {}
+            finished = attempts.join_next() => match finished {
+                Some(Ok(Ok(connected))) => return Ok(connected),
+                Some(Ok(Err(reason))) => failure = reason,
+                Some(Err(_)) => failure = TlsFault::Io.text(),
+                None => return Err(failure),
+            }
+        }
+    }
+}
+
+async fn resolve(target: &StationAddress) -> Result<Vec<SocketAddr>, &'static str> {
+    if !target.is_named() {
+        return Ok(target.sockets.clone());
+    }
+    let (sender, receiver) = oneshot::channel();
+    // The node may have closed in the meantime.
+    target.look_up(|found| sender.send(found).unwrap_or_default());
+    receiver.await.unwrap_or_else(|_| Err(TlsFault::Io.text()))
+}
+
+async fn attempt<H: Host>(
+    engine: Arc<Engine<H>>,
+    address: SocketAddr,
+    session: Option<Session>,
+) -> Result<Connected, &'static str> {
+    let connect = async {
+        let socket = tcp::socket(address, engine.tuning.socket_buffers)?;
+        timeout(
+            timeouts::CONNECT,
+            TcpSocket::from_std_stream(socket).connect(address),
+        )
+        .await?
+    };
+    let stream = connect.await.map_err(|error| dial_failure(&error))?;
+    let opened = transport::open(stream, session, None, &engine.clock).await;
+    opened.map_err(|(failure, fault)| {
+        if let Some(fault) = fault {
+            engine.lock().tls_faults.count(fault);
+        }
+        failure
+    })
+}

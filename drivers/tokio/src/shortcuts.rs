@@ -1,0 +1,73 @@
+//! Connecting, subscribing and publishing in one call each.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use tidings::{Outcome, Publish, RealmId, Sources, Subscribe};
+use tidings_common::timeouts;
+
+use crate::{Node, NodeError, Subscription, generate_key};
+
+impl Node {
+    /// Starts a node with a generated key and waits up to 10 s for its link to the station.
+    /// The node id differs on every call. Use [`Node::builder`] for a stored key or more stations.
+    ///
+    /// # Errors
+    /// The address is invalid, the node cannot start, or the station is unreachable.
+    pub async fn connect(address: &str) -> Result<Self, NodeError> {
+        let node = Self::builder(generate_key()?).station(address)?.start()?;
+        match node.connected(1, timeouts::STATION).await {
+            Ok(_) => Ok(node),
+            Err(_) => Err(NodeError::unreachable(&node.status(), node.tls_faults())),
+        }
+    }
+
+    /// Subscribes and waits up to 10 s for a station to accept. The filter's first segment names
+    /// the realm, and `sources` selects the publishers to accept.
+    ///
+    /// # Errors
+    /// [`NodeError::NoRealm`], and the errors of [`Node::subscribe_and_wait`].
+    pub async fn subscribe_to(
+        &self,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<Subscription, NodeError> {
+        let realm = RealmId::of_topic(filter).ok_or(NodeError::NoRealm)?;
+        let request = Subscribe::new(realm, filter, sources);
+        self.subscribe_and_wait(request, timeouts::STATION).await
+    }
+
+    /// Subscribes and waits until one station has accepted. [`Subscription::carried`] waits for
+    /// more stations.
+    ///
+    /// # Errors
+    /// The node refused the request, or no station accepted in time. No subscription remains.
+    pub async fn subscribe_and_wait(
+        &self,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Subscription, NodeError> {
+        let mut subscription = self.subscribe(request)?;
+        let id = subscription.id();
+        match subscription.carried(1, within).await {
+            Ok(_) => Ok(subscription),
+            Err(error) => Err(self
+                .engine()
+                .read(|state| NodeError::not_accepted(&mut state.host.client, id, error))),
+        }
+    }
+
+    /// Publishes a value and waits for the outcome. The topic's first segment names the realm.
+    ///
+    /// # Errors
+    /// The topic names no realm, the value cannot be encoded, or [`Node::publish`] refuses it.
+    pub async fn publish_to<T: Serialize + ?Sized>(
+        &self,
+        topic: &str,
+        value: &T,
+    ) -> Result<Outcome, NodeError> {
+        let realm = RealmId::of_topic(topic).ok_or(NodeError::NoRealm)?;
+        let request = Publish::new(realm, topic, value).map_err(NodeError::Payload)?;
+        Ok(self.publish(request).await?)
+    }
+}

@@ -1,0 +1,23 @@
+//! The driver's integration tests. They share one binary, so that their waits overlap.
+
+mod cancel;
+mod chaos;
+mod churn;
+#[path = "../common/mod.rs"]
+mod common;
+mod driver;
+mod planted_bugs;
+mod pressure;
+mod publishing;
+mod shortcuts;
+mod sockets;
+mod tls;
+
+// Tests start in alphabetical order, and these include the longest timeouts.
+mod black_box_tcp {
+    tidings_suite::suite!(crate::driver::On<false>);
+}
+
+mod black_box_tls {
+    tidings_suite::suite!(crate::driver::On<true>);
+}

@@ -1,5 +1,0 @@
-//! The black-box suite over TLS.
-
-mod driver;
-
-tidings_suite::suite!(driver::On<true>);
