@@ -1,0 +1,105 @@
+//! Files from the release at commit 8aa17a3 must open in every later version.
+//!
+//! That release's command wrote the files in `v1/`, except `sources.toml`, which it only reads. The
+//! expected values are the ones it printed. Never regenerate these files. Their keys are public test
+//! data. `scripts/compatibility.py` also runs the released command against this one.
+#![cfg(unix)]
+
+#[path = "../common/mod.rs"]
+mod common;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use common::{Station, Subscriber, folder, run, stderr, stdout};
+use serde_json::Value;
+use tidings_tokio::EpochFile;
+
+const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
+const LAST_EPOCH: u64 = 1_798_159_476_998_000;
+
+/// A writable copy of the fixtures, with the file mode that secrets need.
+struct Files(PathBuf);
+
+impl Files {
+    fn new() -> Self {
+        let copy = folder("v1");
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility/v1");
+        for entry in fs::read_dir(fixtures).unwrap().map(Result::unwrap) {
+            let path = copy.join(entry.file_name());
+            fs::copy(entry.path(), &path).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+        }
+        Self(copy)
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.0.join(name).to_str().unwrap().to_owned()
+    }
+
+    /// Publishes one fact with the stored keys and returns the items that a subscriber prints.
+    fn exchange(&self, topic: &str, sub_args: &[&str], pub_args: &[&str]) -> Vec<Value> {
+        let config = self.path("config.toml");
+        let station = Station::start(&["--config", &config, "--key", &self.path("station.key")]);
+        let shared = ["--config", &config, "--station", &station.address];
+
+        let sub = [&["sub", topic, "--json", "--count", "1"], sub_args, &shared].concat();
+        let output = fs::File::create(self.path("output")).unwrap();
+        let subscriber = Subscriber::start(&sub, output.into(), 1);
+
+        let key = self.path("node.key");
+        let publish = ["pub", topic, "-m", "hello", "--key", &key];
+        let published = run(&[&publish, pub_args, &shared].concat());
+        assert!(published.status.success(), "{}", stderr(&published));
+        subscriber.end(Duration::from_secs(30));
+
+        let output = fs::read_to_string(self.path("output")).unwrap();
+        output.lines().map(|line| line.parse().unwrap()).collect()
+    }
+}
+
+#[test]
+fn a_key_file_keeps_its_node_id() {
+    let output = run(&["id", &Files::new().path("node.key")]);
+    assert_eq!(stdout(&output).trim(), NODE);
+}
+
+#[test]
+fn an_epoch_file_keeps_its_epoch() {
+    let epochs = EpochFile::open(Files::new().path("node.key.epoch").into()).unwrap();
+    assert_eq!(epochs.kept(), LAST_EPOCH);
+}
+
+#[test]
+fn a_sources_file_admits_its_members_and_delegates() {
+    let files = Files::new();
+    let sources = files.path("sources.toml");
+    for from in ["members", "org:acme"] {
+        let items = files.exchange("demo/acme/x", &["--from", from, "--sources", &sources], &[]);
+        assert_eq!(items[0]["publisher"], NODE);
+    }
+}
+
+#[test]
+fn a_group_key_file_seals_and_opens() {
+    let files = Files::new();
+    let keys = files.path("group.keys");
+    let sub = ["--from", "open", "--keys", &keys];
+    let items = files.exchange("demo/acme/safe", &sub, &["--keys", &keys]);
+    assert_eq!(items[0]["sealed"], true);
+    assert_eq!(items[0]["payload"], "hello");
+}
+
+#[test]
+fn a_position_file_restores_its_station_and_its_publisher() {
+    let files = Files::new();
+    let sub = ["--from", "open", "--resume", &files.path("positions")];
+    let items = files.exchange("demo/lines", &sub, &[]);
+    // A subscriber without the stored positions would report neither notice.
+    assert_eq!(items[0]["notice"], "gap");
+    assert_eq!(items[1]["notice"], "restarted");
+    assert_eq!(items[1]["publisher"], NODE);
+    assert!(items[2]["epoch"].as_u64().unwrap() > LAST_EPOCH);
+}
