@@ -52,6 +52,15 @@ pub mod latest {
     pub type Latest = crate::inbound::lane::LatestFilter;
 }
 
+pub(crate) mod link {
+    #[doc(hidden)]
+    pub use crate::link::HandshakeStep as Step;
+    #[deprecated(note = "renamed to `link::ProbeAnswer`")]
+    pub type Answered = crate::link::ProbeAnswer;
+    #[deprecated(note = "renamed to `link::ProbeCounts`")]
+    pub type Probes = crate::link::ProbeCounts;
+}
+
 pub(crate) mod order {
     #[doc(hidden)]
     pub use crate::inbound::order::OfferResult as Admit;

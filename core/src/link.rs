@@ -1,21 +1,17 @@
-//! One link: the handshake, liveness and the whole-frame rule.
+//! The state machine of one link: its handshake (WIRE.md section 8), keepalive and timeouts.
 //!
-//! Decides: whether the other side is who it says (WIRE.md section 8) and whether it still answers. Leaves to others: what frames mean
-//! once the link is up, sockets. Believes: the monotonic clock for its deadlines; the wall is only told. Bounded by: 30 s, 4096 bytes per
-//! handshake frame, one probe at a time, about a kilobyte of state; nothing here allocates.
+//! A [`Link`] authenticates the peer and detects when it stops responding. It takes about a
+//! kilobyte and never allocates. Deadlines use the monotonic clock.
 //!
-//! - *Getters*: [`is_up`](Link::is_up), [`peer`](Link::peer), [`frame_cap`](Link::frame_cap), [`phase`](Link::phase),
-//!   [`error`](Link::error), [`answered`](Link::answered), [`probes`](Link::probes), [`poll_timeout`](Link::poll_timeout).
-//! - *Inputs*: [`handle_frame`](Link::handle_frame) until the link is up, [`handle_pong`](Link::handle_pong) after it,
-//!   [`handle_partial`](Link::handle_partial), [`handle_paused`](Link::handle_paused), [`handle_queued`](Link::handle_queued),
-//!   [`handle_written`](Link::handle_written), [`handle_suspect`](Link::handle_suspect), [`handle_timeout`](Link::handle_timeout).
-//! - *Commands*: [`admit`](Link::admit) and [`refuse`](Link::refuse) on the answering side, [`fail`](Link::fail).
-//! - *Outputs*: [`poll_transmit`](Link::poll_transmit).
+//! 1. Create it with [`Link::dial`], or with [`Link::accept`] on the answering side.
+//! 2. Pass each frame to [`Link::handle_frame`] until [`Link::is_up`]. On
+//!    [`HandshakeStep::Verified`], the answering side calls [`Link::admit`] or [`Link::refuse`].
+//! 3. From then on, decode frames yourself and pass each `pong` to [`Link::handle_pong`].
+//! 4. After every input, send what [`Link::poll_transmit`] appends. Count your own frames with
+//!    [`Link::handle_queued`], in the order in which they are sent.
 //!
-//! Any error is the link's end; it repeats it. What [`poll_transmit`](Link::poll_transmit) still holds then (a refusal) is worth sending.
-//!
-//! Every input may leave a probe in [`poll_transmit`](Link::poll_transmit). An owner counts the frames it writes itself with
-//! [`handle_queued`](Link::handle_queued), in their order with those of the link.
+//! Any error ends the link, and later calls repeat it. [`Link::poll_transmit`] may still hold a
+//! refusal then, which should be sent.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod backoff;
@@ -25,26 +21,23 @@ pub(crate) mod connection;
 #[cfg(feature = "alloc")]
 #[allow(dead_code, reason = "not in use yet")]
 pub(crate) mod dialler;
-mod exporter;
-mod live;
+mod handshake;
+mod keepalive;
 mod peer;
-mod probe;
-mod proof;
+mod stall;
 #[cfg(feature = "alloc")]
 mod transit;
-mod watch;
-mod writes;
 
-pub use exporter::{EXPORTER_LABEL, exporter_context};
-pub use peer::{Binding, LinkSettings, Peer, Step};
-use probe::Probe;
-pub use probe::{Answered, PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN, Probes};
-use proof::{BodyHash, Side, Transcript, hash_body, hash_frame};
-use watch::FrameWatch;
-use writes::Writes;
+use handshake::{BodyHash, Party, Transcript, hash_body, hash_frame};
+pub use handshake::{EXPORTER_LABEL, exporter_context};
+use keepalive::Keepalive;
+pub use keepalive::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN, ProbeAnswer, ProbeCounts};
+pub use peer::{Binding, HandshakeStep, LinkSettings, Peer};
+use stall::{FrameTimeout, WriteStall};
 
 use crate::code::HandshakeRefusal;
 use crate::crypto::{PublicKey, Signer};
+pub use crate::deprecated::link::*;
 use crate::wire::cbor::Sink;
 use crate::wire::{
     Challenge, Connect, Frame, HANDSHAKE_CAP, Hello, MAX_MAX_FRAME, MIN_MAX_FRAME, NUMBER_LIMIT,
@@ -54,24 +47,28 @@ use crate::{Duration, Instant, LinkError, NodeId, Now, WallMs, soonest};
 
 /// How long a handshake may take on each side.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of keepalive intervals without write progress that ends a link.
+const WRITE_TIMEOUT_INTERVALS: u32 = 3;
+/// The bytes of the handshake nonce with which every probe nonce begins.
+const NONCE_HEAD: usize = 8;
 
-/// One link, from its first moment.
+/// One link, from the start of its handshake.
 #[derive(Debug)]
 pub struct Link {
     settings: LinkSettings,
     id: NodeId,
     binding: [u8; 32],
-    /// Whose key the transport proved.
+    /// The identity that the transport has authenticated.
     proved: Option<NodeId>,
     nonce: [u8; 32],
     state: State,
     deadline: Option<Instant>,
-    watch: FrameWatch,
-    writes: Writes,
-    probe: Probe,
-    /// The time it was last told.
+    frame_timeout: FrameTimeout,
+    writes: WriteStall,
+    keepalive: Keepalive,
+    /// The time of the last frame or timeout.
     clock: Instant,
-    /// At most two frames of a handshake go out of one side.
+    /// Each side sends at most two handshake frames.
     outgoing: [Option<Outgoing>; 2],
 }
 
@@ -115,7 +112,9 @@ const OPENER: Frame<'static> = Frame::Opener(Opener {
 });
 
 impl Link {
-    /// A link this side dialled. `expected` is the station it means to reach, if it knows; `nonce` is 32 fresh random bytes.
+    /// Starts the handshake of an outgoing link.
+    ///
+    /// `expected` is the identity that the station must prove. `nonce` is 32 fresh random bytes.
     ///
     /// # Errors
     /// [`LinkError::LocalNotAllowed`].
@@ -135,7 +134,7 @@ impl Link {
         Ok(link)
     }
 
-    /// A link that was dialled from outside; this side is a station. `nonce` is 32 fresh random bytes.
+    /// Starts the handshake of an incoming link at a station. `nonce` is 32 fresh random bytes.
     ///
     /// # Errors
     /// [`LinkError::LocalNotAllowed`].
@@ -170,25 +169,25 @@ impl Link {
             nonce,
             state,
             deadline: Some(now.saturating_add(HANDSHAKE_TIMEOUT)),
-            watch: FrameWatch::default(),
-            writes: Writes::default(),
-            probe: Probe::new(settings.probe_every),
+            frame_timeout: FrameTimeout::default(),
+            writes: WriteStall::default(),
+            keepalive: Keepalive::new(settings.probe_every),
             clock: now,
             outgoing: [None; 2],
             settings,
         })
     }
 
-    /// Takes one frame of the handshake. Once [`is_up`](Self::is_up), frames are the owner's: see [`Frame::decode`].
+    /// Handles one handshake frame. The owner decodes later frames with [`Frame::decode`].
     ///
     /// # Errors
-    /// What ends the link; every later call repeats it.
+    /// The error that ended the link.
     pub fn handle_frame(
         &mut self,
         now: Now,
         body: &[u8],
         signer: &dyn Signer,
-    ) -> Result<Step, LinkError> {
+    ) -> Result<HandshakeStep, LinkError> {
         self.handle_timeout(now.mono)?;
         if body.len() > self.frame_cap() as usize {
             return Err(self.fail(LinkError::FrameTooLarge));
@@ -197,7 +196,12 @@ impl Link {
             .map_err(|error| self.fail(error))
     }
 
-    fn step(&mut self, now: Now, body: &[u8], signer: &dyn Signer) -> Result<Step, LinkError> {
+    fn step(
+        &mut self,
+        now: Now,
+        body: &[u8],
+        signer: &dyn Signer,
+    ) -> Result<HandshakeStep, LinkError> {
         match (&self.state, Frame::decode(body, self.phase())?) {
             (State::AwaitOpener, Frame::Opener(opener)) => self.on_opener(now.wall, body, opener),
             (State::AwaitConnect { opener, challenge }, Frame::Connect(connect)) => {
@@ -216,7 +220,12 @@ impl Link {
         }
     }
 
-    fn on_opener(&mut self, wall: WallMs, body: &[u8], opener: Opener) -> Result<Step, LinkError> {
+    fn on_opener(
+        &mut self,
+        wall: WallMs,
+        body: &[u8],
+        opener: Opener,
+    ) -> Result<HandshakeStep, LinkError> {
         if !(opener.first..=opener.last).contains(&VERSION) {
             return Err(LinkError::UnsupportedVersion);
         }
@@ -226,7 +235,7 @@ impl Link {
             challenge: self.challenge(wall, |frame| hash_frame(&frame)),
         };
         self.send(Outgoing::Challenge { wall });
-        Ok(Step::Continue)
+        Ok(HandshakeStep::Continue)
     }
 
     fn on_challenge(
@@ -236,7 +245,7 @@ impl Link {
         body: &[u8],
         frame: &Challenge<'_>,
         signer: &dyn Signer,
-    ) -> Result<Step, LinkError> {
+    ) -> Result<HandshakeStep, LinkError> {
         let key = self.decode_key(frame.profile, frame.key)?;
         if expected.is_some_and(|expected| expected != key.node_id()) {
             return Err(LinkError::WrongStation);
@@ -250,14 +259,14 @@ impl Link {
             mesh: Some(*frame.mesh),
             wall: Some(frame.wall),
         };
-        self.refuse_own_or_other(&peer)?;
+        self.check_identity(&peer)?;
         let transcript = Transcript {
             binding: self.binding,
             opener,
             challenge: hash_body(body),
             role: self.settings.role,
-            dialler: self.side(),
-            answerer: side_of(&peer, frame.nonce),
+            dialler: self.party(),
+            answerer: party_of(&peer, frame.nonce),
         };
         let proof = transcript
             .sign_connect(signer)
@@ -268,7 +277,7 @@ impl Link {
             connect: hash_frame(&self.connect(&proof)),
         };
         self.send(Outgoing::Connect { proof });
-        Ok(Step::Continue)
+        Ok(HandshakeStep::Continue)
     }
 
     fn on_connect(
@@ -277,7 +286,7 @@ impl Link {
         challenge: BodyHash,
         body: &[u8],
         frame: &Connect<'_>,
-    ) -> Result<Step, LinkError> {
+    ) -> Result<HandshakeStep, LinkError> {
         let key = self.decode_key(frame.profile, frame.key)?;
         let peer = Peer {
             id: key.node_id(),
@@ -288,14 +297,14 @@ impl Link {
             mesh: None,
             wall: None,
         };
-        self.refuse_own_or_other(&peer)?;
+        self.check_identity(&peer)?;
         let transcript = Transcript {
             binding: self.binding,
             opener,
             challenge,
             role: frame.role,
-            dialler: side_of(&peer, frame.nonce),
-            answerer: self.side(),
+            dialler: party_of(&peer, frame.nonce),
+            answerer: self.party(),
         };
         if !transcript.verify_connect(&peer.key, frame.proof) {
             return Err(LinkError::ProofInvalid);
@@ -305,10 +314,10 @@ impl Link {
             transcript,
             connect: hash_body(body),
         };
-        Ok(Step::Verified(peer))
+        Ok(HandshakeStep::Verified(peer))
     }
 
-    fn on_hello(&mut self, proof: &[u8; 64]) -> Result<Step, LinkError> {
+    fn on_hello(&mut self, proof: &[u8; 64]) -> Result<HandshakeStep, LinkError> {
         let State::AwaitHello {
             peer,
             transcript,
@@ -321,14 +330,14 @@ impl Link {
             return Err(LinkError::ProofInvalid);
         }
         let peer = peer.clone();
-        self.rise(peer.clone());
-        Ok(Step::Established(peer))
+        self.establish(peer.clone());
+        Ok(HandshakeStep::Established(peer))
     }
 
-    fn rise(&mut self, peer: Peer) {
+    fn establish(&mut self, peer: Peer) {
         self.state = State::Up(peer);
         self.deadline = None;
-        self.probe.start(self.clock);
+        self.keepalive.start(self.clock);
     }
 
     fn decode_key(&self, profile: &str, key: &[u8; 32]) -> Result<PublicKey, LinkError> {
@@ -338,8 +347,8 @@ impl Link {
         PublicKey::decode(self.settings.profile, key).map_err(|_| LinkError::BadKeyForm)
     }
 
-    /// Nobody speaks to itself, and who holds a key in the transport holds the same one here.
-    fn refuse_own_or_other(&self, peer: &Peer) -> Result<(), LinkError> {
+    /// Rejects this side's own key, and any key other than the one that the transport proved.
+    fn check_identity(&self, peer: &Peer) -> Result<(), LinkError> {
         if peer.id == self.id {
             return Err(LinkError::OwnLink);
         }
@@ -349,11 +358,11 @@ impl Link {
         Ok(())
     }
 
-    /// Lets the verified dialler in; the link is up.
+    /// Accepts the verified dialler and establishes the link.
     ///
     /// # Errors
-    /// The link's error, [`LinkError::SignerFailed`], or [`LinkError::UnexpectedFrame`] when nobody waits to be admitted, which changes
-    /// nothing.
+    /// The error that ended the link, or [`LinkError::SignerFailed`]. If no dialler is waiting, the
+    /// call returns [`LinkError::UnexpectedFrame`] and changes nothing.
     pub fn admit(&mut self, signer: &dyn Signer) -> Result<(), LinkError> {
         let State::AwaitDecision {
             peer,
@@ -366,18 +375,19 @@ impl Link {
         let Ok(proof) = transcript.sign_hello(connect, signer) else {
             return Err(self.fail(LinkError::SignerFailed));
         };
-        self.rise(peer.clone());
+        self.establish(peer.clone());
         self.send(Outgoing::Hello { proof });
         Ok(())
     }
 
-    /// Turns the dialler away: the refusal is the last thing to send. On a dialling or established link it only ends the link.
+    /// Ends the link. During an incoming handshake, `refusal` is queued as the last frame.
     pub fn refuse(&mut self, refusal: HandshakeRefusal) -> LinkError {
         self.fail(LinkError::Refused(refusal))
     }
 
-    /// Ends the link for a reason found here or by the owner, and gives the reason it repeats from now on: the first one. An answerer
-    /// still in its handshake tells the dialler the coarse code.
+    /// Ends the link and returns its first error.
+    ///
+    /// During an incoming handshake, the dialler receives only a coarse refusal code.
     pub fn fail(&mut self, error: LinkError) -> LinkError {
         let silent = matches!(error, LinkError::HandshakeTimeout | LinkError::FrameTimeout);
         match self.state {
@@ -392,59 +402,61 @@ impl Link {
         }
         self.state = State::Failed(error);
         self.deadline = None;
-        self.watch = FrameWatch::default();
-        self.probe.stop();
+        self.frame_timeout = FrameTimeout::default();
+        self.keepalive.stop();
         error
     }
 
-    /// Says whether the bytes of a frame that is not yet whole wait in the read buffer: `false` whenever a whole frame was taken off,
-    /// then `true` if something is left.
+    /// Reports whether the read buffer holds an incomplete frame.
+    ///
+    /// Pass `false` after each complete frame, and then `true` if bytes remain.
     pub fn handle_partial(&mut self, now: Instant, present: bool) {
         if self.error().is_none() {
-            self.watch.handle_partial(now, present);
+            self.frame_timeout.handle_partial(now, present);
         }
     }
 
-    /// Says whether this side has stopped reading; meanwhile the clocks of the whole-frame rule and of the probe stand still.
+    /// Reports whether this side has stopped reading. A pause stops the frame and probe timeouts.
     pub fn handle_paused(&mut self, now: Instant, paused: bool) {
-        self.watch.handle_paused(now, paused);
-        self.probe.pause(now, paused);
-        self.writes.look(now);
+        self.frame_timeout.handle_paused(now, paused);
+        self.keepalive.pause(now, paused);
+        self.writes.start_if_pending(now);
     }
 
-    /// Ends the link when a deadline has come.
+    /// Handles due deadlines.
     ///
     /// # Errors
-    /// What ended the link, now or before.
+    /// The error that ended the link, in this call or earlier.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), LinkError> {
         let due = |deadline: Option<Instant>| deadline.is_some_and(|deadline| deadline <= now);
         self.clock = now;
-        self.writes.look(now);
-        let over = due(self.probe.deadline());
+        self.writes.start_if_pending(now);
+        let over = due(self.keepalive.deadline());
         if let Some(error) = self.error() {
             return Err(error);
         } else if due(self.deadline) {
             return Err(self.fail(LinkError::HandshakeTimeout));
-        } else if due(self.watch.deadline()) {
+        } else if due(self.frame_timeout.deadline()) {
             return Err(self.fail(LinkError::FrameTimeout));
-        } else if due(self.stuck_deadline()) {
+        } else if due(self.write_deadline()) {
             return Err(self.fail(LinkError::WriteStalled));
         } else if over {
-            if !self.probe.expire(now) {
+            if !self.keepalive.expire(now) {
                 return Err(self.fail(LinkError::LivenessLost));
             }
-            self.writes.wait(now);
+            self.writes.start(now);
         }
         Ok(())
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) wants to be called.
+    /// When [`handle_timeout`](Self::handle_timeout) must be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let handshake = soonest(self.deadline, self.watch.deadline());
+        let handshake = soonest(self.deadline, self.frame_timeout.deadline());
         soonest(handshake, self.liveness_deadline())
     }
 
-    /// Appends the next frame of the handshake or a probe, length and body, and says whether there was one.
+    /// Appends the next handshake frame or probe with its length prefix. Returns `false` if there
+    /// is none.
     pub fn poll_transmit(&mut self, out: &mut impl Sink) -> bool {
         let mut put = |frame: Frame<'_>| {
             frame.encode_framed_to(out);
@@ -457,12 +469,12 @@ impl Link {
             self.writes.queue(bytes);
             return true;
         }
-        let Some(number) = self.probe.due() else {
+        let Some(number) = self.keepalive.due() else {
             return false;
         };
         let bytes = put(Frame::Ping(&self.probe_nonce(number)));
         self.writes.queue(bytes);
-        self.probe.sent(self.writes.queued());
+        self.keepalive.sent(self.writes.queued());
         true
     }
 
@@ -506,8 +518,8 @@ impl Link {
         })
     }
 
-    const fn side(&self) -> Side {
-        Side {
+    const fn party(&self) -> Party {
+        Party {
             id: self.id,
             capabilities: self.settings.capabilities,
             max_frame: self.settings.max_frame,
@@ -515,7 +527,86 @@ impl Link {
         }
     }
 
-    /// The longest body allowed now: 4096 until the link is up, this side's `max_frame` then.
+    /// Counts bytes of the owner's frames. [`poll_transmit`](Self::poll_transmit) counts its own.
+    pub fn handle_queued(&mut self, bytes: usize) {
+        self.writes.queue(bytes);
+    }
+
+    /// Reports that the transport accepted `bytes`. Call this before handling later input.
+    pub fn handle_written(&mut self, now: Now, bytes: usize) {
+        self.writes.record_write(now.mono, bytes);
+        self.keepalive.written(now.mono, self.writes.written());
+    }
+
+    /// Handles a `pong`. If it answers no outstanding probe, counts it and returns `false`.
+    pub fn handle_pong(&mut self, now: Now, nonce: &[u8; 16]) -> bool {
+        let (head, number) = nonce.split_at(NONCE_HEAD);
+        let own = self.nonce.get(..NONCE_HEAD) == Some(head);
+        let number = <[u8; 8]>::try_from(number).ok().filter(|_| own);
+        self.keepalive
+            .handle_answer(now, number.map(u64::from_be_bytes))
+    }
+
+    /// Probes at once with a 5 s timeout. Call this after the process was suspended.
+    pub fn handle_suspect(&mut self, now: Instant) {
+        if self.is_up() {
+            self.keepalive.suspect(now);
+            self.writes.start(now);
+        }
+    }
+
+    /// The nonce of probe `number`. It distinguishes links and probes, and is not secret.
+    fn probe_nonce(&self, number: u64) -> [u8; 16] {
+        let mut nonce = [0; 16];
+        let (head, rest) = nonce.split_at_mut(NONCE_HEAD);
+        head.copy_from_slice(self.nonce.get(..NONCE_HEAD).unwrap_or_default());
+        rest.copy_from_slice(&number.to_be_bytes());
+        nonce
+    }
+
+    fn write_timeout(&self) -> Duration {
+        self.keepalive
+            .every()
+            .saturating_mul(WRITE_TIMEOUT_INTERVALS)
+    }
+
+    fn write_deadline(&self) -> Option<Instant> {
+        match self.state {
+            State::Up(_) => self.writes.deadline(self.write_timeout()),
+            _ => None,
+        }
+    }
+
+    fn liveness_deadline(&self) -> Option<Instant> {
+        soonest(self.keepalive.deadline(), self.write_deadline())
+    }
+
+    /// The total number of bytes queued on this link.
+    pub const fn queued(&self) -> u64 {
+        self.writes.queued()
+    }
+
+    /// The total number of bytes that the transport has accepted.
+    pub const fn written(&self) -> u64 {
+        self.writes.written()
+    }
+
+    /// Whether a probe is waiting to be written. Its timeout starts after the write.
+    pub const fn probe_waits(&self) -> bool {
+        self.keepalive.waits()
+    }
+
+    /// The last probe that was answered.
+    pub const fn answered(&self) -> Option<ProbeAnswer> {
+        self.keepalive.answered()
+    }
+
+    /// The keepalive counters.
+    pub const fn probes(&self) -> ProbeCounts {
+        self.keepalive.counts()
+    }
+
+    /// The longest allowed frame body: 4096 bytes during the handshake, then `max_frame`.
     pub const fn frame_cap(&self) -> u32 {
         match self.state {
             State::Up(_) => self.settings.max_frame,
@@ -523,7 +614,7 @@ impl Link {
         }
     }
 
-    /// What may come next, as [`Frame::decode`] wants to know it.
+    /// The phase to pass to [`Frame::decode`].
     pub const fn phase(&self) -> Phase {
         match self.state {
             State::AwaitOpener => Phase::Opener,
@@ -539,7 +630,7 @@ impl Link {
         matches!(self.state, State::Up(_))
     }
 
-    /// Who is at the other end, once it is up.
+    /// The peer, while the link is established.
     pub const fn peer(&self) -> Option<&Peer> {
         match &self.state {
             State::Up(peer) => Some(peer),
@@ -547,7 +638,7 @@ impl Link {
         }
     }
 
-    /// What ended the link.
+    /// The error that ended the link.
     pub const fn error(&self) -> Option<LinkError> {
         match self.state {
             State::Failed(error) => Some(error),
@@ -561,8 +652,8 @@ impl Link {
     }
 }
 
-const fn side_of(peer: &Peer, nonce: &[u8; 32]) -> Side {
-    Side {
+const fn party_of(peer: &Peer, nonce: &[u8; 32]) -> Party {
+    Party {
         id: peer.id,
         capabilities: peer.capabilities,
         max_frame: peer.max_frame,

@@ -1,21 +1,21 @@
-//! The I/O-free half of a driver: what every driver does between its socket and a machine.
+//! The buffers between a socket and a [`Client`] or [`Station`], for use in drivers.
 //!
-//! Decides: how much is gathered into one write. Leaves to others: sockets, clocks, tasks. Believes: the `Now` it is handed. Bounded
-//! by: 64 pieces or 64 KiB gathered per write, as far as the last piece goes, one read buffer that grows to one frame.
+//! A driver owns one [`LinkIo`] per link and runs these two steps in any order:
 //!
-//! A driver owns one [`LinkIo`] per link and runs this loop for it, in any order and on any executor:
 //!
 //! ```text
-//! readable:  io.reserve(); read into io.input(); io.handle_read(machine, now)   until WouldBlock or not Intake::Open
+//! readable:  io.reserve(); read into io.input(); io.handle_read(machine, now)
+//!            until WouldBlock or not Intake::Open
 //! writable:  while io.fill(machine) { write io.chunks(); io.wrote(machine, now, n) }
 //! ```
 //!
-//! What a machine writes of ages counts from the last `now` it was told. A driver that fills without having told it just before, because a
-//! transport takes bytes again after a wait or a task runs late, calls `io.wrote(machine, now, 0)` first.
 //!
-//! A blocked write never stops reading; `Intake::Paused` and `Intake::Later` stop reading that link only. Call `handle_read` again
-//! with what is in the buffer, before anything more is read: when streams or links were drained, or after the deadline `poll_timeout`
-//! reported.
+//! Ages in outgoing frames are measured from the last `now` that the machine received. After a
+//! wait, call `io.wrote(machine, now, 0)` before `fill` to update that time.
+//!
+//! A blocked write never stops reading. [`Intake::Paused`] and [`Intake::Later`] stop reading on
+//! one link only. Call `handle_read` again before reading more from that socket: for `Paused` after
+//! draining streams or links, and for `Later` after the deadline from `poll_timeout`.
 
 use alloc::vec::Vec;
 
@@ -23,40 +23,39 @@ use bytes::{Bytes, BytesMut};
 
 use crate::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
 use crate::code::CloseReason;
-use crate::error::LinkError;
-use crate::error::Misuse;
+use crate::error::{LinkError, Misuse};
 use crate::time::{Instant, Now};
 use crate::{Client, LinkId, Station};
 
-/// What a driver needs of a large machine that has links.
+/// The methods that a driver calls on both [`Client`] and [`Station`].
 pub trait Machine {
-    /// A transport came up or ended.
+    /// Reports that a transport has come up or ended.
     ///
     /// # Errors
-    /// A bug in the caller; nothing was changed.
+    /// See [`Misuse`]. A refused call changes nothing.
     fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse>;
-    /// Takes whole frames off the front of `input` and leaves the rest.
+    /// Consumes complete frames from the front of `input` and leaves the rest.
     ///
     /// # Errors
-    /// What ended the link; a `Close` action follows, and the same error answers further calls.
+    /// The error that ended the link. A `Close` action follows, and later calls repeat the error.
     fn handle_input(
         &mut self,
         now: Now,
         link: LinkId,
         input: &mut BytesMut,
     ) -> Result<Intake, LinkError>;
-    /// So many bytes of what `poll_transmit` handed out were taken by the transport.
+    /// Reports that the transport accepted `bytes` of the output from `poll_transmit`.
     fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize);
-    /// Time has passed.
+    /// Handles due deadlines.
     fn handle_timeout(&mut self, now: Now) -> Turn;
-    /// Ends a link from this side.
+    /// Closes a link.
     ///
     /// # Errors
-    /// When there is no such link.
+    /// [`Misuse::DeadHandle`] if the link does not exist.
     fn close_link(&mut self, now: Now, link: LinkId, reason: CloseReason) -> Result<(), Misuse>;
-    /// The next thing to do.
+    /// Returns the next action for the driver.
     fn poll_action(&mut self) -> Option<Action>;
-    /// The next bytes for a link.
+    /// Appends the next bytes for a link to `out`.
     fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit>;
     /// When `handle_timeout` is due.
     fn poll_timeout(&self) -> Option<Instant>;
@@ -108,9 +107,9 @@ machine!(Station);
 
 /// Frames gathered into one write.
 const FRAMES_PER_WRITE: usize = 64;
-/// Bytes gathered into one write.
+/// The size at which gathering stops. The last frame may exceed it.
 const BYTES_PER_WRITE: usize = 64 * 1024;
-/// The least room handed to one read.
+/// The minimum spare capacity for one read.
 const READ_ROOM: usize = 16 * 1024;
 
 /// One piece of a write: a range of the gathered bytes, or a shared body.
@@ -134,17 +133,17 @@ impl Piece {
 pub struct LinkIo {
     link: LinkId,
     input: BytesMut,
-    /// What `input` may have allocated: taking bytes off its front hides that from its capacity.
+    /// The allocated size of `input`. Its `capacity` shrinks as bytes are consumed.
     grown: usize,
     gathered: Vec<u8>,
     pieces: Vec<Piece>,
-    /// Pieces before this one, and bytes of this one, were written.
+    /// The first unwritten byte is at `offset` in this piece.
     piece: usize,
     offset: usize,
 }
 
 impl LinkIo {
-    /// For a link that `handle_link` has just named.
+    /// Creates the buffers for a link that `handle_link` has returned.
     pub fn new(link: LinkId) -> Self {
         Self {
             link,
@@ -157,7 +156,7 @@ impl LinkIo {
         }
     }
 
-    /// Its link.
+    /// The link that these buffers belong to.
     pub fn link(&self) -> LinkId {
         self.link
     }
@@ -167,15 +166,15 @@ impl LinkIo {
         self.input.reserve(READ_ROOM);
     }
 
-    /// What was read and not yet taken by the machine; read more onto its end.
+    /// The read buffer. The driver appends received bytes to it.
     pub fn input(&mut self) -> &mut BytesMut {
         &mut self.input
     }
 
-    /// Hands what was read to the machine, which takes whole frames.
+    /// Passes the read buffer to the machine, which consumes complete frames.
     ///
     /// # Errors
-    /// What ended the link. A `Close` action for it follows; until then the driver goes on writing and stops reading.
+    /// The error that ended the link. The driver stops reading and keeps writing until `Close`.
     pub fn handle_read(
         &mut self,
         machine: &mut (impl Machine + ?Sized),
@@ -184,14 +183,14 @@ impl LinkIo {
         self.grown = self.grown.max(self.input.capacity());
         let intake = machine.handle_input(now, self.link, &mut self.input)?;
         if self.grown > 4 * READ_ROOM && self.input.len() < self.grown / 4 {
-            // One long frame does not make a link's buffer long for ever, whatever comes behind it.
+            // Shrink the buffer after a long frame, even if more input follows it.
             self.input = BytesMut::from(&self.input[..]);
             self.grown = self.input.capacity();
         }
         Ok(intake)
     }
 
-    /// Gathers frames for one write, unless an earlier write is still under way. True when there is something to write.
+    /// Gathers the next write unless one is in progress. Returns whether there is output.
     pub fn fill(&mut self, machine: &mut (impl Machine + ?Sized)) -> bool {
         if self.has_pending() {
             return true;
@@ -234,12 +233,12 @@ impl LinkIo {
         self.has_pending()
     }
 
-    /// Whether a write is under way.
+    /// Whether gathered bytes remain to be written.
     pub fn has_pending(&self) -> bool {
         self.piece < self.pieces.len()
     }
 
-    /// The slices still to be written, in order; answers how many were put into `out`.
+    /// Fills `out` with the unwritten slices in order, and returns their number.
     pub fn chunks<'a>(&'a self, out: &mut [&'a [u8]]) -> usize {
         let mut skip = self.offset;
         let mut count = 0;
@@ -255,7 +254,7 @@ impl LinkIo {
         count
     }
 
-    /// The transport took so many bytes of what `chunks` showed.
+    /// Reports that the transport accepted the first `bytes` of [`chunks`](Self::chunks).
     pub fn wrote(&mut self, machine: &mut (impl Machine + ?Sized), now: Now, bytes: usize) {
         let mut left = bytes;
         while let Some(piece) = self.pieces.get(self.piece) {
@@ -271,10 +270,10 @@ impl LinkIo {
         machine.handle_written(now, self.link, bytes);
     }
 
-    /// Bytes this link's buffers take.
+    /// The allocated size of the buffers, in bytes.
     pub fn memory(&self) -> usize {
         let input = match self.input.capacity() {
-            // Somebody gave it back.
+            // The driver has released the buffer.
             0 => 0,
             seen => seen.max(self.grown),
         };

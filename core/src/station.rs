@@ -1,234 +1,174 @@
-//! A relay: one value is one identity.
+//! The relay between publishers and subscribers.
 //!
-//! Decides: who is subscribed to what, what is admitted, what each link is sent next. Leaves to others: sockets and clocks (the driver),
-//! what subscribers make of it. Believes: mono for every timer and age, wall for the life of publications. Bounded by:
-//! [`crate::StationLimits`]; [`Station::memory`] shows every table.
+//! [`Station`] coordinates five parts. Each part owns its state and its timers, and knows neither
+//! the station nor another part.
 //!
-//! A publication is verified once, remembered, put into its topic's ring and from there read by every subscription at its own pace:
-//! a link has no queue of events. A reader that is overwritten is told `skipped`, with the exact count. A subscription that comes back with a
-//! position reads on from there, as if it had only been slow, or is told that it cannot.
+//! | Part | Owns |
+//! |---|---|
+//! | [`Links`] | connections, their output queues, the budget for long frames |
+//! | [`Realms`] | filters and their subscribers, topic names, offsets |
+//! | [`TopicLogs`] | retained publications, and each subscription's cursor in them |
+//! | [`Duplicates`] | the publications that were already admitted |
+//! | [`Backpressure`] | publishers that wait for slow subscribers |
+//!
+//! `input` dispatches incoming frames to `subscribe` and `publish`, which call the parts in order.
 
+mod backpressure;
 mod config;
+mod duplicates;
 mod input;
-mod linger;
-mod output;
-mod pace;
+mod links;
+mod logs;
 mod publish;
-mod reader;
-mod reads;
-mod registry;
-mod resume;
-mod room;
-mod round;
+mod realms;
+mod round_robin;
 mod status;
-mod stretch;
-mod timers;
-mod topics;
+mod subscribe;
+mod types;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use self::backpressure::Backpressure;
 pub use self::config::{StationConfig, ValidStationConfig};
-use bytes::Bytes;
-
-use self::publish::Run;
-use self::reader::Readers;
-use self::reads::{LongFrame, Reads};
-use self::registry::Realm;
-use self::round::Round;
-pub use self::status::{RingWarning, StationLink, StationStatus};
-use self::stretch::Stretches;
-use self::timers::Timer;
-use self::topics::Topics;
-use crate::action::{Action, LinkEvent, Ready};
+use self::duplicates::Duplicates;
+use self::links::Links;
+use self::logs::TopicLogs;
+use self::realms::Realms;
+pub use self::status::{StationLink, StationStatus};
+pub use self::types::RingWarning;
+use crate::action::{Action, LinkEvent, Transmit, Turn};
 use crate::code::CloseReason;
-use crate::collections::arena::{Arena, inner_handle};
-use crate::collections::interner::Interner;
-use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
 use crate::error::Misuse;
-use crate::inbound::dedup::{self, HeapDedup};
-use crate::link::connection::{Connection, slept};
-use crate::link::{Binding, Link, LinkSettings};
+use crate::link::Binding;
+use crate::link::connection::{Ending, slept};
 use crate::rng::{Entropy, Seed};
+use crate::sequences::Sequences;
 use crate::time::{Duration, Instant, Now};
 use crate::verifier::Verifier;
-use crate::wire::Role;
-use crate::{LinkId, NodeId, RealmId};
+use crate::{LinkId, NodeId};
 
-/// How long a station that is going away goes on writing.
-const DRAIN_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a draining station keeps sending.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which expired publications and unused keys are dropped.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+/// The most deadlines that one `handle_timeout` call handles.
+const TIMEOUTS_PER_CALL: usize = 256;
 
-inner_handle!(/** A subscription of a link. */ ReaderId);
-inner_handle!(/** A topic with a ring. */ TopicId);
+type TimeoutHandler = fn(&mut Station, Now);
 
-/// A link as the station sees it.
-#[derive(Debug)]
-struct StationSide {
-    base: Connection,
-    /// Its subscriptions by the `id` of their `subscribe`.
-    readers: BTreeMap<u64, ReaderId>,
-    filters: usize,
-    /// The highest id its peer has used.
-    last_id: u64,
-    /// The longest object its peer reads in an event.
-    longest: usize,
-    /// Publications not answered yet.
-    unanswered: usize,
-    /// Publications for this link alone, with the subscription each is for.
-    ones: VecDeque<(u64, Bytes)>,
-    /// Its subscriptions with something to read, in turn.
-    round: Round,
-    /// The frame of more than 64 KiB it has begun.
-    long: LongFrame,
-    /// How long the link had not been read when that frame first stood still for it, and the deadline in the index.
-    stalled_from: Option<Duration>,
-    stalls_at: Option<Instant>,
-    /// Topics its readers read from since the last write was reported.
-    moved: Vec<TopicId>,
+/// Counters of the station's own decisions. The parts count the rest.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    admitted: u64,
+    anycasts_unrouted: u64,
+    dedup_full: u64,
+    links_refused: u64,
+    publications_refused: u64,
+    replayed: u64,
+    resumed: u64,
+    resumes_expired: u64,
+    subscriptions_refused: u64,
+    topics_refused: u64,
 }
 
-/// An action of a station, in little room: there is one for every link of a fan-out.
-#[derive(Clone, Copy, Debug)]
-struct Task {
-    link: LinkId,
-    /// It is to be closed; otherwise it has something to send.
-    close: Option<CloseReason>,
-}
-
-impl Task {
-    fn send(link: LinkId) -> Self {
-        Self { link, close: None }
-    }
-}
-
-/// A relay. See the module's text.
+/// A relay with one identity. The driver supplies sockets and clocks.
 ///
-/// Getters: `id`, `status`, `memory`, `poll_timeout`. Inputs: `handle_link`, `handle_input`, `handle_written`, `handle_timeout`.
-/// Commands: `publish`, `purge`, `close_link`, `drain`, `close`. Outputs: `poll_action`, `poll_transmit`; they take no time and decide nothing.
+/// The station verifies each publication once and appends it to the ring of its topic. Every
+/// subscription reads the ring at its own pace, so links have no queue of events. A subscriber
+/// that falls out of the ring receives `skipped` with the exact count. A returning subscriber
+/// resumes from its position, or learns that the position has expired.
+///
+/// Timers use the monotonic clock, and publications expire by the wall clock.
+/// [`StationLimits`](crate::StationLimits) bounds every table.
 #[derive(Debug)]
 pub struct Station {
     config: StationConfig,
     id: NodeId,
     entropy: Entropy,
+    /// The time of the last input. The `poll_` methods use it.
     now: Now,
-    links: Arena<LinkId, StationSide>,
-    realms: BTreeMap<RealmId, Realm>,
-    topics: Topics,
-    readers: Readers,
-    reads: Reads,
-    dedup: HeapDedup,
-    /// What each numbering was admitted under without a hole: what lets memory of single publications go early.
-    runs: Interner<[u8; 16], Run>,
-    publishers: Verifier<()>,
-    timers: BTreeSet<(Instant, Timer)>,
-    actions: VecDeque<Task>,
-    stretches: Stretches,
-    /// Of the anycasts that wait at all links.
-    ones_bytes: usize,
-    /// Interests nobody holds that linger, in all realms.
-    idle_interests: usize,
-    own: BTreeMap<(RealmId, alloc::string::String), (u64, u64)>,
-    own_epoch: u64,
+    links: Links,
+    realms: Realms,
+    logs: TopicLogs,
+    duplicates: Duplicates,
+    backpressure: Backpressure,
+    verifier: Verifier<()>,
+    /// The sequence numbers of the station's own publications.
+    sequences: Sequences,
     faults: FaultCounts,
-    counts: status::Counts,
-    /// The last of them.
-    warnings: VecDeque<RingWarning>,
+    counts: Counts,
     draining: bool,
-    /// A sweep is in the timer index.
-    sweeping: bool,
+    drain_deadline: Option<Instant>,
+    sweep_deadline: Option<Instant>,
 }
 
 impl Station {
-    /// A station that starts now. Realms get their run ids from `entropy`, tables their keys from `seed`.
+    /// Creates a station. `entropy` supplies nonces and run ids, and `seed` keys the hash tables.
     pub fn new(config: ValidStationConfig, seed: Seed, mut entropy: Entropy, now: Now) -> Self {
         let config = config.0;
-        let signer = &config.signer.0;
-        let profile = signer.profile();
-        let id = NodeId::of_key(profile.name(), &signer.public_key());
-        let limits = &config.limits;
-        // A seed can be known; tables that strangers fill are keyed by secrets as well.
+        let (signer, limits) = (&config.signer.0, &config.limits);
         entropy.top_up(b"station");
         let mut rng = seed.fork("station");
-        let mut station = Self {
-            id,
+        Self {
+            id: NodeId::of_key(signer.profile().name(), &signer.public_key()),
             now,
-            links: Arena::default(),
-            realms: BTreeMap::new(),
-            topics: Topics::default(),
-            readers: Arena::default(),
-            reads: Reads::new(limits.read_bytes),
-            dedup: HeapDedup::with_capacity(limits.dedup_entries, dedup::SHARES, &mut rng),
-            runs: Interner::new(1 << 16, &mut rng),
-            publishers: Verifier::new(profile, limits.publishers, &mut rng),
-            timers: BTreeSet::new(),
-            actions: VecDeque::new(),
-            stretches: Stretches::default(),
-            ones_bytes: 0,
-            idle_interests: 0,
-            own: BTreeMap::new(),
-            own_epoch: 0,
+            links: Links::new(&config),
+            realms: Realms::new(limits, &config.pinned, &mut entropy),
+            logs: TopicLogs::new(limits),
+            duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
+            backpressure: Backpressure::default(),
+            verifier: Verifier::new(signer.profile(), limits.publishers, &mut rng),
+            sequences: Sequences::new(0, None, limits.topics),
             faults: FaultCounts::default(),
-            counts: status::Counts::default(),
-            warnings: VecDeque::new(),
+            counts: Counts::default(),
             draining: false,
-            sweeping: false,
+            drain_deadline: None,
+            sweep_deadline: None,
             entropy,
             config,
-        };
-        for realm in station.config.pinned.clone() {
-            station.open_realm(realm, None);
         }
-        station
     }
 
-    /// Its identity.
+    /// The identity of the station.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    fn profile(&self) -> Profile {
-        self.config.signer.0.profile()
+    /// Mixes fresh random bytes into the source of nonces and run ids.
+    ///
+    /// Call this before each new link, so that clones of a running process use different nonces.
+    pub fn top_up_entropy(&mut self, bytes: &[u8]) {
+        self.entropy.top_up(bytes);
     }
 
-    /// Clamps a clock that went back, remembers the time for outputs, which take none, and probes every link when this side slept.
+    /// Records the time of an input, and returns it with a monotonic clock that never goes back.
     #[inline]
-    fn at(&mut self, now: Now) -> Now {
-        if now != self.now {
-            self.pass(now);
+    fn advance_clock(&mut self, now: Now) -> Now {
+        let before = self.now;
+        if now != before {
+            self.now = now.after(before);
+            if slept(before, self.now, || self.poll_timeout()) {
+                self.links.probe_all(self.now);
+            }
         }
         self.now
     }
 
-    #[inline(never)]
-    fn pass(&mut self, now: Now) {
-        let before = self.now;
-        self.now = now.after(before);
-        if slept(before, self.now, || self.poll_timeout()) {
-            self.suspect_all(self.now);
-        }
-    }
-
-    /// A transport came up or ended.
+    /// Reports that a transport has come up or ended.
     ///
     /// # Errors
-    /// [`Misuse::TooManyLinks`]: close the connection. [`Misuse::LocalNotAllowed`], [`Misuse::NotDialled`], [`Misuse::DeadHandle`]: a bug
-    /// in the driver.
+    /// On [`Misuse::TooManyLinks`], the driver closes the transport. [`Misuse::LocalNotAllowed`],
+    /// [`Misuse::NotDialled`] and [`Misuse::DeadHandle`] indicate a bug in the driver.
     pub fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse> {
-        let now = self.at(now);
+        let now = self.advance_clock(now);
         match event {
-            LinkEvent::Up {
-                dialled: None,
-                binding,
-            } => self.accept(now, binding),
-            LinkEvent::Up {
-                dialled: Some(_), ..
-            } => Err(Misuse::NotDialled),
+            LinkEvent::Up { dialled, .. } if dialled.is_some() => Err(Misuse::NotDialled),
+            LinkEvent::Up { binding, .. } => self.accept(now, binding),
             LinkEvent::Down { link, reason } => {
-                self.links.get(link).ok_or(Misuse::DeadHandle)?;
-                self.stop_link(now, link, reason, None);
-                self.links.remove(link);
-                Ok(link)
+                self.stop_link(now, link, Ending::Remote(reason));
+                let removed = self.links.connections.remove(link);
+                removed.map(|_| link).ok_or(Misuse::DeadHandle)
             }
         }
     }
@@ -237,130 +177,187 @@ impl Station {
         if binding == Binding::Local && !self.config.allow_local {
             return Err(Misuse::LocalNotAllowed);
         }
-        if self.links.len() >= self.config.limits.links {
+        if self.links.connections.len() >= self.config.limits.links {
             self.counts.links_refused += 1;
             return Err(Misuse::TooManyLinks);
         }
-        let signer = &self.config.signer.0;
-        let settings = LinkSettings {
-            max_frame: self.config.max_frame,
-            allow_local: self.config.allow_local,
-            probe_every: self.config.probe_every,
-            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
-        };
-        let nonce = self.entropy.draw();
-        let link = Link::accept(now.mono, settings, binding, nonce)
-            .map_err(|_| Misuse::LocalNotAllowed)?;
-        let id = self.links.insert(StationSide {
-            base: Connection::new(now, link),
-            readers: BTreeMap::new(),
-            filters: 0,
-            last_id: 0,
-            longest: 0,
-            unanswered: 0,
-            ones: VecDeque::new(),
-            round: Round::default(),
-            long: LongFrame::None,
-            stalled_from: None,
-            stalls_at: None,
-            moved: Vec::new(),
-        });
-        self.arm_link(id);
-        Ok(id)
+        self.links.accept(now, binding, self.entropy.draw())
     }
 
-    /// Ends a link from this side: a goodbye, then a `Close` action.
+    /// Closes a link: queues a `goodbye` and then a `Close` action.
     ///
     /// # Errors
-    /// When there is no such link.
+    /// [`Misuse::DeadHandle`] if the link does not exist.
     pub fn close_link(
         &mut self,
         now: Now,
         link: LinkId,
         reason: CloseReason,
     ) -> Result<(), Misuse> {
-        let now = self.at(now);
-        let side = self.links.get(link).ok_or(Misuse::DeadHandle)?;
-        let detail = side.base.farewell();
-        self.end_link(now, link, reason, detail);
+        let now = self.advance_clock(now);
+        self.links.connections.get(link).ok_or(Misuse::DeadHandle)?;
+        self.end_link(now, link, Ending::Local(reason));
         Ok(())
     }
 
-    /// Begins to go away: links, subscriptions and publications that come are refused with `draining`; a link whose readers are level and
-    /// whose publications are answered is ended with `goodbye { draining }`, every other one 5 s later. The station is done when it
-    /// [`is_drained`](Self::is_drained).
+    /// Stops a link and asks the driver to close its transport.
+    fn end_link(&mut self, now: Now, link: LinkId, ending: Ending) {
+        if self.stop_link(now, link, ending) {
+            self.links.request_close(link, ending.reason());
+        }
+    }
+
+    /// Releases everything that the parts hold for a link. Returns `false` if it had already ended.
+    fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
+        self.unsubscribe_all(now, link);
+        self.backpressure.remove_link(link);
+        self.links.stop(link, ending)
+    }
+
+    /// Starts a graceful shutdown, which is complete when [`is_drained`](Self::is_drained) holds.
+    ///
+    /// New links, subscriptions and publications are refused with `draining`. Each link closes once
+    /// its events and answers are written, or after 5 s.
     pub fn drain(&mut self, now: Now) {
-        let now = self.at(now);
+        let now = self.advance_clock(now);
         if self.draining {
             return;
         }
         self.draining = true;
-        self.timers
-            .insert((now.mono.saturating_add(DRAIN_PATIENCE), Timer::Drain));
-        let links: Vec<LinkId> = self.links.iter().map(|(link, _)| link).collect();
-        for link in links {
-            self.leave_if_level(now, link);
+        self.drain_deadline = Some(now.mono.saturating_add(DRAIN_TIMEOUT));
+        for link in self.links.ids() {
+            self.close_if_flushed(now, link);
         }
     }
 
-    /// Whether it drained or closed and has no link left.
+    fn close_if_flushed(&mut self, now: Now, link: LinkId) {
+        if self.links.is_flushed(link, |id| self.logs.has_output(id)) {
+            self.end_link(now, link, Ending::Local(CloseReason::Draining));
+        }
+    }
+
+    /// Whether all links are gone after [`drain`](Self::drain) or [`close`](Self::close).
     pub fn is_drained(&self) -> bool {
-        self.draining && self.links.len() == 0
+        self.draining && self.links.connections.len() == 0
     }
 
-    /// While draining: says goodbye to a link that has everything.
-    #[inline(never)]
-    pub(super) fn leave_if_level(&mut self, now: Now, link: LinkId) {
-        let Some(side) = self.links.get(link) else {
-            return;
-        };
-        let written = side.base.link.written() == side.base.link.queued();
-        let level = side.round.iter().all(|reader| {
-            let reader = self.readers.get(reader);
-            reader.is_none_or(|reader| !reader.has_something())
-        });
-        if side.is_live() && written && level && side.ones.is_empty() && side.unanswered == 0 {
-            let detail = side.base.farewell();
-            self.end_link(now, link, CloseReason::Draining, detail);
-        }
-    }
-
-    /// Ends every link at once with `goodbye { draining }` and refuses what comes after.
+    /// Closes every link at once with `goodbye { draining }`, and refuses new links.
     pub fn close(&mut self, now: Now) {
-        let now = self.at(now);
+        let now = self.advance_clock(now);
         self.draining = true;
-        let links: Vec<(LinkId, Option<&str>)> = self
-            .links
-            .iter()
-            .map(|(link, side)| (link, side.base.farewell()))
-            .collect();
-        for (link, detail) in links {
-            self.end_link(now, link, CloseReason::Draining, detail);
+        for link in self.links.ids() {
+            self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
     }
 
-    /// The next thing to do.
+    /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
-        let Task { link, close } = self.actions.pop_front()?;
-        Some(match close {
-            None => Action::Ready(Ready::Link(link)),
-            Some(reason) => Action::Close { link, reason },
+        self.links.poll_action()
+    }
+
+    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    ///
+    /// Answers go first, then anycast publications, then the subscriptions in turn. One call
+    /// appends several events if `out` has spare capacity.
+    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        self.links.poll_transmit(link, out, |state, out| {
+            let realm_offset = |realm: &_| self.realms.offset(realm);
+            let on_read = |topic| {
+                if self.backpressure.is_active(topic) && !state.topics_read.contains(&topic) {
+                    state.topics_read.push(topic);
+                }
+            };
+            let writer = self.logs.writer(self.now, state.max_object, out);
+            writer.write(&mut state.turns, realm_offset, on_read)
         })
     }
 
-    /// When `handle_timeout` is due.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
+    /// Reports that the transport accepted `bytes`. This can release waiting publishers.
+    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
+        let now = self.advance_clock(now);
+        for topic in self.links.handle_written(now, link, bytes) {
+            self.release_answers(now, topic);
+        }
+        if self.draining {
+            self.close_if_flushed(now, link);
+        }
     }
 
-    /// Says once that there is something to send.
-    fn raise(&mut self, link: LinkId) {
-        if let Some(side) = self.links.get_mut(link)
-            && side
-                .base
-                .take_ready(!side.ones.is_empty() || !side.round.is_empty())
-        {
-            self.actions.push_back(Task::send(link));
+    /// When [`handle_timeout`](Self::handle_timeout) must be called next.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_timer().map(|(at, _)| at)
+    }
+
+    /// Handles due deadlines. On [`Turn::More`], the driver calls again.
+    pub fn handle_timeout(&mut self, now: Now) -> Turn {
+        let now = self.advance_clock(now);
+        let mut handled = 0;
+        while let Some((_, handler)) = self.next_timer().filter(|(at, _)| *at <= now.mono) {
+            if handled == TIMEOUTS_PER_CALL {
+                return Turn::More;
+            }
+            handler(self, now);
+            handled += 1;
         }
+        Turn::Done
+    }
+
+    /// The earliest deadline and its handler. Equal deadlines are handled in the listed order.
+    fn next_timer(&self) -> Option<(Instant, TimeoutHandler)> {
+        let timers: [(_, TimeoutHandler); _] = [
+            (self.drain_deadline, Self::drain_timeout),
+            (self.links.poll_timeout(), Self::links_timeout),
+            (self.realms.poll_timeout(), Self::realms_timeout),
+            (self.logs.poll_timeout(), Self::logs_timeout),
+            (self.backpressure.poll_timeout(), Self::backpressure_timeout),
+            (self.sweep_deadline, Self::sweep),
+        ];
+        let set = timers
+            .into_iter()
+            .filter_map(|(at, handler)| Some((at?, handler)));
+        set.min_by_key(|(at, _)| *at)
+    }
+
+    fn drain_timeout(&mut self, now: Now) {
+        self.drain_deadline = None;
+        self.close(now);
+    }
+
+    fn links_timeout(&mut self, now: Now) {
+        if let Some((link, error)) = self.links.handle_timeout(now) {
+            self.end_link(now, link, Ending::Error(error));
+        }
+    }
+
+    fn realms_timeout(&mut self, now: Now) {
+        let unwanted = self.realms.handle_timeout(now.mono);
+        self.close_logs(unwanted);
+    }
+
+    fn logs_timeout(&mut self, now: Now) {
+        if let Some((link, cursor)) = self.logs.handle_timeout(now.mono) {
+            self.links.wake(link, cursor);
+        }
+    }
+
+    fn backpressure_timeout(&mut self, now: Now) {
+        if let Some(topic) = self.backpressure.handle_timeout(now.mono) {
+            self.release_answers(now, topic);
+        }
+    }
+
+    fn sweep(&mut self, now: Now) {
+        self.logs.expire(now.wall);
+        self.duplicates.sweep(now);
+        self.verifier.sweep();
+        self.sweep_deadline = None;
+        if self.logs.bytes() > 0 || !self.duplicates.is_empty() || !self.verifier.is_empty() {
+            self.schedule_sweep(now);
+        }
+    }
+
+    fn schedule_sweep(&mut self, now: Now) {
+        let at = now.mono.saturating_add(SWEEP_INTERVAL);
+        self.sweep_deadline.get_or_insert(at);
     }
 }

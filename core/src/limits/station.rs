@@ -107,7 +107,7 @@ impl StationLimits {
             (waiting, 128),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
             (1, self.read_bytes),
-            (self.links, 64),
+            (self.links, 128),
             // Cached batches of frames.
             (4, 20 * 1024),
             // Lingering filters.

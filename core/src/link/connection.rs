@@ -19,9 +19,9 @@ use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
 use crate::error::LinkError;
-use crate::link::{Answered, Link, Peer, Probes, Step};
+use crate::link::{HandshakeStep, Link, Peer, ProbeAnswer, ProbeCounts};
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{Frame, Goodbye, Split, next_frame};
+use crate::wire::{Frame, FrameSplit, Goodbye, next_frame};
 
 /// The largest capacity that an empty priority queue retains, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;
@@ -145,12 +145,12 @@ impl<T> Connection<T> {
         }
         let buffered = input.len();
         match next_frame(input, self.link.frame_cap())? {
-            Split::Frame { body, taken } => {
+            FrameSplit::Frame { body, taken } => {
                 self.transit.frame_received(now);
                 self.link.handle_partial(now.mono, false);
                 Ok(NextFrame::Frame { body, taken })
             }
-            Split::More(missing) => {
+            FrameSplit::More(missing) => {
                 self.link.handle_partial(now.mono, buffered > 0);
                 let whole = buffered + missing;
                 Ok(NextFrame::More { whole })
@@ -169,7 +169,7 @@ impl<T> Connection<T> {
         admit: impl FnOnce(&Peer) -> Result<(), HandshakeRefusal>,
     ) -> Result<bool, LinkError> {
         let result = match self.link.handle_frame(now, body, signer) {
-            Ok(Step::Verified(peer)) => match admit(&peer) {
+            Ok(HandshakeStep::Verified(peer)) => match admit(&peer) {
                 Ok(()) => self.link.admit(signer),
                 Err(refusal) => Err(self.link.refuse(refusal)),
             },
@@ -292,7 +292,9 @@ impl<T> Connection<T> {
         };
         (
             code,
-            self.link.error().map_or(reason.text(), LinkError::text),
+            self.link
+                .error()
+                .map_or_else(|| reason.text(), LinkError::text),
         )
     }
 

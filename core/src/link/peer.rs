@@ -1,52 +1,49 @@
-//! What each side of a link brings, and what it learns of the other.
-//!
-//! Decides: nothing. Leaves to others: the handshake. Believes: no clock. Bounded by: fixed sizes.
+//! The settings of a link and the identity of its peer.
 
 use crate::crypto::{Profile, PublicKey};
 use crate::wire::Role;
 use crate::{Duration, NodeId, WallMs};
 
-/// What ties a link to the channel under it.
+/// The channel binding, which ties a handshake to its transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Binding {
-    /// The transport's exporter value, where the transport proved no key.
+    /// The exporter value of a transport that has not authenticated the peer.
     Exporter([u8; 32]),
     /// A channel inside one machine or one process; both configurations must allow it.
     Local,
-    /// The exporter value of a transport in which the other side proved a node's key: the handshake has to be that node's.
+    /// A transport that has authenticated the peer. The handshake must prove the same identity.
     Proved {
         /// The transport's exporter value.
         exporter: [u8; 32],
-        /// Whose key was proved.
+        /// The authenticated identity.
         peer: NodeId,
     },
 }
 
-/// What one side brings to its links.
+/// The settings of one side of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinkSettings {
-    /// The one profile this side speaks.
+    /// The signature profile. Both sides must use the same one.
     pub profile: Profile,
-    /// This side's public key, the signer's.
+    /// The public key of this side's signer.
     pub key: [u8; 32],
-    /// What this side is when it dials.
+    /// The role that this side announces when it dials.
     pub role: Role,
-    /// Its capability bits, below 2^53; none exist in this version.
+    /// The capability bits to announce, below 2^53 (WIRE.md section 8).
     pub capabilities: u64,
-    /// The longest frame it reads, in bytes; brought into 512 ..= 0xFFFFFF.
+    /// The longest accepted frame in bytes, clamped to `512..=0xFFFFFF`.
     pub max_frame: u32,
-    /// The mesh a station belongs to; `None` for a lone one, which is its own.
+    /// The mesh of a station. With `None`, the station announces its own id.
     pub mesh: Option<[u8; 32]>,
     /// Whether [`Binding::Local`] is allowed.
     pub allow_local: bool,
-    /// How often the other side is probed, and how long its answer is waited for; brought into 1 s ..= 1 h.
+    /// The keepalive interval and the timeout of each probe, clamped to between 1 s and 1 h.
     pub probe_every: Duration,
 }
 
 impl LinkSettings {
-    /// Settings with everything but profile, key and role at its default: no capabilities, 1 MiB frames, no mesh, no local
-    /// links, a probe every 30 s.
+    /// Default settings: no capabilities, 1 MiB frames, no mesh, no local links, 30 s keepalive.
     pub const fn new(profile: Profile, key: [u8; 32], role: Role) -> Self {
         Self {
             profile,
@@ -61,34 +58,34 @@ impl LinkSettings {
     }
 }
 
-/// Who is at the other end.
+/// The other side of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its id.
+    /// The node id.
     pub id: NodeId,
-    /// Its key, decoded.
+    /// The decoded public key.
     pub key: PublicKey,
-    /// What it is: a dialler says so, an answerer is a station.
+    /// The role that a dialler announced. An answerer is always a station.
     pub role: Role,
-    /// Its capability bits.
+    /// The announced capability bits.
     pub capabilities: u64,
-    /// The longest frame it reads, in bytes.
+    /// The longest frame that the peer accepts, in bytes.
     pub max_frame: u32,
-    /// The mesh it belongs to, when it answered.
+    /// The mesh of an answerer. `None` for a dialler.
     pub mesh: Option<[u8; 32]>,
-    /// Its clock when it answered. Only a clock that was never set may follow it.
+    /// The wall clock of an answerer. Use it only to initialise a clock that was never set.
     pub wall: Option<WallMs>,
 }
 
-/// What a handshake frame brought.
+/// The result of one handshake frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Step {
-    /// The handshake goes on.
+pub enum HandshakeStep {
+    /// The handshake needs more frames.
     Continue,
-    /// The link is up (dialling side).
+    /// The link is established. Only the dialling side sees this step.
     Established(Peer),
-    /// The dialler has proved who it is (answering side): now [`Link::admit`](super::Link::admit) or
-    /// [`Link::refuse`](super::Link::refuse).
+    /// The dialler has proved its identity. Call [`Link::admit`](super::Link::admit) or
+    /// [`Link::refuse`](super::Link::refuse) next.
     Verified(Peer),
 }

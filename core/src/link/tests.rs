@@ -1,11 +1,11 @@
-mod live;
+mod keepalive;
 
 use std::vec::Vec;
 
 use super::*;
 use crate::code::CloseReason;
 use crate::crypto::{Profile, SecretKey, SignError};
-use crate::wire::{Split, next_frame};
+use crate::wire::{FrameSplit, next_frame};
 
 const BINDING: Binding = Binding::Exporter([7; 32]);
 const NOW: Now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
@@ -31,7 +31,7 @@ fn answerer() -> Link {
     Link::accept(NOW.mono, settings, BINDING, [0xa5; 32]).unwrap()
 }
 
-/// The body of the next frame out.
+/// The body of the next outgoing frame.
 fn sent(link: &mut Link) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     if !link.poll_transmit(&mut out) {
@@ -39,12 +39,12 @@ fn sent(link: &mut Link) -> Option<Vec<u8>> {
     }
     link.handle_written(NOW, out.len());
     match next_frame(&out, HANDSHAKE_CAP) {
-        Ok(Split::Frame { body, taken }) if taken == out.len() => Some(body.to_vec()),
+        Ok(FrameSplit::Frame { body, taken }) if taken == out.len() => Some(body.to_vec()),
         other => panic!("{other:?}"),
     }
 }
 
-/// One handshake, each body passed through `meddle` with the number of its frame.
+/// Runs a handshake. `meddle` receives the number and the body of each frame.
 fn talk(
     dialler: &mut Link,
     answerer: &mut Link,
@@ -60,13 +60,13 @@ fn talk(
     let challenge = carry(1, answerer);
     dialler.handle_frame(NOW, &challenge, &key(1))?;
     let connect = carry(2, dialler);
-    let Step::Verified(seen) = answerer.handle_frame(NOW, &connect, &key(2))? else {
+    let HandshakeStep::Verified(seen) = answerer.handle_frame(NOW, &connect, &key(2))? else {
         panic!("a connect either verifies or fails");
     };
     answerer.admit(&key(2))?;
     let hello = carry(3, answerer);
     match dialler.handle_frame(NOW, &hello, &key(1))? {
-        Step::Established(station) => Ok((seen, station)),
+        HandshakeStep::Established(station) => Ok((seen, station)),
         other => panic!("{other:?}"),
     }
 }
@@ -101,7 +101,7 @@ fn each_tampered_byte_of_every_frame_ends_the_handshake() {
     .unwrap();
     for (tampered, length) in lengths.into_iter().enumerate() {
         for at in 0..length {
-            // One of a byte's bits each, so that every byte is changed and the run stays short.
+            // Flipping one bit per byte covers every byte and keeps the test short.
             let mask = 1 << (at % 8);
             let result = talk(&mut dialler(), &mut answerer(), |number, body| {
                 if number == tampered {
@@ -133,7 +133,7 @@ fn each_frame_cut_or_lengthened_ends_the_handshake() {
 }
 
 #[test]
-fn who_proved_one_key_in_the_transport_and_another_here_is_refused_on_either_side() {
+fn a_key_that_differs_from_the_transport_key_is_refused() {
     let proved = |part| Binding::Proved {
         exporter: [7; 32],
         peer: key(part).node_id(),
@@ -149,7 +149,7 @@ fn who_proved_one_key_in_the_transport_and_another_here_is_refused_on_either_sid
     let talked = |d: u8, a: u8| talk(&mut dialling(d), &mut answering(a), |_, _| {});
     assert!(talked(2, 1).is_ok());
     assert_eq!(talked(3, 1).err(), Some(LinkError::KeyMismatch));
-    // The dialler is told no more than that it is not accepted, and nothing was verified for it.
+    // The station verifies no proof, and the dialler learns only `not_accepted`.
     let (mut d, mut a) = (dialling(2), answering(3));
     let refused = talk(&mut d, &mut a, |_, _| {}).unwrap_err();
     assert_eq!(refused, LinkError::KeyMismatch);
@@ -185,7 +185,7 @@ fn a_link_to_oneself_is_refused() {
 }
 
 #[test]
-fn two_bindings_make_no_link() {
+fn different_bindings_fail_the_handshake() {
     let settings = settings(&key(1), Role::Node);
     let other = Binding::Exporter([8; 32]);
     let mut d = Link::dial(NOW.mono, settings, None, other, [1; 32]).unwrap();
@@ -272,7 +272,7 @@ fn a_handshake_ends_after_thirty_seconds_on_either_side() {
             CloseReason::HandshakeTimeout
         );
     }
-    // A frame that comes with the deadline comes too late.
+    // A frame that arrives exactly at the deadline is too late.
     let (mut d, mut a) = (dialler(), answerer());
     let opener = sent(&mut d).unwrap();
     let late = Now::new(Instant::from_millis(30_000), NOW.wall);
@@ -282,7 +282,7 @@ fn a_handshake_ends_after_thirty_seconds_on_either_side() {
 }
 
 #[test]
-fn a_frame_not_whole_in_thirty_seconds_ends_the_link_pause_aside() {
+fn a_frame_times_out_after_thirty_seconds_of_reading() {
     let (mut d, mut a) = (dialler(), answerer());
     talk(&mut d, &mut a, |_, _| {}).unwrap();
     let at = Instant::from_millis;
@@ -332,7 +332,7 @@ fn a_frame_out_of_place_is_unexpected() {
 }
 
 #[test]
-fn no_common_version_is_told_as_such() {
+fn a_version_mismatch_is_reported() {
     let mut a = answerer();
     let mut body = Vec::new();
     Frame::Opener(Opener { first: 2, last: 3 }).encode(&mut body);
@@ -351,7 +351,7 @@ fn no_common_version_is_told_as_such() {
     Frame::Opener(Opener { first: 1, last: 9 }).encode(&mut body);
     assert_eq!(
         answerer().handle_frame(NOW, &body, &key(2)),
-        Ok(Step::Continue)
+        Ok(HandshakeStep::Continue)
     );
 }
 
@@ -376,7 +376,7 @@ fn a_refusal_reaches_the_dialler_and_the_error_is_repeated() {
         d.handle_frame(NOW, &challenge, &key(1)).unwrap();
         let connect = sent(&mut d).unwrap();
         let step = a.handle_frame(NOW, &connect, &key(2)).unwrap();
-        assert!(matches!(step, Step::Verified(_)));
+        assert!(matches!(step, HandshakeStep::Verified(_)));
         assert_eq!(a.refuse(*refusal), LinkError::Refused(*refusal));
         assert_eq!(a.admit(&key(2)), Err(LinkError::Refused(*refusal)));
         let told = sent(&mut a).unwrap();
@@ -391,7 +391,7 @@ fn a_refusal_reaches_the_dialler_and_the_error_is_repeated() {
 }
 
 #[test]
-fn nobody_is_admitted_who_did_not_prove_himself() {
+fn an_unverified_peer_cannot_be_admitted() {
     let mut a = answerer();
     assert_eq!(a.admit(&key(2)), Err(LinkError::UnexpectedFrame));
     assert_eq!(a.error(), None, "a command that is refused changes nothing");
@@ -443,12 +443,12 @@ fn draining_late_changes_no_byte() {
     let connect = sent(&mut d).unwrap();
     assert!(matches!(
         a.handle_frame(NOW, &connect, &key(2)),
-        Ok(Step::Verified(_))
+        Ok(HandshakeStep::Verified(_))
     ));
 }
 
 #[test]
-fn any_bytes_are_judged_without_a_panic() {
+fn arbitrary_bytes_cause_no_panic() {
     let mut rng = crate::Seed::new([3; 32]).fork("link");
     let good = sent(&mut dialler()).unwrap();
     for _ in 0..2000 {

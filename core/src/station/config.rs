@@ -1,7 +1,4 @@
-//! What a [`crate::Station`] is made with.
-//!
-//! Decides: which settings go together. Leaves to others: everything at run time. Believes: no
-//! clock. Bounded by: [`StationLimits`].
+//! The configuration of a [`crate::Station`] and its validation.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -15,7 +12,7 @@ use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME};
 use crate::{NodeId, RealmId};
 
-/// Settings of a station. Every setter's default is the safe one.
+/// A builder for the settings of a station. The defaults are safe.
 #[derive(Debug)]
 pub struct StationConfig {
     pub(crate) signer: SignerBox,
@@ -28,7 +25,7 @@ pub struct StationConfig {
 }
 
 impl StationConfig {
-    /// A station whose identity is `signer`'s key.
+    /// Configures a station whose identity is the key of `signer`.
     pub fn new(signer: impl Signer + 'static) -> Self {
         Self {
             signer: SignerBox(Box::new(signer)),
@@ -41,54 +38,54 @@ impl StationConfig {
         }
     }
 
-    /// Whether links over a transport without channel binding are taken (loopback). Default: no.
+    /// Whether to accept transports without channel binding, such as loopback TCP. Default `false`.
     #[must_use]
     pub fn allow_local(mut self, allow: bool) -> Self {
         self.allow_local = allow;
         self
     }
 
-    /// The longest frame this side reads after the handshake, in bytes. Default 1 MiB, 512 to
-    /// 16,777,215.
+    /// The longest frame accepted after the handshake: 512 to 16,777,215 bytes. Default 1 MiB.
     #[must_use]
     pub fn max_frame(mut self, bytes: u32) -> Self {
         self.max_frame = bytes;
         self
     }
 
-    /// A realm with a place of its own, whoever else subscribes.
+    /// Pins a realm. A pinned realm is always open and does not count against `subscribed_realms`.
     #[must_use]
     pub fn pin(mut self, realm: RealmId) -> Self {
         self.pinned.push(realm);
         self
     }
 
-    /// A node that may publish what others signed.
+    /// Allows a node to submit publications that other nodes have signed.
     #[must_use]
     pub fn gateway(mut self, node: NodeId) -> Self {
         self.gateways.push(node);
         self
     }
 
-    /// How often the other side of each link is asked whether it is there, and how long its answer is waited for; two that are missed end
-    /// the link. Default 30 s, 1 s to 1 h.
+    /// The keepalive interval, which is also the timeout of each probe: 1 s to 1 h. Default 30 s.
+    ///
+    /// Two missed probes in a row end a link.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;
         self
     }
 
-    /// The bounds.
+    /// Sets the limits.
     #[must_use]
     pub fn limits(mut self, limits: StationLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Checks the settings against each other.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first setting that contradicts another or itself.
+    /// Names the first setting that is out of range or conflicts with another.
     pub fn build(self) -> Result<ValidStationConfig, ConfigError> {
         let refuse = |setting, must| Err(ConfigError { setting, must });
         let limits = &self.limits;
@@ -144,12 +141,12 @@ impl StationConfig {
     }
 }
 
-/// Settings that go together.
+/// A validated [`StationConfig`].
 #[derive(Debug)]
 pub struct ValidStationConfig(pub(crate) StationConfig);
 
 impl ValidStationConfig {
-    /// The bounds.
+    /// The configured limits.
     pub const fn limits(&self) -> &StationLimits {
         &self.0.limits
     }

@@ -1,354 +1,221 @@
-//! A publication on its way through a station.
-//!
-//! Decides: whether it is admitted, and when its publisher is answered. Leaves to others: reading it (topics). Believes: the wall for its
-//! life. Bounded by: `StationLimits::{publish_window, publication_bytes, dedup_entries, ring_bytes}`; each is a refusal or a counted loss.
+//! The path of a publication through a station: check, verify, route and answer.
 
-use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-use sha2::{Digest, Sha256};
-
-use super::timers::Timer;
-use super::topics::{self, Entry};
-use super::{Station, TopicId};
-use crate::LinkId;
-use crate::code::{ObjectFault, OutcomeCode, PublishRefusal};
-use crate::collections::interner;
+use super::Station;
+use super::backpressure::Answer;
+use super::types::{Rejection, TopicId};
+use crate::code::{ObjectFault, PublishRefusal};
 use crate::error::{Refusal, Refused};
-use crate::inbound::dedup::NewEntry;
 use crate::request::Publish;
 use crate::time::Now;
-use crate::topic;
-use crate::wire::{self, Body, Draft, Frame, PayloadError, Publication, Published, Route};
+use crate::wire::{self, Body, Draft, PayloadError, Publication, Route};
+use crate::{LinkId, NodeId, topic};
 
-/// Remembered publications looked at for one that may be given up.
-const MAKE_ROOM: usize = 4096;
+/// The most empty logs that are closed at once.
+const MAX_CLOSED_LOGS: usize = 64;
+/// The most lingering interests that are ended to make room for one topic.
+const MAX_LINGER_CUTS: usize = 16;
 
-/// One publisher on one topic in one epoch.
-fn numbering(publication: &Publication<'_>) -> [u8; 16] {
-    let digest = Sha256::new()
-        .chain_update(publication.publisher.as_bytes())
-        .chain_update(publication.realm.as_bytes())
-        .chain_update(publication.epoch.unwrap_or(0).to_be_bytes())
-        .chain_update([u8::from(publication.one)])
-        .chain_update(publication.topic.as_bytes())
-        .finalize();
-    let mut key = [0; 16];
-    key.copy_from_slice(&digest[..16]);
-    key
-}
+type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
-/// The numbers a publisher was last admitted under without a hole. A hole begins another run: what was before it is remembered to its end.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Run {
-    first: u64,
-    last: u64,
-}
-
-impl Run {
-    fn holds(&self, seq: u64) -> bool {
-        (self.first..=self.last).contains(&seq)
-    }
-
-    fn admit(&mut self, seq: u64) {
-        if self.last != 0 && seq == self.last + 1 {
-            self.last = seq;
-        } else if self.first != 0 && seq + 1 == self.first {
-            self.first = seq;
-        } else if seq > self.last {
-            (self.first, self.last) = (seq, seq);
-        }
-    }
-}
-
-/// What became of a publication here.
-enum Admission {
-    /// It went into a ring.
-    Admitted(TopicId),
-    /// It was here before, or nobody wants it.
-    Passed { subscribers: u64 },
+/// The result of admitting a publication.
+struct Admitted {
+    subscribers: u64,
+    /// The log to which the publication was appended.
+    topic: Option<TopicId>,
 }
 
 impl Station {
-    /// Answers a `publish`.
-    pub(super) fn handle_publish(&mut self, now: Now, link: LinkId, frame: &wire::Publish<'_>) {
-        let id = frame.id;
-        let window = self.config.limits.publish_window;
-        let Some(side) = self.links.get_mut(link) else {
-            return;
-        };
-        if side.unanswered >= window {
-            return self.refuse(link, id, PublishRefusal::WindowFull, Some(window as u64));
-        }
-        side.unanswered += 1;
-        let publisher = side.base.peer().map(|peer| peer.id);
-        let outcome = self.judge_publish(now, publisher, frame);
-        match outcome {
-            Ok(Admission::Admitted(topic)) => {
-                let Some(found) = self.topics.get_mut(topic) else {
-                    return;
-                };
-                let subscribers = found.readers() as u64;
-                if found.pace(now.mono, link, id, subscribers) {
-                    self.published(link, id, subscribers);
-                } else if let Some(at) = found.release_at() {
-                    self.timers.insert((at, Timer::Release(topic)));
-                }
-            }
-            Ok(Admission::Passed { subscribers }) => self.published(link, id, subscribers),
-            Err((reason, limit)) => {
-                if let Some(side) = self.links.get_mut(link) {
-                    side.unanswered -= 1;
-                }
-                self.refuse(link, id, reason, limit);
-            }
-        }
-    }
-
-    fn refuse(&mut self, link: LinkId, id: u64, reason: PublishRefusal, limit: Option<u64>) {
-        self.counts.publications_refused += 1;
-        let outcome = OutcomeCode::Refused;
-        self.answer(
-            link,
-            &Frame::Published(Published {
-                id,
-                outcome,
-                subscribers: 0,
-                reason: Some(reason),
-                limit,
-            }),
-        );
-    }
-
-    fn published(&mut self, link: LinkId, id: u64, subscribers: u64) {
-        let outcome = match subscribers {
-            0 => OutcomeCode::NoSubscriber,
-            _ => OutcomeCode::Routed,
-        };
-        if let Some(side) = self.links.get_mut(link) {
-            side.unanswered = side.unanswered.saturating_sub(1);
-        }
-        self.answer(
-            link,
-            &Frame::Published(Published {
-                id,
-                outcome,
-                subscribers,
-                reason: None,
-                limit: None,
-            }),
-        );
-    }
-
-    fn judge_publish(
+    pub(super) fn handle_publish(
         &mut self,
         now: Now,
-        from: Option<crate::NodeId>,
+        link: LinkId,
+        sender: NodeId,
         frame: &wire::Publish<'_>,
-    ) -> Result<Admission, (PublishRefusal, Option<u64>)> {
-        let plain = |reason| (reason, None);
+    ) {
+        let id = frame.id;
+        let checked = self.check_publish(link, sender, frame);
+        self.links.begin_publish(link);
+        match checked.and_then(|publication| self.admit(now, &publication)) {
+            Ok(Admitted { subscribers, topic }) => {
+                let answer = Answer {
+                    link,
+                    id,
+                    subscribers,
+                };
+                let delayed = topic.is_some_and(|topic| {
+                    let congested = self.logs.is_congested(topic);
+                    self.backpressure.delay(now.mono, topic, answer, congested)
+                });
+                if !delayed {
+                    self.send_answers([answer]);
+                }
+            }
+            Err(rejection) => {
+                self.counts.publications_refused += 1;
+                self.links.answer_publish(link, id, Err(rejection));
+            }
+        }
+    }
+
+    /// Runs the checks that need no signature verification.
+    fn check_publish<'a>(
+        &mut self,
+        link: LinkId,
+        sender: NodeId,
+        frame: &wire::Publish<'a>,
+    ) -> Checked<Publication<'a>> {
+        self.links.check_window(link)?;
         if self.draining {
-            return Err(plain(PublishRefusal::Draining));
+            return Err(PublishRefusal::Draining.into());
         }
         let limit = self.config.limits.publication_bytes;
         if frame.publication.len() > limit {
-            return Err((PublishRefusal::TooLarge, Some(limit as u64)));
+            return Err(Rejection::at_limit(PublishRefusal::TooLarge, limit));
         }
-        let publication = Publication::parse(frame.publication, self.profile())
-            .map_err(|fault| self.fault(fault))?;
-        let from_gateway = from.is_some_and(|from| self.config.gateways.contains(&from));
-        if from != Some(publication.publisher) && !from_gateway {
-            return Err(plain(PublishRefusal::NotThePublisher));
+        let publication = Publication::parse(frame.publication, self.config.signer.0.profile())
+            .map_err(|fault| self.count_fault(fault))?;
+        if sender != publication.publisher && !self.config.gateways.contains(&sender) {
+            return Err(PublishRefusal::NotThePublisher.into());
         }
         if (frame.route == Route::One) != publication.one {
-            return Err(plain(PublishRefusal::RouteMismatch));
+            return Err(PublishRefusal::RouteMismatch.into());
         }
-        self.admit(now, &publication)
+        Ok(publication)
     }
 
-    fn fault(&mut self, fault: ObjectFault) -> (PublishRefusal, Option<u64>) {
+    fn count_fault(&mut self, fault: ObjectFault) -> PublishRefusal {
         self.faults.add(fault);
-        let reason = PublishRefusal::from_text(fault.text()).unwrap_or(PublishRefusal::Malformed);
-        (reason, None)
+        PublishRefusal::from_text(fault.text()).unwrap_or(PublishRefusal::Malformed)
     }
 
-    /// Verifies once, remembers, and puts it where its readers are.
-    fn admit(
-        &mut self,
-        now: Now,
-        publication: &Publication<'_>,
-    ) -> Result<Admission, (PublishRefusal, Option<u64>)> {
-        let seen = self
-            .dedup
-            .signature_key(publication.publisher.as_bytes(), publication.signature);
-        if self.dedup.check_signature(seen).is_some() {
-            return Ok(self.copy(publication));
-        }
-        let hash = publication.hash();
-        if self.dedup.check(&hash).is_some() {
-            return Ok(self.copy(publication));
-        }
-        self.publishers
-            .verify(publication)
-            .map_err(|fault| self.fault(fault))?;
-        publication
-            .freshness(now.wall)
-            .map_err(|(fault, _)| self.fault(fault))?;
-        // Without an epoch a restart is not seen here, so nothing of such a numbering is forgotten early.
-        let tag = match publication.epoch {
-            None => interner::NONE,
-            Some(_) => {
-                let until = publication.expires_at();
-                self.runs.tag(now, numbering(publication), until)
-            }
+    /// Verifies a publication, remembers it and routes it to its subscribers.
+    fn admit(&mut self, now: Now, publication: &Publication<'_>) -> Checked<Admitted> {
+        let lookup = self.duplicates.check(now, publication, || {
+            self.verifier.verify(publication)?;
+            publication.freshness(now.wall).map_err(|(fault, _)| fault)
+        });
+        let existing = self.realms.topic(&publication.realm, publication.topic);
+        let Some(fingerprint) = lookup.map_err(|fault| self.count_fault(fault))? else {
+            self.faults.add(ObjectFault::Duplicate);
+            let subscribers = existing.map_or(0, |topic| self.logs.subscribers(topic));
+            return Ok(Admitted {
+                subscribers,
+                topic: None,
+            });
         };
-        let seq = publication.seq;
-        if self.runs.may_be_copy(tag, seq)
-            && self.runs.kept_mut(tag).is_some_and(|run| run.holds(seq))
+        if self
+            .duplicates
+            .insert(now, publication, &fingerprint)
+            .is_err()
         {
-            return Ok(self.copy(publication));
+            self.counts.dedup_full += 1;
+            let limit = self.config.limits.dedup_entries;
+            return Err(Rejection::at_limit(PublishRefusal::DedupFull, limit));
         }
-        let entry = NewEntry {
-            id: &hash,
-            signature: seen,
-            until: publication.expires_at(),
-            tag,
-            seq,
-        };
-        if let Err(full) = self.dedup.commit(now, entry) {
-            let runs = &mut self.runs;
-            self.dedup
-                .make_room(now, full, seen, MAKE_ROOM, |tag, seq| {
-                    runs.give_up(tag, seq, |_, run| run.holds(seq))
-                });
-            if self.dedup.commit(now, entry).is_err() {
-                self.counts.dedup_full += 1;
-                let limit = self.config.limits.dedup_entries as u64;
-                return Err((PublishRefusal::DedupFull, Some(limit)));
-            }
-        }
-        if let Some(run) = self.runs.kept_mut(tag) {
-            run.admit(seq);
-        }
-        self.arm_sweep(now);
+        self.schedule_sweep(now);
         self.counts.admitted += 1;
         if publication.one {
-            let subscribers = u64::from(self.send_to_one(publication));
-            return Ok(Admission::Passed { subscribers });
+            let sent = self.send_anycast(publication);
+            self.counts.anycasts_unrouted += u64::from(!sent);
+            return Ok(Admitted {
+                subscribers: sent.into(),
+                topic: None,
+            });
         }
-        let Some(topic) = self.topic_for(now, publication.realm, publication.topic) else {
-            return Ok(Admission::Passed { subscribers: 0 });
-        };
-        self.put(now, topic, publication);
-        Ok(Admission::Admitted(topic))
+        let topic = existing.or_else(|| self.open_log(now, publication));
+        if let Some(topic) = topic {
+            let offset = self.realms.next_offset(&publication.realm);
+            let wake = |link, cursor| self.links.wake(link, cursor);
+            self.logs.append(now, topic, offset, publication, wake);
+        }
+        let subscribers = topic.map_or(0, |topic| self.logs.subscribers(topic));
+        Ok(Admitted { subscribers, topic })
     }
 
-    /// Anycast: one reader of the realm in turn, whose link has room. Answers whether there was one; else it is a dead letter, counted.
-    fn send_to_one(&mut self, publication: &Publication<'_>) -> bool {
+    /// Queues an anycast publication for the next subscriber that has room.
+    fn send_anycast(&mut self, publication: &Publication<'_>) -> bool {
         let length = publication.bytes.len();
-        let room = self.ones_bytes.saturating_add(length) <= self.config.limits.ones_bytes();
-        let realm = self.realms.get_mut(&publication.realm);
-        let Some(realm) = realm.filter(|_| room) else {
-            self.counts.dead_letters += 1;
+        if !self.links.has_anycast_budget(length) {
             return false;
-        };
-        let holders = realm.holders_of(publication.topic);
-        realm.turn = realm.turn.wrapping_add(1);
-        for step in 0..holders.len() {
-            let Some(reader) = self
-                .readers
-                .get(holders[(realm.turn + step) % holders.len()])
-            else {
-                continue;
-            };
-            let Some(side) = self.links.get_mut(reader.link) else {
-                continue;
-            };
-            if length <= side.longest
-                && side.is_live()
-                && side.ones.len() < self.config.limits.ones_per_link
+        }
+        let candidates = self
+            .realms
+            .anycast_candidates(&publication.realm, publication.topic);
+        let mut addresses = candidates.iter().filter_map(|id| self.logs.address(*id));
+        let chosen = addresses.find(|(link, _)| self.links.accepts_anycast(*link, length));
+        if let Some((link, id)) = chosen {
+            self.links.queue_anycast(link, id, publication.bytes);
+        }
+        chosen.is_some()
+    }
+
+    /// Opens a log for a wanted topic, if there is room.
+    fn open_log(&mut self, now: Now, publication: &Publication<'_>) -> Option<TopicId> {
+        let (realm, name) = (&publication.realm, publication.topic);
+        let subscribers = self.realms.subscribers(realm, name)?;
+        if !self.make_room_for_log(!subscribers.is_empty()) {
+            self.counts.topics_refused += 1;
+            return None;
+        }
+        let topic = self.logs.open(now, publication, &subscribers);
+        self.realms.add_topic(realm, name, topic);
+        Some(topic)
+    }
+
+    /// Closes empty logs. For a topic with subscribers, lingering interests give way too.
+    fn make_room_for_log(&mut self, subscribed: bool) -> bool {
+        let limit = self.config.limits.topics;
+        if self.logs.len() >= limit {
+            self.close_logs(self.logs.empty_logs(MAX_CLOSED_LOGS));
+        }
+        for _ in 0..MAX_LINGER_CUTS {
+            if subscribed
+                && self.logs.len() >= limit
+                && let Some(unwanted) = self.realms.cut_linger()
             {
-                let link = reader.link;
-                self.ones_bytes += length;
-                side.ones
-                    .push_back((reader.id, Bytes::copy_from_slice(publication.bytes)));
-                self.raise(link);
-                return true;
+                self.close_logs(unwanted);
             }
         }
-        self.counts.dead_letters += 1;
-        false
+        self.logs.len() < limit
     }
 
-    fn copy(&mut self, publication: &Publication<'_>) -> Admission {
-        self.faults.add(ObjectFault::Duplicate);
-        let topic = self
-            .realms
-            .get(&publication.realm)
-            .and_then(|realm| realm.topics.get(publication.topic));
-        let readers = topic
-            .and_then(|topic| self.topics.get(*topic))
-            .map_or(0, topics::Topic::readers);
-        Admission::Passed {
-            subscribers: readers as u64,
+    pub(super) fn close_logs(&mut self, topics: impl IntoIterator<Item = TopicId>) {
+        for topic in topics {
+            if let Some(log) = self.logs.close(topic) {
+                self.realms
+                    .remove_topic(&log.realm, &log.name, log.last_offset);
+            }
+            let answers = self.backpressure.remove_topic(topic);
+            self.send_answers(answers);
         }
     }
 
-    fn put(&mut self, now: Now, id: TopicId, publication: &Publication<'_>) {
-        let Some(realm) = self.realms.get_mut(&publication.realm) else {
-            return;
-        };
-        realm.offset += 1;
-        let offset = realm.offset;
-        let expires_at = publication.expires_at();
-        let entry = Entry::new(publication.bytes, offset, now, expires_at);
-        let at = self.topics.change(id, |topic| {
-            topic.expire(now.wall);
-            topic.admit(entry)
-        });
-        if let Some(at) = at {
-            self.wake(id, at, offset);
-        }
-        self.topics.shrink(self.config.limits.ring_bytes);
-        let near = self
-            .topics
-            .get_mut(id)
-            .and_then(|topic| topic.warn(now.mono));
-        if let Some(lag) = near {
-            self.warn(now, id, lag);
+    /// Sends the delayed answers of a topic that need not wait any longer.
+    pub(super) fn release_answers(&mut self, now: Now, topic: TopicId) {
+        if self.backpressure.is_active(topic) {
+            let congested = self.logs.is_congested(topic);
+            let answers = self.backpressure.release(now.mono, topic, congested);
+            self.send_answers(answers);
         }
     }
 
-    /// Answers the publishers whose readers came near enough, or that waited in full.
-    pub(super) fn release(&mut self, now: Now, id: TopicId) {
-        let Some(topic) = self.topics.get_mut(id) else {
-            return;
-        };
-        let mut due = Vec::new();
-        let armed = topic.release_at();
-        while let Some(held) = topic.release(now.mono) {
-            due.push(held);
-        }
-        let next = topic.release_at();
-        if armed != next {
-            self.disarm(armed, Timer::Release(id));
-        }
-        if let Some(at) = next {
-            self.timers.insert((at, Timer::Release(id)));
-        }
-        for held in due {
-            self.published(held.link, held.id, held.subscribers);
+    fn send_answers(&mut self, answers: impl IntoIterator<Item = Answer>) {
+        for answer in answers {
+            self.links
+                .answer_publish(answer.link, answer.id, Ok(answer.subscribers));
         }
     }
 
-    /// Publishes a fact of the station's own, under its identity, to every reader: `one` and `by` are a node's. Answers how many
-    /// subscriptions it reached here.
+    /// Publishes under the station's own identity, and returns the number of subscriptions reached.
+    ///
+    /// The options `one` and `by` apply only to clients and are ignored.
     ///
     /// # Errors
-    /// What [`crate::Client::publish`] refuses too; nothing was changed, no number was used.
+    /// As for [`crate::Client::publish`]. A refused call uses no sequence number.
     pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
-        let now = self.at(now);
+        let now = self.advance_clock(now);
         self.publish_own(now, &request)
             .map_err(|reason| Refused { reason, request })
     }
@@ -357,86 +224,39 @@ impl Station {
         if self.draining {
             return Err(Refusal::Closed);
         }
-        topic::check_topic(&request.topic).map_err(Refusal::BadTopic)?;
+        let (realm, topic) = (request.realm, &*request.topic);
+        topic::check_topic(topic).map_err(Refusal::BadTopic)?;
         wire::check_payload(&request.payload)
             .map_err(|fault| Refusal::BadPayload(PayloadError::Cbor(fault)))?;
         let ttl_ms = request.ttl_ms()?;
         if now.wall.as_millis() == 0 {
             return Err(Refusal::UnsetClock);
         }
-        let fresh = (now.wall.as_millis().saturating_mul(1000)).max(self.own_epoch + 1);
-        let key = (request.realm, request.topic.to_owned());
-        let (epoch, seq) = self
-            .own
-            .get(&key)
-            .map_or((fresh, 1), |(epoch, last)| (*epoch, last + 1));
-        let mut object = Vec::new();
-        Draft {
-            realm: request.realm,
-            topic: &request.topic,
+        let number = self.sequences.next(now.wall, realm, topic, false);
+        let draft = Draft {
+            realm,
+            topic,
             publisher: self.id,
-            epoch: Some(epoch),
-            seq,
+            epoch: Some(number.epoch),
+            seq: number.seq,
             published_at: now.wall,
             ttl_ms,
             one: false,
             body: Body::Payload(&request.payload),
+        };
+        let signer = &*self.config.signer.0;
+        let limit = self.config.limits.publication_bytes as u32;
+        if draft.object_len(signer.profile()) > limit as usize {
+            return Err(Refusal::TooLarge { limit });
         }
-        .sign(&*self.config.signer.0, &mut object)
-        .map_err(|_| Refusal::Signer)?;
-        let limit = self.config.limits.publication_bytes;
-        if object.len() > limit {
-            return Err(Refusal::TooLarge {
-                limit: limit as u32,
-            });
-        }
-        if self.own.len() >= self.config.limits.topics && !self.own.contains_key(&key) {
-            return Err(Refusal::WouldBlock);
-        }
-        let parsed = Publication::parse(&object, self.profile()).ok();
+        let mut object = Vec::new();
+        draft
+            .sign(signer, &mut object)
+            .map_err(|_| Refusal::Signer)?;
+        let parsed = Publication::parse(&object, signer.profile()).ok();
         let admitted = parsed.and_then(|publication| self.admit(now, &publication).ok());
-        let admission = admitted.ok_or(Refusal::WouldBlock)?;
-        self.own.insert(key, (epoch, seq));
-        self.own_epoch = self.own_epoch.max(epoch);
-        Ok(match admission {
-            Admission::Admitted(topic) => {
-                let found = self.topics.get(topic);
-                found.map_or(0, |topic| topic.readers() as u64)
-            }
-            Admission::Passed { subscribers } => subscribers,
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_run_begins_anywhere_and_begins_again_behind_a_hole() {
-        let mut run = Run::default();
-        for seq in [50, 51, 52] {
-            run.admit(seq);
-        }
-        assert!(run.holds(50) && run.holds(52) && !run.holds(49) && !run.holds(53));
-        run.admit(49);
-        assert!(run.holds(49));
-        run.admit(60);
-        assert_eq!(
-            run,
-            Run {
-                first: 60,
-                last: 60
-            }
-        );
-        run.admit(55);
-        assert_eq!(
-            run,
-            Run {
-                first: 60,
-                last: 60
-            },
-            "a late one leaves the run as it is"
-        );
+        let admitted = admitted.ok_or(Refusal::WouldBlock)?;
+        self.sequences.commit(realm, topic, false, number);
+        Ok(admitted.subscribers)
     }
 }

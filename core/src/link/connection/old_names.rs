@@ -67,10 +67,10 @@ impl Connection {
     pub(crate) fn heard(&self) -> Option<Now> {
         self.transit.last_received()
     }
-    pub(crate) fn answered(&self) -> Option<Answered> {
+    pub(crate) fn answered(&self) -> Option<ProbeAnswer> {
         self.link.answered()
     }
-    pub(crate) fn probes(&self) -> Probes {
+    pub(crate) fn probes(&self) -> ProbeCounts {
         self.link.probes()
     }
     pub(crate) fn take_ready(&mut self, more: bool) -> bool {

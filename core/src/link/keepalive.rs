@@ -1,38 +1,37 @@
-//! Whether the other side still answers.
+//! Keepalive: probes the peer and detects when it stops answering.
 //!
-//! Decides: when it is probed, which answer counts, when it is given up. Leaves to others: writing and reading. Believes: the monotonic
-//! clock; the wall is told back. Bounded by: one probe at a time, two unanswered.
+//! One timer per link starts when a probe is written, and stops while this side is not reading.
+//! When it expires, the next probe is sent, and an unanswered probe counts as missed. Other frames
+//! do not count as answers, because a peer that still writes may have stopped reading.
 //!
-//! One clock per link. It starts when a probe's bytes were written, stands still while this side does not read, and when it is over the
-//! next probe goes out: with the answer here that is the period, without it a probe is missed. Nothing but the answer to the outstanding
-//! probe counts, whatever else is heard: a side that can still write may no longer read. What an answer proves counts from when its probe
-//! was due: who is told of a write is told late, and knows no more of it.
+//! Round trips are measured from when the probe was due, because drivers report writes late.
 
-use super::watch::Countdown;
+use super::stall::Countdown;
 use crate::{Duration, Instant, Now};
 
-/// How long a probe's answer is waited for, and until the next probe.
+/// The default keepalive interval, which is also the timeout of each probe.
 pub const PROBE_EVERY: Duration = Duration::from_secs(30);
-/// The shortest such time that may be configured.
+/// The shortest keepalive interval.
 pub const PROBE_EVERY_MIN: Duration = Duration::from_secs(1);
-/// The longest.
+/// The longest keepalive interval.
 pub const PROBE_EVERY_MAX: Duration = Duration::from_secs(3600);
-/// Probes in a row without an answer that end a link.
-const MISSES: u8 = 2;
-/// How long an answer is waited for after the clocks showed that this side slept.
-const AWAKE_PATIENCE: Duration = Duration::from_secs(5);
+/// The number of consecutive missed probes that ends a link.
+const MAX_MISSES: u8 = 2;
+/// The timeout of the urgent probe that follows a suspension.
+const URGENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The last probe that was answered. What is read of the link after `heard` was said after `asked`.
+/// The times of an answered probe. Data that arrives after `heard` was sent after `asked`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Answered {
-    /// When it was due, so that its bytes were written no earlier. The wall is as far back as mono says, which may have stood still since.
+pub struct ProbeAnswer {
+    /// When the probe was due. The wall time is derived from the monotonic clock, so it is too late
+    /// if that clock has stopped since.
     pub asked: Now,
-    /// When its answer was read.
+    /// When the answer arrived.
     pub heard: Now,
 }
 
-impl Answered {
-    /// How long the answer took, and the probe to be written.
+impl ProbeAnswer {
+    /// The round trip, including the time that the probe waited to be written.
     pub const fn round_trip(&self) -> Duration {
         self.heard.mono.saturating_since(self.asked.mono)
     }
@@ -40,12 +39,12 @@ impl Answered {
 
 /// Counts of one link's probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Probes {
-    /// Handed out.
+pub struct ProbeCounts {
+    /// Probes queued for sending.
     pub sent: u64,
-    /// Not answered in time.
+    /// Probes that were not answered in time.
     pub missed: u64,
-    /// Answers to no outstanding probe.
+    /// Answers that matched no outstanding probe.
     pub stray: u64,
 }
 
@@ -53,16 +52,17 @@ pub struct Probes {
 enum State {
     /// The link is not up.
     Off,
-    /// To be written, since then.
+    /// A probe must be sent.
     Due { urgent: bool, since: Instant },
-    /// Written once the transport took so many bytes of the link. `answered`: its answer was here before that was told.
+    /// The probe ends at byte `end` of the output. Its answer can arrive before the driver reports
+    /// the write.
     Queued {
         urgent: bool,
         since: Instant,
         end: u64,
         answered: bool,
     },
-    /// Its clock runs. `asked`: it is not answered, and was due then.
+    /// The timer is running. `asked` is when the outstanding probe was due, if there is one.
     Running {
         urgent: bool,
         asked: Option<Instant>,
@@ -72,16 +72,16 @@ enum State {
 
 /// The probes of one link.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Probe {
+pub(super) struct Keepalive {
     every: Duration,
     state: State,
     paused: bool,
     missed: u8,
-    answered: Option<Answered>,
-    counts: Probes,
+    answered: Option<ProbeAnswer>,
+    counts: ProbeCounts,
 }
 
-impl Probe {
+impl Keepalive {
     pub(super) fn new(every: Duration) -> Self {
         Self {
             every: every.clamp(PROBE_EVERY_MIN, PROBE_EVERY_MAX),
@@ -89,21 +89,21 @@ impl Probe {
             paused: false,
             missed: 0,
             answered: None,
-            counts: Probes::default(),
+            counts: ProbeCounts::default(),
         }
     }
 
-    /// The link is up: the first probe goes out one interval later.
+    /// Schedules the first probe for one interval from now.
     pub(super) fn start(&mut self, now: Instant) {
-        self.rest(now);
+        self.idle(now);
     }
 
     pub(super) fn stop(&mut self) {
         self.state = State::Off;
     }
 
-    /// Nothing is outstanding for one interval.
-    fn rest(&mut self, now: Instant) {
+    /// Waits one interval with no probe outstanding.
+    fn idle(&mut self, now: Instant) {
         self.state = State::Running {
             urgent: false,
             asked: None,
@@ -111,7 +111,7 @@ impl Probe {
         };
     }
 
-    /// Probes at once. A probe that waits to be written is it; one whose answer is waited for may never have one.
+    /// Sends an urgent probe. An unwritten probe is reused, but a written one may have been lost.
     pub(super) fn suspect(&mut self, now: Instant) {
         match &mut self.state {
             State::Off => {}
@@ -132,7 +132,7 @@ impl Probe {
         }
     }
 
-    /// Its clock is over. False when the other side is given up.
+    /// Handles the expiry of the timer. Returns `false` if the peer is considered dead.
     pub(super) fn expire(&mut self, now: Instant) -> bool {
         let State::Running { urgent, asked, .. } = self.state else {
             return true;
@@ -140,7 +140,7 @@ impl Probe {
         if asked.is_some() {
             self.missed += 1;
             self.counts.missed += 1;
-            if urgent || self.missed >= MISSES {
+            if urgent || self.missed >= MAX_MISSES {
                 return false;
             }
         }
@@ -156,7 +156,7 @@ impl Probe {
         matches!(self.state, State::Due { .. }).then_some(self.counts.sent + 1)
     }
 
-    /// It was handed out; it is written when so many bytes of the link are.
+    /// Records that the probe was queued and ends at byte `end` of the output.
     pub(super) fn sent(&mut self, end: u64) {
         if let State::Due { urgent, since } = self.state {
             self.counts.sent += 1;
@@ -169,7 +169,8 @@ impl Probe {
         }
     }
 
-    /// The transport took so many bytes of the link. True when the clock has started.
+    /// Starts the timer if the first `bytes` of the output include the probe. Returns whether it
+    /// did.
     pub(super) fn written(&mut self, now: Instant, bytes: u64) -> bool {
         let State::Queued {
             urgent,
@@ -183,19 +184,19 @@ impl Probe {
         if bytes < end {
             return false;
         }
-        let patience = if urgent { AWAKE_PATIENCE } else { self.every };
+        let timeout = if urgent { URGENT_TIMEOUT } else { self.every };
         self.state = State::Running {
             urgent,
             asked: (!answered).then_some(since),
-            clock: Countdown::new(now, patience, self.paused),
+            clock: Countdown::new(now, timeout, self.paused),
         };
         if answered && urgent {
-            self.rest(now);
+            self.idle(now);
         }
         true
     }
 
-    /// An answer to probe `number` came. False when that is not the outstanding one.
+    /// Handles an answer to probe `number`. Returns `false` if that probe is not outstanding.
     pub(super) fn handle_answer(&mut self, now: Now, number: Option<u64>) -> bool {
         let asked = match &mut self.state {
             _ if number != Some(self.counts.sent) => None,
@@ -210,12 +211,12 @@ impl Probe {
             return false;
         };
         self.missed = 0;
-        self.answered = Some(Answered {
+        self.answered = Some(ProbeAnswer {
             asked: now.before(now.mono.saturating_since(asked)),
             heard: now,
         });
         if let State::Running { urgent: true, .. } = self.state {
-            self.rest(now.mono);
+            self.idle(now.mono);
         }
         true
     }
@@ -236,11 +237,11 @@ impl Probe {
         self.every
     }
 
-    pub(super) const fn answered(&self) -> Option<Answered> {
+    pub(super) const fn answered(&self) -> Option<ProbeAnswer> {
         self.answered
     }
 
-    pub(super) const fn counts(&self) -> Probes {
+    pub(super) const fn counts(&self) -> ProbeCounts {
         self.counts
     }
 }

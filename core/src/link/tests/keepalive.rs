@@ -1,11 +1,11 @@
-//! Liveness of a link: each rule alone, then scripts against a naive model.
+//! Keepalive tests: each rule alone, then random scripts against a simple model.
 
 use super::*;
 use crate::rng::{Rng, Seed};
 
 /// The interval of these tests: 30 s.
 const EVERY: u64 = 30_000;
-/// What a probe takes on the wire.
+/// The length of a probe on the wire.
 const PROBE_BYTES: usize = 64;
 
 fn at(ms: u64) -> Now {
@@ -28,7 +28,7 @@ fn up() -> Link {
     link
 }
 
-/// The nonce of the probe it wants to write, which is not written yet.
+/// The nonce of the next probe, which is queued but not written.
 fn probe(link: &mut Link) -> Option<[u8; 16]> {
     let mut out = Vec::new();
     if !link.poll_transmit(&mut out) {
@@ -69,7 +69,7 @@ fn the_first_probe_goes_out_one_interval_after_the_link_came_up() {
 #[test]
 fn a_probes_clock_starts_when_its_last_byte_was_written() {
     let mut link = up();
-    // Frames of the owner that go before it.
+    // The owner's frames precede the probe.
     link.handle_queued(1000);
     link.handle_written(at(10), 400);
     link.handle_timeout(at(EVERY).mono).unwrap();
@@ -80,7 +80,7 @@ fn a_probes_clock_starts_when_its_last_byte_was_written() {
         assert!(link.probe_waits());
         assert_eq!(link.handle_timeout(at(ms + 80_000).mono), Ok(()));
     }
-    // What is queued behind it does not matter.
+    // Later output does not affect the timer.
     link.handle_queued(5000);
     link.handle_written(at(130_000), 1);
     assert!(!link.probe_waits());
@@ -94,7 +94,7 @@ fn two_probes_in_a_row_without_an_answer_end_the_link_and_one_does_not() {
     assert_eq!(link.handle_timeout(at(2 * EVERY).mono), Ok(()));
     let second = probe(&mut link).expect("the next probe");
     write_all(&mut link, at(2 * EVERY));
-    // The second is answered: the count begins anew.
+    // An answer to the second probe resets the count.
     assert!(link.handle_pong(at(2 * EVERY + 5), &second));
     assert_eq!(link.handle_timeout(at(3 * EVERY).mono), Ok(()));
     for n in 3..5 {
@@ -126,7 +126,7 @@ fn only_the_answer_to_the_outstanding_probe_counts() {
     let second = probe(&mut link).expect("the next probe");
     write_all(&mut link, at(2 * EVERY));
     assert!(!link.handle_pong(at(2 * EVERY + 1), &first), "too late");
-    // Frames that are heard change nothing either.
+    // Other incoming frames do not count as answers.
     link.handle_partial(at(2 * EVERY + 2).mono, true);
     link.handle_partial(at(2 * EVERY + 2).mono, false);
     assert_eq!(link.probes().stray, 4);
@@ -153,14 +153,14 @@ fn an_answer_counts_once_and_tells_how_long_it_took() {
 }
 
 #[test]
-fn an_answer_that_is_read_before_the_write_was_told_counts_once_it_is() {
+fn an_answer_may_arrive_before_the_write_is_reported() {
     let mut link = up();
     link.handle_timeout(at(EVERY).mono).unwrap();
     let nonce = probe(&mut link).expect("a probe is due");
     assert!(link.handle_pong(at(EVERY + 1), &nonce));
     assert!(!link.handle_pong(at(EVERY + 1), &nonce));
     write_all(&mut link, at(EVERY + 2));
-    // It took no longer than since it was due, which is all that is known of when it was written.
+    // The round trip is measured from when the probe was due.
     let answered = link.answered().expect("it was answered");
     assert_eq!((answered.asked, answered.heard), (at(EVERY), at(EVERY + 1)));
     link.handle_timeout(at(2 * EVERY + 2).mono).unwrap();
@@ -196,7 +196,7 @@ fn a_side_that_slept_probes_at_once_and_waits_five_seconds() {
     assert_eq!(link.poll_timeout(), due(6000));
     assert!(link.handle_pong(at(1030), &nonce));
     assert_eq!(link.poll_timeout(), due(1030 + EVERY), "back to its pace");
-    // Not answered: one is enough.
+    // One missed urgent probe ends the link.
     link.handle_suspect(at(2000).mono);
     probe(&mut link).expect("at once");
     write_all(&mut link, at(2000));
@@ -213,7 +213,7 @@ fn an_answer_to_a_probe_from_before_the_sleep_does_not_count() {
     write_all(&mut link, at(EVERY + 10));
     assert!(!link.handle_pong(at(EVERY + 11), &before));
     assert!(link.handle_pong(at(EVERY + 11), &after));
-    // One that waits to be written needs no second.
+    // An unwritten probe is reused.
     link.handle_timeout(at(2 * EVERY + 11).mono).unwrap();
     probe(&mut link).expect("the next probe");
     link.handle_suspect(at(2 * EVERY + 12).mono);
@@ -226,7 +226,7 @@ fn an_answer_to_a_probe_from_before_the_sleep_does_not_count() {
 fn a_transport_that_takes_nothing_for_three_intervals_ends_the_link() {
     let mut link = up();
     link.handle_queued(100_000);
-    // Seen with the next look at the clock.
+    // The next timeout detects the stall.
     link.handle_paused(at(500).mono, false);
     link.handle_timeout(at(EVERY).mono).unwrap();
     probe(&mut link).expect("a probe is due");
@@ -234,7 +234,7 @@ fn a_transport_that_takes_nothing_for_three_intervals_ends_the_link() {
     link.handle_written(at(90_000), 1);
     assert_eq!(link.poll_timeout(), due(90_000 + 3 * EVERY));
     link.handle_written(at(100_000), 0);
-    // Reading nothing does not stop this clock: the two may wait for each other.
+    // A read pause does not stop this timer, because both sides may be waiting for each other.
     link.handle_paused(at(100_000).mono, true);
     assert_eq!(link.handle_timeout(at(179_999).mono), Ok(()));
     let told = link.handle_timeout(at(180_000).mono);
@@ -243,7 +243,7 @@ fn a_transport_that_takes_nothing_for_three_intervals_ends_the_link() {
 }
 
 #[test]
-fn an_interval_is_brought_into_its_bounds() {
+fn the_interval_is_clamped() {
     for (asked, kept) in [
         (0, 1000),
         (999, 1000),
@@ -260,14 +260,14 @@ fn an_interval_is_brought_into_its_bounds() {
     }
 }
 
-/// The rules once more, as a clock that is wound by hand one millisecond at a time.
+/// A model of the rules that advances one millisecond at a time.
 struct Naive {
     now: u64,
-    /// What the hand has counted, and where it rings.
+    /// The elapsed time and the timeout of the timer.
     counted: u64,
     rings: u64,
     paused: bool,
-    /// A probe: `None` it rests, else whether it was written.
+    /// Whether the current probe was written. `None` between probes.
     probe: Option<bool>,
     urgent: bool,
     answered: bool,
@@ -275,7 +275,7 @@ struct Naive {
     sent: u64,
     missed: u64,
     stray: u64,
-    /// Bytes that go before and with the probe, and all that wait.
+    /// The unwritten bytes up to the end of the probe, and in total.
     before: u64,
     waiting: u64,
     stuck_since: Option<u64>,
@@ -464,14 +464,14 @@ fn script(rng: &mut Rng) -> (u64, Option<LinkError>) {
         );
         let due = naive.due().map(Instant::from_millis);
         assert_eq!(link.poll_timeout(), due, "step {step}");
-        // Nothing is outstanding without a deadline, but while this side does not read.
+        // A live link always has a deadline unless reading is paused.
         assert!(link.poll_timeout().is_some() || naive.paused, "step {step}");
     }
     (naive.sent, None)
 }
 
 #[test]
-fn every_script_gives_what_a_clock_wound_by_hand_gives() {
+fn random_scripts_match_the_model() {
     let mut rng = Seed::new([4; 32]).fork("live");
     let mut ends = [0; 3];
     let mut probes = 0;

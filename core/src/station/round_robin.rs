@@ -1,52 +1,45 @@
-//! Whose turn it is among a link's subscriptions.
-//!
-//! Decides: the order, first come, first served. Leaves to others: who is in it, at most once (`Reader::queued`). Believes: no clock. Bounded by:
-//! the link's subscriptions. One that waits alone, as most do, lies beside its link and needs no queue.
+//! The order in which the subscriptions of one link send their frames.
 
 use alloc::collections::VecDeque;
 
-use super::ReaderId;
+use super::types::CursorId;
 
-/// Subscriptions of one link that have something to read, in turn.
+/// A queue of subscriptions with output. The usual case of one subscription needs no allocation.
 #[derive(Debug, Default)]
-pub(super) struct Round {
-    first: Option<ReaderId>,
-    /// Empty where there is no first.
-    others: VecDeque<ReaderId>,
+pub(super) struct RoundRobin {
+    first: Option<CursorId>,
+    /// Empty if `first` is `None`.
+    others: VecDeque<CursorId>,
 }
 
-impl Round {
+impl RoundRobin {
     pub(super) fn is_empty(&self) -> bool {
         self.first.is_none()
     }
 
-    /// Whether nobody waits beside the first.
+    /// Whether at most one subscription is queued.
     pub(super) fn is_alone(&self) -> bool {
         self.others.is_empty()
     }
 
-    /// Whose turn it is.
-    pub(super) fn first(&self) -> Option<ReaderId> {
+    pub(super) fn first(&self) -> Option<CursorId> {
         self.first
     }
 
-    pub(super) fn push(&mut self, reader: ReaderId) {
+    pub(super) fn push(&mut self, cursor: CursorId) {
         match self.first {
-            None => self.first = Some(reader),
-            Some(_) => self.others.push_back(reader),
+            None => self.first = Some(cursor),
+            Some(_) => self.others.push_back(cursor),
         }
     }
 
-    /// The first leaves.
+    /// Removes the first subscription.
     pub(super) fn pop(&mut self) {
-        self.first = None;
-        if !self.others.is_empty() {
-            self.first = self.others.pop_front();
-        }
+        self.first = self.others.pop_front();
     }
 
-    /// The first goes behind the others.
-    pub(super) fn turn(&mut self) {
+    /// Moves the first subscription to the back.
+    pub(super) fn rotate(&mut self) {
         if let Some(next) = self.others.pop_front()
             && let Some(first) = self.first.replace(next)
         {
@@ -54,12 +47,11 @@ impl Round {
         }
     }
 
-    /// Takes one out, wherever it waits.
-    pub(super) fn remove(&mut self, reader: ReaderId) {
-        if self.first == Some(reader) {
+    pub(super) fn remove(&mut self, cursor: CursorId) {
+        if self.first == Some(cursor) {
             self.pop();
         } else {
-            self.others.retain(|other| *other != reader);
+            self.others.retain(|other| *other != cursor);
         }
     }
 
@@ -68,12 +60,12 @@ impl Round {
         self.others.clear();
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = ReaderId> + '_ {
+    pub(super) fn iter(&self) -> impl Iterator<Item = CursorId> + '_ {
         self.first.into_iter().chain(self.others.iter().copied())
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.others.capacity() * size_of::<ReaderId>()
+        self.others.capacity() * size_of::<CursorId>()
     }
 }
 
@@ -84,9 +76,9 @@ mod tests {
     use super::*;
     use crate::collections::arena::Handle;
 
-    fn round(of: core::ops::Range<u32>) -> (Round, Vec<ReaderId>) {
-        let ids: Vec<ReaderId> = of.map(|n| ReaderId::from_parts(n, 0)).collect();
-        let mut round = Round::default();
+    fn round(of: core::ops::Range<u32>) -> (RoundRobin, Vec<CursorId>) {
+        let ids: Vec<CursorId> = of.map(|n| CursorId::from_parts(n, 0)).collect();
+        let mut round = RoundRobin::default();
         for id in &ids {
             round.push(*id);
         }
@@ -99,11 +91,11 @@ mod tests {
         for _ in 0..2 {
             for id in &ids {
                 assert_eq!(round.first(), Some(*id));
-                round.turn();
+                round.rotate();
             }
         }
         let (mut alone, ids) = self::round(0..1);
-        alone.turn();
+        alone.rotate();
         assert_eq!(alone.first(), Some(ids[0]));
     }
 

@@ -1,6 +1,4 @@
-//! What the two proofs of a handshake sign (WIRE.md section 8).
-//!
-//! Decides: the layout. Leaves to others: when it is signed. Believes: no clock. Bounded by: fixed sizes.
+//! The data that the two handshake proofs sign, including the channel binding (WIRE.md section 8).
 
 use sha2::{Digest, Sha384};
 
@@ -9,6 +7,18 @@ use crate::crypto::{PublicKey, SEPARATOR, SignError, Signer};
 use crate::wire::cbor::Sink;
 use crate::wire::object::{CONNECT_PROOF_LABEL, HELLO_PROOF_LABEL};
 use crate::wire::{Frame, Role};
+
+/// The label for the transport's keying material exporter. The binding is 32 bytes long.
+pub const EXPORTER_LABEL: &str = "EXPORTER-tidings-v1";
+
+/// The exporter's context: the dialler's id, then the answerer's.
+pub fn exporter_context(dialler: &NodeId, answerer: &NodeId) -> [u8; 64] {
+    let mut context = [0; 64];
+    let (first, second) = context.split_at_mut(32);
+    first.copy_from_slice(dialler.as_bytes());
+    second.copy_from_slice(answerer.as_bytes());
+    context
+}
 
 /// SHA-384 of a frame's body as sent.
 pub(super) type BodyHash = [u8; 48];
@@ -29,24 +39,24 @@ pub(super) fn hash_frame(frame: &Frame<'_>) -> BodyHash {
     sink.0.finalize().into()
 }
 
-/// One side as the proofs name it.
+/// The signed parameters of one side.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Side {
+pub(super) struct Party {
     pub(super) id: NodeId,
     pub(super) capabilities: u64,
     pub(super) max_frame: u32,
     pub(super) nonce: [u8; 32],
 }
 
-/// Everything both proofs sign but the last frame.
+/// The data that both proofs sign.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transcript {
     pub(super) binding: [u8; 32],
     pub(super) opener: BodyHash,
     pub(super) challenge: BodyHash,
     pub(super) role: Role,
-    pub(super) dialler: Side,
-    pub(super) answerer: Side,
+    pub(super) dialler: Party,
+    pub(super) answerer: Party,
 }
 
 impl Transcript {
@@ -54,7 +64,7 @@ impl Transcript {
         [u8::from(self.role == Role::Station)]
     }
 
-    /// Hands the connect proof's parts to `with`.
+    /// Calls `with` on the message of the `connect` proof.
     fn connect<R>(&self, with: impl FnOnce(&[&[u8]]) -> R) -> R {
         with(&[
             CONNECT_PROOF_LABEL.as_bytes(),
@@ -72,7 +82,7 @@ impl Transcript {
         ])
     }
 
-    /// Hands the hello proof's parts to `with`.
+    /// Calls `with` on the message of the `hello` proof.
     fn hello<R>(&self, connect: &BodyHash, with: impl FnOnce(&[&[u8]]) -> R) -> R {
         with(&[
             HELLO_PROOF_LABEL.as_bytes(),

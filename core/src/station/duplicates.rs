@@ -1,0 +1,189 @@
+//! Recognises publications that the station has already admitted.
+//!
+//! Each publication has an entry until it expires. A full table evicts entries early if they lie
+//! in a contiguous range of sequence numbers, because the range then identifies their copies.
+
+use sha2::{Digest, Sha256};
+
+use crate::PublicationHash;
+use crate::collections::interner::{self, Interner};
+use crate::inbound::dedup::{DedupFull, HeapDedup, NewEntry, SHARES, SignatureKey};
+use crate::limits::MemoryReport;
+use crate::rng::Rng;
+use crate::time::Now;
+use crate::wire::Publication;
+
+/// The most sequences whose range is tracked.
+const MAX_SEQUENCES: usize = 1 << 16;
+/// The most entries examined to find one that can be evicted.
+const EVICTION_SCAN: usize = 4096;
+/// The most entries examined in one sweep.
+const SWEEP_SCAN: usize = 1 << 16;
+
+/// The latest contiguous range of admitted sequence numbers. A gap starts a new range.
+#[derive(Clone, Copy, Debug, Default)]
+struct AdmittedRange {
+    first: u64,
+    last: u64,
+}
+
+impl AdmittedRange {
+    fn contains(&self, seq: u64) -> bool {
+        (self.first..=self.last).contains(&seq)
+    }
+
+    fn add(&mut self, seq: u64) {
+        if self.last != 0 && seq == self.last + 1 {
+            self.last = seq;
+        } else if seq + 1 == self.first {
+            self.first = seq;
+        } else if seq > self.last {
+            (self.first, self.last) = (seq, seq);
+        }
+    }
+}
+
+/// The keys under which a new publication will be remembered.
+#[derive(Debug)]
+pub(super) struct Fingerprint {
+    hash: PublicationHash,
+    signature: SignatureKey,
+    sequence: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct Duplicates {
+    entries: HeapDedup,
+    ranges: Interner<[u8; 16], AdmittedRange>,
+}
+
+impl Duplicates {
+    pub(super) fn new(capacity: usize, rng: &mut Rng) -> Self {
+        Self {
+            entries: HeapDedup::with_capacity(capacity, SHARES, rng),
+            ranges: Interner::new(MAX_SEQUENCES, rng),
+        }
+    }
+
+    /// Looks up a publication. Returns `None` for a copy.
+    ///
+    /// A copy that has an entry is not verified again. For any other publication, `verify` runs
+    /// before any state changes.
+    pub(super) fn check<E>(
+        &mut self,
+        now: Now,
+        publication: &Publication<'_>,
+        verify: impl FnOnce() -> Result<(), E>,
+    ) -> Result<Option<Fingerprint>, E> {
+        let publisher = publication.publisher.as_bytes();
+        let signature = self.entries.signature_key(publisher, publication.signature);
+        if self.entries.check_signature(signature).is_some() {
+            return Ok(None);
+        }
+        let hash = publication.hash();
+        if self.entries.check(&hash).is_some() {
+            return Ok(None);
+        }
+        verify()?;
+        // Without an epoch, a restart would look like a copy. Such sequences get no range.
+        let sequence = publication.epoch.map_or(interner::NONE, |epoch| {
+            let key = sequence_key(publication, epoch);
+            self.ranges.tag(now, key, publication.expires_at())
+        });
+        if self.ranges.may_be_copy(sequence, publication.seq)
+            && let Some(range) = self.ranges.kept_mut(sequence)
+            && range.contains(publication.seq)
+        {
+            return Ok(None);
+        }
+        Ok(Some(Fingerprint {
+            hash,
+            signature,
+            sequence,
+        }))
+    }
+
+    /// Remembers a new publication.
+    pub(super) fn insert(
+        &mut self,
+        now: Now,
+        publication: &Publication<'_>,
+        fingerprint: &Fingerprint,
+    ) -> Result<(), DedupFull> {
+        let entry = NewEntry {
+            id: &fingerprint.hash,
+            signature: fingerprint.signature,
+            until: publication.expires_at(),
+            tag: fingerprint.sequence,
+            seq: publication.seq,
+        };
+        if let Err(full) = self.entries.commit(now, entry) {
+            let evict = |tag, seq| {
+                self.ranges
+                    .give_up(tag, seq, |_, range| range.contains(seq))
+            };
+            self.entries
+                .make_room(now, full, entry.signature, EVICTION_SCAN, evict);
+            self.entries.commit(now, entry)?;
+        }
+        if let Some(range) = self.ranges.kept_mut(entry.tag) {
+            range.add(publication.seq);
+        }
+        Ok(())
+    }
+
+    /// Drops expired entries and ranges.
+    pub(super) fn sweep(&mut self, now: Now) {
+        self.entries.sweep(now, SWEEP_SCAN);
+        self.ranges.sweep(now);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.ranges.is_empty()
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        let Self { entries, ranges } = self;
+        report.add("dedup", entries.len(), entries.capacity(), entries.memory());
+        report.add(
+            "numberings",
+            ranges.len(),
+            ranges.capacity(),
+            ranges.memory(),
+        );
+    }
+}
+
+/// Identifies a sequence: one publisher on one topic in one epoch. Anycast is numbered separately.
+fn sequence_key(publication: &Publication<'_>, epoch: u64) -> [u8; 16] {
+    let digest = Sha256::new()
+        .chain_update(publication.publisher.as_bytes())
+        .chain_update(publication.realm.as_bytes())
+        .chain_update(epoch.to_be_bytes())
+        .chain_update([u8::from(publication.one)])
+        .chain_update(publication.topic.as_bytes())
+        .finalize();
+    let mut key = [0; 16];
+    key.copy_from_slice(&digest[..16]);
+    key
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_grows_at_both_ends_and_restarts_after_a_gap() {
+        let mut range = AdmittedRange::default();
+        for (seq, expected) in [
+            (50, 50..=50),
+            (51, 50..=51),
+            (49, 49..=51),
+            (60, 60..=60),
+            (55, 60..=60),
+        ] {
+            range.add(seq);
+            assert!((1..70).filter(|seq| range.contains(*seq)).eq(expected));
+        }
+    }
+}

@@ -1,0 +1,422 @@
+//! The links of a station: their connections, their output queues and the driver's actions.
+
+mod read_budget;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use bytes::{Bytes, BytesMut};
+
+use self::read_budget::ReadBudget;
+use super::config::StationConfig;
+use super::round_robin::RoundRobin;
+use super::types::{CursorId, Rejection, TopicId};
+use crate::action::{Action, Intake, Transmit};
+use crate::code::{CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal};
+use crate::crypto::Signer;
+use crate::error::{LinkError, Misuse};
+use crate::limits::StationLimits;
+use crate::link::connection::{Connections, Ending, LinkAction, NextFrame, PendingOutput};
+use crate::link::{Binding, LinkSettings, Peer};
+use crate::time::{Instant, Now, soonest};
+use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, event_head};
+use crate::{LinkId, NodeId};
+
+/// The station's state for one link.
+#[derive(Debug, Default)]
+pub(super) struct LinkState {
+    /// Each subscription and whether its filter has wildcards, by the id of its `subscribe`.
+    pub(super) subscriptions: BTreeMap<u64, (CursorId, bool)>,
+    wildcards: usize,
+    last_request_id: u64,
+    /// The longest object that fits into an event for this peer, in bytes.
+    pub(super) max_object: usize,
+    /// The number of publications that have not been answered.
+    pub(super) unanswered: usize,
+    /// Queued anycast publications, each with the id of its subscription.
+    anycasts: VecDeque<(u64, Bytes)>,
+    /// The subscriptions that have output.
+    pub(super) turns: RoundRobin,
+    /// Topics under back-pressure that this link has read since its last write.
+    pub(super) topics_read: Vec<TopicId>,
+}
+
+impl PendingOutput for LinkState {
+    fn has_output(&self) -> bool {
+        !self.turns.is_empty() || !self.anycasts.is_empty()
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LinkCounts {
+    pub(super) anycasts_sent: u64,
+    /// Queued anycast publications whose subscription ended first.
+    pub(super) anycasts_dropped: u64,
+    pub(super) flushes: u64,
+}
+
+/// All links of a station. Methods ignore a `LinkId` that has been removed.
+#[derive(Debug)]
+pub(super) struct Links {
+    pub(super) connections: Connections<LinkState>,
+    limits: StationLimits,
+    read_budget: ReadBudget,
+    actions: VecDeque<LinkAction>,
+    anycast_bytes: usize,
+    counts: LinkCounts,
+}
+
+impl Links {
+    pub(super) fn new(config: &StationConfig) -> Self {
+        let signer = &config.signer.0;
+        let settings = LinkSettings {
+            max_frame: config.max_frame,
+            allow_local: config.allow_local,
+            probe_every: config.probe_every,
+            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
+        };
+        Self {
+            connections: Connections::new(settings, config.limits.answers),
+            limits: config.limits.clone(),
+            read_budget: ReadBudget::new(config.limits.read_bytes),
+            actions: VecDeque::new(),
+            anycast_bytes: 0,
+            counts: LinkCounts::default(),
+        }
+    }
+
+    fn state(&mut self, link: LinkId) -> Option<&mut LinkState> {
+        Some(&mut self.connections.get_mut(link)?.state)
+    }
+
+    /// The identity of the peer, if the link is established.
+    pub(super) fn peer(&self, link: LinkId) -> Option<NodeId> {
+        Some(self.connections.get(link)?.peer()?.id)
+    }
+
+    pub(super) fn ids(&self) -> Vec<LinkId> {
+        self.connections.iter().map(|(link, _)| link).collect()
+    }
+
+    pub(super) fn accept(
+        &mut self,
+        now: Now,
+        binding: Binding,
+        nonce: [u8; 32],
+    ) -> Result<LinkId, Misuse> {
+        let state = LinkState::default();
+        self.connections.accept(now, binding, nonce, state)
+    }
+
+    /// Handles one handshake frame. `admit` decides whether the verified peer may connect.
+    pub(super) fn handshake(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        body: &[u8],
+        signer: &dyn Signer,
+        admit: impl FnOnce(&Peer) -> Result<(), HandshakeRefusal>,
+    ) -> Result<(), LinkError> {
+        if let Some(connection) = self.connections.get_mut(link)
+            && connection.handshake(now, body, signer, admit)?
+            && let Some(peer) = connection.peer()
+        {
+            connection.state.max_object = (peer.max_frame as usize).saturating_sub(MAX_HEAD);
+        }
+        Ok(())
+    }
+
+    /// Returns the frame at the front of `input`, and charges a long incomplete one to the budget.
+    pub(super) fn next_frame<'a>(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &'a mut BytesMut,
+    ) -> Result<NextFrame<'a>, LinkError> {
+        let next = self.connections.next_frame(now, link, false, input)?;
+        match next {
+            NextFrame::More { whole } if !self.read_budget.reserve(now.mono, link, whole) => {
+                self.pause(now, link);
+                return Ok(NextFrame::Stop(Intake::Later));
+            }
+            NextFrame::Stop(Intake::Paused) => self.check_stall(now.mono, link)?,
+            _ => {}
+        }
+        Ok(next)
+    }
+
+    /// Stops the frame and probe timeouts of a link until it is read again.
+    pub(super) fn pause(&mut self, now: Now, link: LinkId) {
+        if let Some(connection) = self.connections.get_mut(link) {
+            connection.pause(now, true);
+        }
+    }
+
+    fn check_stall(&mut self, now: Instant, link: LinkId) -> Result<(), LinkError> {
+        match self.connections.get(link).filter(|found| found.is_paused()) {
+            Some(connection) => {
+                self.read_budget
+                    .check_stall(now, link, connection.paused_time(now))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the budget of a frame that has been handled.
+    pub(super) fn finish_frame(&mut self, link: LinkId) {
+        self.read_budget.release(link);
+    }
+
+    pub(super) fn handle_other_frame(&mut self, now: Now, link: LinkId, frame: &Frame<'_>) {
+        self.connections.handle_other_frame(now, link, frame);
+        self.connections.mark_ready(link, &mut self.actions);
+    }
+
+    pub(super) fn refresh(&mut self, link: LinkId) {
+        self.connections.refresh(link, &mut self.actions);
+    }
+
+    /// Records the id of a request. The ids on a link must increase.
+    pub(super) fn use_request_id(&mut self, link: LinkId, id: u64) -> Result<(), LinkError> {
+        let state = self.state(link).filter(|state| id > state.last_request_id);
+        state.ok_or(LinkError::IdReused)?.last_request_id = id;
+        Ok(())
+    }
+
+    /// Queues an answer ahead of all events.
+    pub(super) fn answer(&mut self, link: LinkId, frame: &Frame<'_>) {
+        if let Some(connection) = self.connections.get_mut(link) {
+            connection.answer(frame);
+        }
+        self.connections.mark_ready(link, &mut self.actions);
+    }
+
+    /// Checks that the publish window of a link has room.
+    pub(super) fn check_window(&self, link: LinkId) -> Result<(), Rejection<PublishRefusal>> {
+        let used = self
+            .connections
+            .get(link)
+            .map_or(0, |found| found.state.unanswered);
+        Rejection::check(used, self.limits.publish_window, PublishRefusal::WindowFull)
+    }
+
+    /// Counts a publication as unanswered until [`answer_publish`](Self::answer_publish).
+    pub(super) fn begin_publish(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.unanswered += 1;
+        }
+    }
+
+    /// Answers a `publish` with its number of subscribers or with a refusal.
+    pub(super) fn answer_publish(
+        &mut self,
+        link: LinkId,
+        id: u64,
+        result: Result<u64, Rejection<PublishRefusal>>,
+    ) {
+        let Some(connection) = self.connections.get_mut(link) else {
+            return;
+        };
+        connection.state.unanswered -= 1;
+        let published = Published {
+            id,
+            outcome: match result {
+                Ok(0) => OutcomeCode::NoSubscriber,
+                Ok(_) => OutcomeCode::Routed,
+                Err(_) => OutcomeCode::Refused,
+            },
+            subscribers: result.unwrap_or(0),
+            reason: result.err().map(|rejection| rejection.reason),
+            limit: result.err().and_then(|rejection| rejection.limit),
+        };
+        self.answer(link, &Frame::Published(published));
+    }
+
+    /// Checks the per-link limits for one more subscription.
+    pub(super) fn check_subscribe(
+        &self,
+        link: LinkId,
+        wildcard: bool,
+    ) -> Result<(), Rejection<SubscribeRefusal>> {
+        use SubscribeRefusal::{Draining, TooManyFilters, TooManySubscriptions};
+        let state = &self.connections.get(link).ok_or(Draining)?.state;
+        let limit = self.limits.subscriptions_per_link;
+        Rejection::check(state.subscriptions.len(), limit, TooManySubscriptions)?;
+        if wildcard {
+            let limit = self.limits.filters_per_link;
+            Rejection::check(state.wildcards, limit, TooManyFilters)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn subscribe(&mut self, link: LinkId, id: u64, cursor: CursorId, wildcard: bool) {
+        if let Some(state) = self.state(link) {
+            state.subscriptions.insert(id, (cursor, wildcard));
+            state.wildcards += usize::from(wildcard);
+        }
+    }
+
+    /// Removes a subscription and its queued output.
+    pub(super) fn unsubscribe(&mut self, link: LinkId, id: u64) -> Option<CursorId> {
+        let state = &mut self.connections.get_mut(link)?.state;
+        let (cursor, wildcard) = state.subscriptions.remove(&id)?;
+        state.wildcards -= usize::from(wildcard);
+        state.turns.remove(cursor);
+        state.anycasts.retain(|(subscription, object)| {
+            if *subscription == id {
+                self.counts.anycasts_dropped += 1;
+                self.anycast_bytes -= object.len();
+            }
+            *subscription != id
+        });
+        Some(cursor)
+    }
+
+    /// Returns the ids of all subscriptions of a link, and cancels their turns to send.
+    pub(super) fn halt_subscriptions(&mut self, link: LinkId) -> Vec<u64> {
+        let Some(state) = self.state(link) else {
+            return Vec::new();
+        };
+        state.turns.clear();
+        state.subscriptions.keys().copied().collect()
+    }
+
+    /// Gives a subscription with new output a turn on its link.
+    #[inline]
+    pub(super) fn wake(&mut self, link: LinkId, cursor: CursorId) {
+        if let Some(connection) = self.connections.get_mut(link) {
+            connection.state.turns.push(cursor);
+            if connection.needs_ready() {
+                self.actions.push_back(LinkAction::Ready(link));
+            }
+        }
+    }
+
+    /// Whether the budget of all anycast queues has room for `length` bytes.
+    pub(super) fn has_anycast_budget(&self, length: usize) -> bool {
+        self.anycast_bytes.saturating_add(length) <= self.limits.ones_bytes()
+    }
+
+    /// Whether a link can queue an anycast publication of `length` bytes.
+    pub(super) fn accepts_anycast(&self, link: LinkId, length: usize) -> bool {
+        self.connections.get(link).is_some_and(|connection| {
+            let state = &connection.state;
+            length <= state.max_object && state.anycasts.len() < self.limits.ones_per_link
+        })
+    }
+
+    pub(super) fn queue_anycast(&mut self, link: LinkId, id: u64, object: &[u8]) {
+        if let Some(state) = self.state(link) {
+            state
+                .anycasts
+                .push_back((id, Bytes::copy_from_slice(object)));
+            self.anycast_bytes += object.len();
+            self.connections.mark_ready(link, &mut self.actions);
+        }
+    }
+
+    /// Writes answers or an anycast publication. If neither is queued, `events` writes instead.
+    #[inline]
+    pub(super) fn poll_transmit(
+        &mut self,
+        link: LinkId,
+        out: &mut Vec<u8>,
+        events: impl FnOnce(&mut LinkState, &mut Vec<u8>) -> Option<Bytes>,
+    ) -> Option<Transmit> {
+        let connection = self.connections.get_mut(link)?;
+        let before = out.len();
+        let mut body = None;
+        if !connection.take_priority(out) {
+            if let Some((id, object)) = connection.state.anycasts.pop_front() {
+                self.anycast_bytes -= object.len();
+                self.counts.anycasts_sent += 1;
+                event_head(out, id, Via::Direct, 0, object.len());
+                body = Some(object);
+            } else {
+                body = events(&mut connection.state, out);
+            }
+            let bytes = out.len() - before + body.as_ref().map_or(0, Bytes::len);
+            connection.link.handle_queued(bytes);
+        }
+        let (head, more) = (out.len() - before, connection.finish_transmit());
+        (head > 0 || body.is_some()).then_some(Transmit { head, body, more })
+    }
+
+    /// Records a write, and returns the topics under back-pressure that the link has read.
+    #[inline]
+    pub(super) fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) -> Vec<TopicId> {
+        let Some(connection) = self.connections.handle_written(now, link, bytes) else {
+            return Vec::new();
+        };
+        self.counts.flushes += u64::from(bytes > 0);
+        core::mem::take(&mut connection.state.topics_read)
+    }
+
+    /// Whether a live link has written all its events and answers.
+    pub(super) fn is_flushed(&self, link: LinkId, has_output: impl Fn(CursorId) -> bool) -> bool {
+        self.connections.get(link).is_some_and(|connection| {
+            connection.is_live()
+                && connection.link.written() == connection.link.queued()
+                && connection.state.anycasts.is_empty()
+                && connection.state.unanswered == 0
+                && !connection.state.turns.iter().any(has_output)
+        })
+    }
+
+    /// Stops a link. Returns `false` if it had already ended.
+    pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> bool {
+        self.read_budget.release(link);
+        self.connections.stop(link, ending).is_some()
+    }
+
+    pub(super) fn request_close(&mut self, link: LinkId, reason: CloseReason) {
+        self.connections
+            .request_close(link, reason, &mut self.actions);
+    }
+
+    pub(super) fn probe_all(&mut self, now: Now) {
+        self.connections.probe_all(now, &mut self.actions);
+    }
+
+    pub(super) fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front().map(Action::from)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(
+            self.connections.poll_timeout(),
+            self.read_budget.poll_timeout(),
+        )
+    }
+
+    /// Handles the earliest deadline. Returns a link that has timed out and must be ended.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<(LinkId, LinkError)> {
+        if self.connections.poll_timeout() == self.poll_timeout() {
+            return self.connections.handle_timeout(now, &mut self.actions);
+        }
+        let link = self.read_budget.handle_timeout(now.mono)?;
+        Some((link, self.check_stall(now.mono, link).err()?))
+    }
+
+    pub(super) fn counts(&self) -> LinkCounts {
+        self.counts
+    }
+
+    pub(super) fn read_budget(&self) -> &ReadBudget {
+        &self.read_budget
+    }
+
+    pub(super) fn anycast_bytes(&self) -> usize {
+        self.anycast_bytes
+    }
+
+    pub(super) fn timers(&self) -> usize {
+        self.connections.timers() + self.read_budget.timers()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.connections.memory(|state| {
+            state.turns.memory() + state.topics_read.capacity() * 8 + state.subscriptions.len() * 48
+        })
+    }
+}

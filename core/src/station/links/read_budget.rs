@@ -1,0 +1,153 @@
+//! The memory budget for long incoming frames, which drivers buffer until they are complete.
+//!
+//! Links receive the budget in the order in which they asked for it.
+
+use alloc::collections::BTreeMap;
+
+use crate::LinkId;
+use crate::deadlines::Deadlines;
+use crate::error::LinkError;
+use crate::limits::MemoryReport;
+use crate::time::{Duration, Instant, soonest};
+
+/// The bytes of each frame that need no budget.
+const FREE_BYTES: usize = 64 * 1024;
+/// The total time for which a link may be paused while it holds budget.
+const MAX_STALL: Duration = Duration::from_secs(30);
+/// The interval at which waiting links retry.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Each time this many more links wait, another interval is added. This keeps retrying cheap.
+const LINKS_PER_INTERVAL: usize = 1024;
+
+/// The long frame that one link has begun.
+#[derive(Debug, Default)]
+struct Reservation {
+    bytes: usize,
+    /// The position in the queue. `None` once the bytes are granted.
+    ticket: Option<u64>,
+    /// The link's total paused time when this frame first stalled.
+    paused_before: Option<Duration>,
+    stall_deadline: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::station) struct ReadBudget {
+    limit: usize,
+    used: usize,
+    reservations: BTreeMap<LinkId, Reservation>,
+    queue: BTreeMap<u64, LinkId>,
+    /// The number of frames that have had to wait. It also numbers the tickets.
+    delayed: u64,
+    retry_at: Option<Instant>,
+    stalls: Deadlines<LinkId>,
+}
+
+impl ReadBudget {
+    pub(super) fn new(limit: usize) -> Self {
+        Self {
+            limit,
+            ..Self::default()
+        }
+    }
+
+    /// Reserves room for a frame of `length` bytes, and returns whether the link may read on.
+    pub(super) fn reserve(&mut self, now: Instant, link: LinkId, length: usize) -> bool {
+        if length <= FREE_BYTES {
+            return true;
+        }
+        let reservation = self.reservations.entry(link).or_default();
+        if reservation.bytes == 0 {
+            reservation.bytes = length - FREE_BYTES;
+            if self.queue.is_empty() && self.used + reservation.bytes <= self.limit {
+                self.used += reservation.bytes;
+            } else {
+                self.delayed += 1;
+                self.queue.insert(self.delayed, link);
+                reservation.ticket = Some(self.delayed);
+            }
+        }
+        let granted = reservation.ticket.is_none();
+        self.schedule_retry(now);
+        granted
+    }
+
+    /// Ends the reservation of a link, and grants the free room to the next links in the queue.
+    pub(super) fn release(&mut self, link: LinkId) {
+        let Some(reservation) = self.reservations.remove(&link) else {
+            return;
+        };
+        self.stalls.cancel(reservation.stall_deadline, link);
+        if let Some(ticket) = reservation.ticket {
+            self.queue.remove(&ticket);
+        } else {
+            self.used -= reservation.bytes;
+        }
+        while let Some(first) = self.queue.first_entry()
+            && let Some(next) = self.reservations.get_mut(first.get())
+            && self.used + next.bytes <= self.limit
+        {
+            self.used += next.bytes;
+            next.ticket = None;
+            first.remove();
+        }
+    }
+
+    /// Limits how long a paused link may hold budget. `paused` is the link's total paused time.
+    ///
+    /// A pause stops the frame timeout, and a peer can cause one by not reading its answers.
+    pub(super) fn check_stall(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        paused: Duration,
+    ) -> Result<(), LinkError> {
+        let reservation = self.reservations.get_mut(&link);
+        let Some(reservation) = reservation.filter(|found| found.ticket.is_none()) else {
+            return Ok(());
+        };
+        let stalled = paused.saturating_sub(*reservation.paused_before.get_or_insert(paused));
+        let left = MAX_STALL.saturating_sub(stalled);
+        if left.is_zero() {
+            return Err(LinkError::FrameTimeout);
+        }
+        let at = reservation
+            .stall_deadline
+            .get_or_insert_with(|| now.saturating_add(left));
+        self.stalls.insert(*at, link);
+        Ok(())
+    }
+
+    fn schedule_retry(&mut self, now: Instant) {
+        if self.retry_at.is_none() && !self.queue.is_empty() {
+            let intervals = 1 + self.queue.len() / LINKS_PER_INTERVAL;
+            let wait = RETRY_INTERVAL.saturating_mul(intervals as u32);
+            self.retry_at = Some(now.saturating_add(wait));
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.retry_at, self.stalls.next())
+    }
+
+    /// Renews the retry deadline, and returns a link whose stall must be checked.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<LinkId> {
+        self.retry_at.take_if(|at| *at <= now);
+        self.schedule_retry(now);
+        let link = self.stalls.pop_due(now)?;
+        self.reservations.get_mut(&link)?.stall_deadline = None;
+        Some(link)
+    }
+
+    pub(super) fn timers(&self) -> usize {
+        self.stalls.len()
+    }
+
+    pub(in crate::station) fn delayed(&self) -> u64 {
+        self.delayed
+    }
+
+    pub(in crate::station) fn report_memory(&self, report: &mut MemoryReport) {
+        let tables = self.reservations.len() * 96 + self.queue.len() * 32;
+        report.add("read_bytes", self.used, self.limit, self.used + tables);
+    }
+}

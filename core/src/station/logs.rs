@@ -1,0 +1,316 @@
+//! The retained publications of all topics, and the cursors that read them.
+//!
+//! Live delivery, a slow link and a replay are the same operation: a cursor reads a log.
+
+mod batch;
+mod cursor;
+mod output;
+mod topic_log;
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use self::batch::{BatchCache, Output};
+use self::cursor::Cursor;
+use self::output::{FrameWriter, OutputCounts};
+use self::topic_log::{Evictions, LogEntry, TopicLog};
+use super::types::{CursorId, RingWarning, TopicId};
+use crate::LinkId;
+use crate::code::SkipReason;
+use crate::collections::arena::Arena;
+use crate::deadlines::Deadlines;
+use crate::limits::StationLimits;
+use crate::ring::HeapRing;
+use crate::time::{Duration, Instant, Now, WallMs};
+use crate::wire::{Publication, Subscribe};
+
+/// The longest interval between two `progress` frames of a subscription.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of ring warnings that the status lists.
+const MAX_WARNINGS: usize = 16;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LogCounts {
+    pub(super) output: OutputCounts,
+    pub(super) evictions: Evictions,
+    /// Subscriptions that ended with unread publications.
+    pub(super) readers_cut_off: u64,
+    pub(super) ring_warnings: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct TopicLogs {
+    ring_items: usize,
+    max_bytes: usize,
+    logs: Arena<TopicId, TopicLog>,
+    /// The logs that are not empty, by their size in bytes.
+    by_size: BTreeSet<(usize, TopicId)>,
+    bytes: usize,
+    cursors: Arena<CursorId, Cursor>,
+    progress: Deadlines<CursorId>,
+    batches: BatchCache,
+    warnings: VecDeque<RingWarning>,
+    counts: LogCounts,
+}
+
+impl TopicLogs {
+    pub(super) fn new(limits: &StationLimits) -> Self {
+        Self {
+            ring_items: limits.ring_items,
+            max_bytes: limits.ring_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Opens an empty log for the topic of `first`, and attaches `subscribers` to it.
+    pub(super) fn open(
+        &mut self,
+        now: Now,
+        first: &Publication<'_>,
+        subscribers: &[CursorId],
+    ) -> TopicId {
+        let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
+        let topic = self.logs.insert(TopicLog::new(first, ring));
+        for cursor in subscribers {
+            self.attach(now, *cursor, &[topic], u64::MAX);
+        }
+        topic
+    }
+
+    /// Closes a log. All its cursors must have read it to the end.
+    pub(super) fn close(&mut self, topic: TopicId) -> Option<TopicLog> {
+        let log = self.logs.remove(topic)?;
+        debug_assert!(log.is_fully_read(), "a loss would go unreported");
+        self.resize(topic, log.ring.bytes(), 0);
+        for reader in &log.readers {
+            if let Some(cursor) = self.cursors.get_mut(reader.cursor) {
+                cursor.detach(topic);
+            }
+        }
+        Some(log)
+    }
+
+    /// Up to `limit` logs that are empty and have no loss left to report.
+    pub(super) fn empty_logs(&self, limit: usize) -> Vec<TopicId> {
+        let limit = limit.min(self.logs.len() - self.by_size.len());
+        let logs = self.logs.iter();
+        let empty = logs.filter(|(_, log)| log.ring.is_empty() && log.is_fully_read());
+        empty.map(|(topic, _)| topic).take(limit).collect()
+    }
+
+    /// Appends a publication, and calls `wake` for each cursor that now needs a turn on its link.
+    pub(super) fn append(
+        &mut self,
+        now: Now,
+        topic: TopicId,
+        offset: u64,
+        publication: &Publication<'_>,
+        mut wake: impl FnMut(LinkId, CursorId),
+    ) {
+        let entry = LogEntry::new(publication, offset, now);
+        let position = self.update(topic, |log, evictions| log.append(entry, evictions));
+        let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
+            return;
+        };
+        for (slot, reader) in log.readers.iter().enumerate() {
+            if reader.next == position
+                && let Some(cursor) = self.cursors.get_mut(reader.cursor)
+            {
+                cursor.add_unread(offset, topic, slot as u32);
+                if cursor.needs_turn() {
+                    wake(cursor.link, reader.cursor);
+                }
+            }
+        }
+        if let Some(warning) = log.check_capacity(now) {
+            self.counts.ring_warnings += 1;
+            if self.warnings.len() == MAX_WARNINGS {
+                self.warnings.pop_front();
+            }
+            self.warnings.push_back(warning);
+        }
+        while self.bytes > self.max_bytes
+            && let Some(&(_, largest)) = self.by_size.last()
+        {
+            self.update(largest, |log, counts| log.evict(SkipReason::Budget, counts));
+        }
+    }
+
+    /// Evicts the expired publications at the start of every log.
+    pub(super) fn expire(&mut self, wall: WallMs) {
+        let topics: Vec<TopicId> = self.by_size.iter().map(|(_, topic)| *topic).collect();
+        for topic in topics {
+            self.update(topic, |log, evictions| log.expire(wall, evictions));
+        }
+        self.batches.expire(wall);
+    }
+
+    /// The lowest offset after which no publication of `topics` is evicted or expired.
+    pub(super) fn complete_after(&mut self, wall: WallMs, topics: &[TopicId]) -> u64 {
+        let floors = topics.iter().filter_map(|topic| {
+            self.update(*topic, |log, evictions| log.complete_after(wall, evictions))
+        });
+        floors.max().unwrap_or(0)
+    }
+
+    /// Changes the contents of a log, and keeps the byte accounting in step.
+    fn update<R>(
+        &mut self,
+        topic: TopicId,
+        change: impl FnOnce(&mut TopicLog, &mut Evictions) -> R,
+    ) -> Option<R> {
+        let log = self.logs.get_mut(topic)?;
+        let before = log.ring.bytes();
+        let result = change(log, &mut self.counts.evictions);
+        let after = log.ring.bytes();
+        self.resize(topic, before, after);
+        Some(result)
+    }
+
+    fn resize(&mut self, topic: TopicId, before: usize, after: usize) {
+        if before != after {
+            self.by_size.remove(&(before, topic));
+            self.by_size.extend((after > 0).then_some((after, topic)));
+            self.bytes = self.bytes - before + after;
+        }
+    }
+
+    pub(super) fn subscribers(&self, topic: TopicId) -> u64 {
+        let log = self.logs.get(topic);
+        log.map_or(0, |log| log.readers.len() as u64)
+    }
+
+    /// Whether a live subscriber of the topic is more than half a ring behind.
+    pub(super) fn is_congested(&mut self, topic: TopicId) -> bool {
+        let half = self.ring_items as u64 / 2;
+        self.logs
+            .get_mut(topic)
+            .is_some_and(|log| log.lag_exceeds(half))
+    }
+
+    pub(super) fn add_cursor(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        request: &Subscribe<'_>,
+    ) -> CursorId {
+        let progress_at = now.saturating_add(PROGRESS_INTERVAL);
+        let id = self.cursors.insert(Cursor::new(link, request, progress_at));
+        self.progress.insert(progress_at, id);
+        id
+    }
+
+    /// Starts a cursor in `topics` after the offset `after`. Returns the number of unread entries.
+    pub(super) fn attach(&mut self, now: Now, id: CursorId, topics: &[TopicId], after: u64) -> u64 {
+        let mut unread = 0;
+        for &topic in topics {
+            if let Some((log, cursor)) = self.logs.get_mut(topic).zip(self.cursors.get_mut(id)) {
+                let (slot, next) = log.add_reader(now, id, after);
+                cursor.set_slot(topic, slot);
+                if let Some(first) = log.ring.get(next) {
+                    cursor.add_unread(first.offset, topic, slot);
+                }
+                unread += log.ring.lag(next);
+            }
+        }
+        unread
+    }
+
+    pub(super) fn remove_cursor(&mut self, id: CursorId) -> Option<Cursor> {
+        let cursor = self.cursors.remove(id)?;
+        self.counts.readers_cut_off += u64::from(cursor.unread().is_some());
+        self.progress.cancel(Some(cursor.progress_at), id);
+        for (topic, slot) in cursor.topics() {
+            if let Some(log) = self.logs.get_mut(topic)
+                && let Some(moved) = log.remove_reader(slot)
+                && let Some(moved) = self.cursors.get_mut(moved)
+            {
+                moved.set_slot(topic, slot);
+            }
+        }
+        Some(cursor)
+    }
+
+    /// The link of a cursor and the id of its `subscribe`.
+    pub(super) fn address(&self, id: CursorId) -> Option<(LinkId, u64)> {
+        self.cursors.get(id).map(|cursor| (cursor.link, cursor.id))
+    }
+
+    pub(super) fn has_output(&self, id: CursorId) -> bool {
+        self.cursors.get(id).is_some_and(Cursor::has_output)
+    }
+
+    /// See [`Cursor::needs_turn`].
+    pub(super) fn needs_turn(&mut self, id: CursorId) -> bool {
+        self.cursors.get_mut(id).is_some_and(Cursor::needs_turn)
+    }
+
+    /// Prepares to write to a link whose peer accepts objects of up to `max_object` bytes.
+    #[inline]
+    pub(super) fn writer<'a>(
+        &'a mut self,
+        now: Now,
+        max_object: usize,
+        out: &'a mut Vec<u8>,
+    ) -> FrameWriter<'a> {
+        FrameWriter {
+            now,
+            max_object,
+            logs: &mut self.logs,
+            cursors: &mut self.cursors,
+            batches: &mut self.batches,
+            counts: &mut self.counts.output,
+            out: Output::new(out),
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.progress.next()
+    }
+
+    /// Makes one `progress` due. Returns its cursor if that needs a turn on its link.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<(LinkId, CursorId)> {
+        let id = self.progress.pop_due(now)?;
+        let cursor = self.cursors.get_mut(id)?;
+        cursor.progress_due = true;
+        cursor.progress_at = now.saturating_add(PROGRESS_INTERVAL);
+        self.progress.insert(cursor.progress_at, id);
+        cursor.needs_turn().then_some((cursor.link, id))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.logs.len()
+    }
+
+    pub(super) fn cursors(&self) -> usize {
+        self.cursors.len()
+    }
+
+    /// The bytes of all retained publications.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn counts(&self) -> LogCounts {
+        self.counts
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = &RingWarning> {
+        self.warnings.iter()
+    }
+
+    /// The bytes that the logs allocate, without the publications.
+    pub(super) fn memory(&self) -> usize {
+        let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
+        logs + self.logs.memory() + self.by_size.len() * 40
+    }
+
+    pub(super) fn cursor_memory(&self) -> usize {
+        let cursors: usize = self.cursors.iter().map(|(_, cursor)| cursor.memory()).sum();
+        cursors + self.cursors.memory()
+    }
+
+    pub(super) fn batch_memory(&self) -> usize {
+        self.batches.memory()
+    }
+}

@@ -1,0 +1,258 @@
+//! Encodes consecutive publications of one topic as events, and caches the result.
+//!
+//! Subscriptions at the same position receive the same frames except for their id. Copying a batch
+//! and patching the ids costs less than half as much as encoding each event. The second
+//! subscription that reads from a position caches its frames for the following ones.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use bytes::Bytes;
+
+use super::cursor::Cursor;
+use super::topic_log::{LogEntry, ReaderOffset};
+use crate::action::COPIED_BODY;
+use crate::ring::HeapRing;
+use crate::station::types::TopicId;
+use crate::time::{Now, WallMs};
+use crate::wire::{EVENT_REST, EventStart};
+
+/// The most bytes that one call appends. This amortises the lookup of the link.
+const MAX_BYTES: usize = 16 * 1024;
+/// The longest event that is copied instead of shared.
+const MAX_COPIED: usize = EventStart::MOST + EVENT_REST + COPIED_BODY;
+/// The fewest publications that form a batch.
+const MIN_BATCH: u64 = 4;
+/// The number of cached batches. Together they fill one write.
+const CACHED: usize = 4;
+
+/// The result of one `poll_transmit`: bytes appended to the driver's buffer, then a shared body.
+#[derive(Debug)]
+pub(super) struct Output<'a> {
+    pub(super) bytes: &'a mut Vec<u8>,
+    pub(super) shared: Option<Bytes>,
+    before: usize,
+    end: usize,
+}
+
+impl<'a> Output<'a> {
+    /// Allows one frame, and as many more as `bytes` holds without growing.
+    #[inline]
+    pub(super) fn new(bytes: &'a mut Vec<u8>) -> Self {
+        let before = bytes.len();
+        let room = bytes.capacity() - before;
+        Self {
+            bytes,
+            shared: None,
+            before,
+            end: before + room.min(MAX_BYTES),
+        }
+    }
+
+    /// Whether the next frame must wait for the next call.
+    #[inline]
+    pub(super) fn is_full(&self) -> bool {
+        self.shared.is_some()
+            || self.bytes.len() + MAX_COPIED > self.end && self.bytes.len() > self.before
+    }
+
+    /// Writes one event.
+    #[inline(always)]
+    fn put(&mut self, start: &EventStart, entry: &LogEntry) {
+        start.put(self.bytes, entry.rest.len());
+        if entry.rest.len() > COPIED_BODY {
+            self.shared = Some(entry.rest.clone());
+        } else {
+            self.bytes.extend_from_slice(&entry.rest);
+        }
+    }
+
+    fn fits(&self, bytes: usize) -> bool {
+        self.shared.is_none() && self.bytes.len() + bytes <= self.end
+    }
+}
+
+/// Conditions on the events that one link receives.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BatchLimits {
+    /// The current time. Expired publications are not sent.
+    pub(super) wall: WallMs,
+    /// The longest object that the peer accepts, in bytes.
+    pub(super) max_object: usize,
+    /// Whether several events may be sent, because no other subscription of the link is waiting.
+    pub(super) many: bool,
+}
+
+/// A position in a topic, and the encoded length of the event prefix that holds the id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct BatchKey {
+    topic: TopicId,
+    from: u64,
+    start: usize,
+}
+
+/// Encoded events from one position.
+#[derive(Debug, Default)]
+struct Batch {
+    key: Option<BatchKey>,
+    /// The event prefix used in `frames`. `frames` is empty until a second subscription reads here.
+    start: EventStart,
+    frames: Bytes,
+    /// The position after the last event, followed by that event's offset and admission time.
+    to: u64,
+    offset: u64,
+    admitted: Now,
+    max_object: usize,
+    /// The earliest expiry among the events.
+    earliest: WallMs,
+}
+
+impl Batch {
+    /// Whether the whole batch is valid for a subscription that reads up to the offset `until`.
+    fn is_valid_for(
+        &self,
+        ring: &HeapRing<LogEntry>,
+        until: u64,
+        limits: BatchLimits,
+        out: &Output<'_>,
+    ) -> bool {
+        !self.frames.is_empty()
+            && self.key.is_some_and(|key| key.from >= ring.start())
+            && self.max_object <= limits.max_object
+            && self.offset < until
+            && self.earliest >= limits.wall
+            && out.fits(self.frames.len())
+    }
+
+    /// Shares the frames if the subscription has the same id. Otherwise copies and patches them.
+    fn write(&self, start: &EventStart, out: &mut Output<'_>) {
+        if *start == self.start {
+            out.shared = Some(self.frames.clone());
+            return;
+        }
+        let before = out.bytes.len();
+        out.bytes.extend_from_slice(&self.frames);
+        start.put_right(&mut out.bytes[before..]);
+    }
+
+    /// Stores `frames`, which encode the publications at `positions`.
+    fn fill(
+        &mut self,
+        ring: &HeapRing<LogEntry>,
+        positions: Range<u64>,
+        start: EventStart,
+        frames: &[u8],
+    ) {
+        (self.start, self.frames) = (start, Bytes::copy_from_slice(frames));
+        (self.to, self.max_object, self.earliest) = (positions.end, 0, WallMs::new(u64::MAX));
+        for entry in positions.filter_map(|at| ring.get(at)) {
+            self.max_object = self.max_object.max(entry.length);
+            self.earliest = self.earliest.min(entry.expires_at);
+            (self.offset, self.admitted) = (entry.offset, entry.admitted);
+        }
+    }
+}
+
+/// The batches at the most recently read positions.
+#[derive(Debug, Default)]
+pub(super) struct BatchCache {
+    batches: [Batch; CACHED],
+    /// The index of the next batch to replace.
+    oldest: usize,
+}
+
+impl BatchCache {
+    /// Writes the next event or batch. Returns the number of events and the next unread offset.
+    ///
+    /// No event is written if the subscription is caught up or must first be told of a loss.
+    #[inline]
+    pub(super) fn write(
+        &mut self,
+        id: TopicId,
+        (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
+        cursor: &Cursor,
+        limits: BatchLimits,
+        out: &mut Output<'_>,
+    ) -> (u64, Option<u64>) {
+        if limits.many && ring.lag(reader.next) >= MIN_BATCH {
+            return self.write_many(id, (reader, ring), cursor, limits, out);
+        }
+        let Some(entry) = reader.entry(ring, limits.wall, limits.max_object) else {
+            return (0, None);
+        };
+        out.put(&cursor.start, entry);
+        reader.advance(entry);
+        (1, reader.next_offset(ring))
+    }
+
+    #[inline(never)]
+    fn write_many(
+        &mut self,
+        id: TopicId,
+        (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
+        cursor: &Cursor,
+        limits: BatchLimits,
+        out: &mut Output<'_>,
+    ) -> (u64, Option<u64>) {
+        let (start, until) = (&cursor.start, cursor.next_of_other_topics());
+        let key = BatchKey {
+            topic: id,
+            from: reader.next,
+            start: start.len(),
+        };
+        let known = self.batches.iter().find(|one| one.key == Some(key));
+        if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, limits, out)) {
+            batch.write(start, out);
+            reader.advance_to(batch.to, batch.admitted);
+            return (batch.to - key.from, reader.next_offset(ring));
+        }
+        let (before, mut events) = (out.bytes.len(), 0);
+        while let Some(entry) = reader.entry(ring, limits.wall, limits.max_object)
+            && (events == 0 || entry.offset < until && !out.is_full())
+        {
+            out.put(start, entry);
+            reader.advance(entry);
+            events += 1;
+        }
+        if events == 0 {
+            return (0, None);
+        }
+        if events >= MIN_BATCH && out.shared.is_none() {
+            let frames = out.bytes.get(before..).unwrap_or_default();
+            self.record(ring, key, reader.next, start, frames);
+        }
+        (events, reader.next_offset(ring))
+    }
+
+    /// Records that a subscription read the events from `key` up to the position `to`.
+    fn record(
+        &mut self,
+        ring: &HeapRing<LogEntry>,
+        key: BatchKey,
+        to: u64,
+        start: &EventStart,
+        frames: &[u8],
+    ) {
+        if let Some(batch) = self.batches.iter_mut().find(|one| one.key == Some(key)) {
+            if batch.frames.is_empty() {
+                batch.fill(ring, key.from..to, *start, frames);
+            }
+        } else if let Some(batch) = self.batches.get_mut(self.oldest) {
+            (batch.key, batch.frames) = (Some(key), Bytes::new());
+            self.oldest = (self.oldest + 1) % CACHED;
+        }
+    }
+
+    /// Drops batches that contain an expired publication.
+    pub(super) fn expire(&mut self, wall: WallMs) {
+        for batch in &mut self.batches {
+            if batch.earliest < wall {
+                *batch = Batch::default();
+            }
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.batches.iter().map(|one| one.frames.len()).sum()
+    }
+}

@@ -1,0 +1,310 @@
+//! The ring of one topic, and the position of each reader in it.
+//!
+//! A *position* counts the publications of this topic. An *offset* counts those of the whole realm.
+//! Ages use both clocks, because the monotonic clock can stop during a suspension.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::RealmId;
+use crate::code::SkipReason;
+use crate::ring::HeapRing;
+use crate::station::types::{CursorId, RingWarning};
+use crate::time::{Duration, Instant, Now, WallMs};
+use crate::wire::{EVENT_REST, Publication, Via, event_rest};
+
+/// The shortest interval between two capacity warnings for one topic.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// One retained publication.
+#[derive(Debug)]
+pub(super) struct LogEntry {
+    /// The part of the `event` frame after the id. It is the same for every link.
+    pub(super) rest: Bytes,
+    /// The length of the publication object, in bytes.
+    pub(super) length: usize,
+    pub(super) offset: u64,
+    pub(super) admitted: Now,
+    pub(super) expires_at: WallMs,
+}
+
+impl LogEntry {
+    pub(super) fn new(publication: &Publication<'_>, offset: u64, admitted: Now) -> Self {
+        let mut rest = Vec::with_capacity(EVENT_REST + publication.bytes.len());
+        event_rest(&mut rest, Via::Direct, offset);
+        rest.extend_from_slice(publication.bytes);
+        Self {
+            // Boxing frees the spare capacity.
+            rest: Bytes::from(rest.into_boxed_slice()),
+            length: publication.bytes.len(),
+            offset,
+            admitted,
+            expires_at: publication.expires_at(),
+        }
+    }
+}
+
+/// The position of one cursor in one topic.
+#[derive(Debug)]
+pub(super) struct ReaderOffset {
+    pub(super) cursor: CursorId,
+    /// The next position to read.
+    pub(super) next: u64,
+    /// Whether the reader has ever caught up. Only live readers slow publishers down, so a replay
+    /// delays nobody.
+    live: bool,
+    /// The earliest time at which an unread entry can have been admitted.
+    since: Now,
+}
+
+impl ReaderOffset {
+    /// The next entry, unless it is evicted, expired or longer than `max_object`.
+    #[inline]
+    pub(super) fn entry<'r>(
+        &self,
+        ring: &'r HeapRing<LogEntry>,
+        wall: WallMs,
+        max_object: usize,
+    ) -> Option<&'r LogEntry> {
+        ring.get(self.next)
+            .filter(|entry| entry.expires_at >= wall && entry.length <= max_object)
+    }
+
+    /// Moves past `entry`, which is the next one.
+    pub(super) fn advance(&mut self, entry: &LogEntry) {
+        self.advance_to(self.next + 1, entry.admitted);
+    }
+
+    /// Moves to the position `next`. `admitted` is the admission time of the entry before it.
+    pub(super) fn advance_to(&mut self, next: u64, admitted: Now) {
+        (self.next, self.since) = (next, admitted);
+    }
+
+    /// The offset of the next entry. If there is none, the reader becomes live.
+    #[inline]
+    pub(super) fn next_offset(&mut self, ring: &HeapRing<LogEntry>) -> Option<u64> {
+        let offset = ring.get(self.next).map(|entry| entry.offset);
+        self.live |= offset.is_none();
+        offset
+    }
+}
+
+/// The number of evicted publications, by reason.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::station) struct Evictions {
+    pub(in crate::station) budget: u64,
+    pub(in crate::station) expired: u64,
+    pub(in crate::station) overrun: u64,
+}
+
+/// Publications that a reader will not receive. They were admitted between `from` and `to` ago.
+#[derive(Debug)]
+pub(super) struct Loss {
+    pub(super) count: u64,
+    pub(super) from: Duration,
+    pub(super) to: Duration,
+    pub(super) reason: SkipReason,
+}
+
+#[derive(Debug)]
+pub(in crate::station) struct TopicLog {
+    pub(in crate::station) realm: RealmId,
+    pub(in crate::station) name: String,
+    /// The offset of the last appended entry.
+    pub(in crate::station) last_offset: u64,
+    pub(super) ring: HeapRing<LogEntry>,
+    pub(super) readers: Vec<ReaderOffset>,
+    /// The offset of the last evicted entry.
+    evicted_offset: u64,
+    /// When the last evicted entry was admitted, and why it was evicted.
+    last_eviction: (Now, SkipReason),
+    /// A lower bound on the expiry times of the entries.
+    earliest_expiry: WallMs,
+    /// A lower bound on the positions of the live readers.
+    slowest: u64,
+    /// The reader that was last found slowest. While it lags, no scan of the readers is needed.
+    slowest_slot: usize,
+    next_warning: Instant,
+}
+
+impl TopicLog {
+    pub(super) fn new(first: &Publication<'_>, ring: HeapRing<LogEntry>) -> Self {
+        Self {
+            realm: first.realm,
+            name: first.topic.into(),
+            last_offset: 0,
+            ring,
+            readers: Vec::new(),
+            evicted_offset: 0,
+            last_eviction: (Now::default(), SkipReason::Overrun),
+            earliest_expiry: WallMs::new(u64::MAX),
+            slowest: 0,
+            slowest_slot: 0,
+            next_warning: Instant::default(),
+        }
+    }
+
+    /// Adds a reader after the offset `after`. Returns its slot and its position.
+    pub(super) fn add_reader(&mut self, now: Now, cursor: CursorId, after: u64) -> (u32, u64) {
+        let next = self.ring.partition_point(|entry| entry.offset <= after);
+        self.readers.push(ReaderOffset {
+            cursor,
+            next,
+            live: next == self.ring.end(),
+            since: self.ring.get(next).map_or(now, |entry| entry.admitted),
+        });
+        (self.readers.len() as u32 - 1, next)
+    }
+
+    /// Removes a reader. Returns the cursor that has moved into its slot.
+    pub(super) fn remove_reader(&mut self, slot: u32) -> Option<CursorId> {
+        self.readers.swap_remove(slot as usize);
+        self.readers.get(slot as usize).map(|moved| moved.cursor)
+    }
+
+    pub(super) fn reader(&mut self, slot: u32) -> (&mut ReaderOffset, &HeapRing<LogEntry>) {
+        (&mut self.readers[slot as usize], &self.ring)
+    }
+
+    /// Appends an entry, evicting older ones as needed. Returns its position.
+    pub(super) fn append(&mut self, entry: LogEntry, evictions: &mut Evictions) -> u64 {
+        self.expire(entry.admitted.wall, evictions);
+        let length = entry.length;
+        while !self.ring.is_empty() && !self.ring.has_room(length) {
+            let reason = match self.ring.len() == self.ring.capacity() {
+                true => SkipReason::Overrun,
+                false => SkipReason::Budget,
+            };
+            self.evict(reason, evictions);
+        }
+        self.earliest_expiry = self.earliest_expiry.min(entry.expires_at);
+        self.last_offset = entry.offset;
+        self.ring.push(entry, length)
+    }
+
+    /// Evicts expired entries from the start only, so that positions stay contiguous.
+    pub(super) fn expire(&mut self, wall: WallMs, evictions: &mut Evictions) {
+        while let Some(oldest) = self.ring.get(self.ring.start())
+            && oldest.expires_at < wall
+        {
+            self.evict(SkipReason::Expired, evictions);
+        }
+    }
+
+    /// Evicts the oldest entry.
+    pub(super) fn evict(&mut self, reason: SkipReason, evictions: &mut Evictions) {
+        if let Some((_, entry, _)) = self.ring.give_up_oldest() {
+            self.evicted_offset = entry.offset;
+            self.last_eviction = (entry.admitted, reason);
+            match reason {
+                SkipReason::Expired => evictions.expired += 1,
+                SkipReason::Overrun => evictions.overrun += 1,
+                _ => evictions.budget += 1,
+            }
+        }
+    }
+
+    /// The lowest offset after which no entry is evicted or expired.
+    pub(super) fn complete_after(&mut self, wall: WallMs, evictions: &mut Evictions) -> u64 {
+        self.expire(wall, evictions);
+        let mut floor = self.evicted_offset;
+        if self.earliest_expiry < wall {
+            self.earliest_expiry = WallMs::new(u64::MAX);
+            for entry in (self.ring.start()..self.ring.end()).filter_map(|at| self.ring.get(at)) {
+                self.earliest_expiry = self.earliest_expiry.min(entry.expires_at);
+                if entry.expires_at < wall {
+                    floor = entry.offset;
+                }
+            }
+        }
+        floor
+    }
+
+    /// Moves a reader whose next entry cannot be sent. Returns its loss and its next offset.
+    ///
+    /// The reader skips all evicted and expired entries, or else one entry that is too long for it.
+    #[cold]
+    pub(super) fn skip(&mut self, slot: u32, now: Now) -> (Loss, Option<u64>) {
+        let (mut last, mut reason) = self.last_eviction;
+        let (reader, ring) = self.reader(slot);
+        let (before, mut first) = (reader.next, reader.since);
+        reader.next = before.max(ring.start());
+        while let Some(entry) = ring.get(reader.next)
+            && entry.expires_at < now.wall
+        {
+            reader.next += 1;
+            (last, reason) = (entry.admitted, SkipReason::Expired);
+        }
+        match ring.get(reader.next) {
+            Some(entry) if reader.next == before => {
+                reader.advance(entry);
+                (first, last, reason) = (entry.admitted, entry.admitted, SkipReason::TooLarge);
+            }
+            entry => reader.since = entry.map_or(last, |entry| entry.admitted),
+        }
+        let from = now.longest_since(first);
+        let loss = Loss {
+            count: reader.next - before,
+            from,
+            to: now.shortest_since(last).min(from),
+            reason,
+        };
+        (loss, reader.next_offset(ring))
+    }
+
+    /// The time up to which a reader with unread entries has received everything.
+    pub(super) fn unread_since(&self, slot: u32) -> Now {
+        let reader = &self.readers[slot as usize];
+        let next = self.ring.get(reader.next);
+        next.map_or(reader.since, |entry| entry.admitted)
+    }
+
+    pub(super) fn is_fully_read(&self) -> bool {
+        let end = self.ring.end();
+        self.readers.iter().all(|reader| reader.next == end)
+    }
+
+    /// The position of the slowest live reader, or the end of the ring if there is none.
+    pub(super) fn find_slowest(&mut self) -> u64 {
+        let readers = self.readers.iter().enumerate();
+        let live = readers.filter_map(|(slot, reader)| reader.live.then_some((reader.next, slot)));
+        (self.slowest, self.slowest_slot) = live.min().unwrap_or_else(|| (self.ring.end(), 0));
+        self.slowest
+    }
+
+    /// Whether a live reader has more than `limit` unread entries.
+    pub(super) fn lag_exceeds(&mut self, limit: u64) -> bool {
+        let threshold = self.ring.end().saturating_sub(limit);
+        if self.slowest >= threshold {
+            return false;
+        }
+        let suspect = self.readers.get(self.slowest_slot);
+        suspect.is_some_and(|reader| reader.live && reader.next < threshold)
+            || self.find_slowest() < threshold
+    }
+
+    /// Returns a warning if a live reader is at least two fifths of the ring behind.
+    pub(super) fn check_capacity(&mut self, now: Now) -> Option<RingWarning> {
+        let capacity = self.ring.capacity() as u64;
+        if now.mono < self.next_warning || !self.lag_exceeds((capacity * 2).div_ceil(5) - 1) {
+            return None;
+        }
+        self.next_warning = now.mono.saturating_add(WARNING_INTERVAL);
+        Some(RingWarning {
+            at: now,
+            realm: self.realm,
+            topic: self.name.clone(),
+            behind: self.ring.end() - self.find_slowest(),
+            capacity,
+        })
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.ring.memory()
+            + self.ring.len() * EVENT_REST
+            + self.readers.capacity() * size_of::<ReaderOffset>()
+            + self.name.capacity()
+    }
+}

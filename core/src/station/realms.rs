@@ -1,0 +1,328 @@
+//! Realms, the filters that are subscribed in them, and the names of their topics.
+//!
+//! An *interest* is one filter with its subscriptions. It *lingers* after its last subscription
+//! ends, so a returning subscriber finds the same run and can replay what it missed.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::types::{CursorId, Rejection, TopicId};
+use crate::code::SubscribeRefusal;
+use crate::deadlines::Deadlines;
+use crate::limits::StationLimits;
+use crate::rng::Entropy;
+use crate::time::{Duration, Instant};
+use crate::topic::{self, filter_trie::FilterTrie};
+use crate::wire::{Position, Subscribe};
+use crate::{NodeId, RealmId, RunId};
+
+/// How long an interest outlives its last subscription.
+const LINGER: Duration = Duration::from_secs(120);
+
+#[derive(Debug, Default)]
+struct Interest {
+    subscribers: Vec<CursorId>,
+    /// The lowest offset from which a resume can be complete.
+    floor: u64,
+    lingers_until: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Realm {
+    run: RunId,
+    /// Increases with every appended publication and with every interest that ends.
+    offset: u64,
+    topics: BTreeMap<String, TopicId>,
+    /// An exact topic is a filter without wildcards.
+    interests: FilterTrie<Interest>,
+    /// The lingering filters, by the time at which they end.
+    lingering: BTreeSet<(Instant, String)>,
+    /// The registered deadline. It is early if the first lingering filter was subscribed again.
+    deadline: Option<Instant>,
+    /// The node whose quota this realm counts against. `None` for a pinned realm.
+    opened_by: Option<NodeId>,
+    anycast_turn: usize,
+}
+
+impl Realm {
+    fn new(opened_by: Option<NodeId>, entropy: &mut Entropy) -> Self {
+        let mut run = [0; 8];
+        run.copy_from_slice(&entropy.draw()[..8]);
+        Self {
+            run: RunId::new(run),
+            offset: 0,
+            topics: BTreeMap::new(),
+            interests: FilterTrie::default(),
+            lingering: BTreeSet::new(),
+            deadline: None,
+            opened_by,
+            anycast_turn: 0,
+        }
+    }
+
+    /// The topics with a log that `filter` matches.
+    fn matching_topics(&self, filter: &str) -> Vec<(&String, &TopicId)> {
+        if !topic::has_wildcard(filter) {
+            return self.topics.get_key_value(filter).into_iter().collect();
+        }
+        let all = self.topics.iter();
+        all.filter(|(name, _)| topic::matches(filter, name))
+            .collect()
+    }
+}
+
+/// The recorded history that a new subscription can read.
+#[derive(Debug)]
+pub(super) struct Recording {
+    /// The current position of the realm.
+    pub(super) position: Position,
+    /// The offset since which the filter has been recorded without a break.
+    pub(super) floor: u64,
+    /// The matching topics, sorted.
+    pub(super) topics: Vec<TopicId>,
+}
+
+/// All open realms. A method that ends an interest returns the topics that are no longer wanted.
+#[derive(Debug)]
+pub(super) struct Realms {
+    limits: StationLimits,
+    table: BTreeMap<RealmId, Realm>,
+    deadlines: Deadlines<RealmId>,
+    /// The number of lingering interests in all realms.
+    lingering: usize,
+    lingers_cut: u64,
+}
+
+impl Realms {
+    pub(super) fn new(limits: &StationLimits, pinned: &[RealmId], entropy: &mut Entropy) -> Self {
+        let pinned = pinned.iter().map(|id| (*id, Realm::new(None, entropy)));
+        Self {
+            limits: limits.clone(),
+            table: pinned.collect(),
+            deadlines: Deadlines::default(),
+            lingering: 0,
+            lingers_cut: 0,
+        }
+    }
+
+    /// Checks the limits on realms and on the subscribers of one filter.
+    pub(super) fn check_subscribe(
+        &self,
+        node: NodeId,
+        request: &Subscribe<'_>,
+    ) -> Result<(), Rejection<SubscribeRefusal>> {
+        use SubscribeRefusal::{TooManyRealms, TooManySubscriptions};
+        let limits = &self.limits;
+        if let Some(realm) = self.table.get(&request.realm) {
+            let interest = realm.interests.get(request.filter);
+            let used = interest.map_or(0, |interest| interest.subscribers.len());
+            return Rejection::check(used, limits.subscribers_per_topic, TooManySubscriptions);
+        }
+        let openers = || self.table.values().filter_map(|realm| realm.opened_by);
+        Rejection::check(openers().count(), limits.subscribed_realms, TooManyRealms)?;
+        let own = openers().filter(|opener| *opener == node).count();
+        Rejection::check(own, limits.realms_per_node(), TooManyRealms)
+    }
+
+    /// Adds a subscription, and opens its realm if necessary.
+    pub(super) fn subscribe(
+        &mut self,
+        node: NodeId,
+        request: &Subscribe<'_>,
+        cursor: CursorId,
+        entropy: &mut Entropy,
+    ) -> Recording {
+        let filter = request.filter;
+        let realm = self.table.entry(request.realm);
+        let realm = realm.or_insert_with(|| Realm::new(Some(node), entropy));
+        let interest = realm.interests.entry(filter);
+        if let Some(until) = interest.lingers_until.take() {
+            realm.lingering.remove(&(until, filter.into()));
+            self.lingering -= 1;
+        } else if interest.subscribers.is_empty() {
+            interest.floor = realm.offset;
+        }
+        interest.subscribers.push(cursor);
+        let (floor, run, offset) = (interest.floor, realm.run, realm.offset);
+        let topics = realm.matching_topics(filter);
+        let mut topics: Vec<TopicId> = topics.into_iter().map(|(_, id)| *id).collect();
+        topics.sort_unstable();
+        Recording {
+            position: Position { run, offset },
+            floor,
+            topics,
+        }
+    }
+
+    /// Removes a subscription. After the last one, the interest lingers.
+    pub(super) fn unsubscribe(
+        &mut self,
+        now: Instant,
+        id: RealmId,
+        filter: &str,
+        cursor: CursorId,
+    ) -> Vec<TopicId> {
+        if let Some(realm) = self.table.get_mut(&id)
+            && let Some(interest) = realm.interests.get_mut(filter)
+        {
+            interest.subscribers.retain(|other| *other != cursor);
+            if interest.subscribers.is_empty() {
+                let until = now.saturating_add(LINGER);
+                interest.lingers_until = Some(until);
+                realm.lingering.insert((until, filter.into()));
+                self.lingering += 1;
+            }
+        }
+        let mut unwanted = Vec::new();
+        if self.lingering > self.limits.topics {
+            unwanted = self.cut_linger().unwrap_or_default();
+        }
+        self.schedule(id);
+        unwanted
+    }
+
+    /// Ends the oldest lingering interest of the realm that has the most.
+    pub(super) fn cut_linger(&mut self) -> Option<Vec<TopicId>> {
+        let realms = self.table.iter_mut();
+        let (&id, realm) = realms.max_by_key(|(_, realm)| realm.lingering.len())?;
+        let (_, filter) = realm.lingering.pop_first()?;
+        self.lingers_cut += 1;
+        Some(self.end_interests(id, &[filter]))
+    }
+
+    /// Removes lingering interests, and closes the realm if it has no others.
+    fn end_interests(&mut self, id: RealmId, filters: &[String]) -> Vec<TopicId> {
+        let Some(realm) = self.table.get_mut(&id) else {
+            return Vec::new();
+        };
+        for filter in filters {
+            realm.interests.remove(filter);
+            self.lingering -= 1;
+            // This puts every earlier position below the floor of a later interest.
+            realm.offset += 1;
+        }
+        // The topics are scanned at most once, however many filters end.
+        let candidates = match filters {
+            [_, _, ..] if filters.iter().any(|filter| topic::has_wildcard(filter)) => {
+                realm.topics.iter().collect()
+            }
+            _ => filters
+                .iter()
+                .flat_map(|filter| realm.matching_topics(filter))
+                .collect::<Vec<_>>(),
+        };
+        let unwanted = candidates
+            .into_iter()
+            .filter(|(name, _)| !realm.interests.matches(name));
+        let unwanted = unwanted.map(|(_, topic)| *topic).collect();
+        if realm.interests.is_empty() && realm.opened_by.is_some() {
+            self.deadlines.cancel(realm.deadline, id);
+            self.table.remove(&id);
+        }
+        self.schedule(id);
+        unwanted
+    }
+
+    fn schedule(&mut self, id: RealmId) {
+        if let Some(realm) = self.table.get_mut(&id)
+            && let Some((first, _)) = realm.lingering.first()
+        {
+            self.deadlines
+                .insert(*realm.deadline.get_or_insert(*first), id);
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.deadlines.next()
+    }
+
+    /// Ends the interests of one realm that have lingered for the full time.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<TopicId> {
+        let due = self.deadlines.pop_due(now);
+        let Some((id, realm)) = due.and_then(|id| Some((id, self.table.get_mut(&id)?))) else {
+            return Vec::new();
+        };
+        realm.deadline = None;
+        let mut filters = Vec::new();
+        while realm.lingering.first().is_some_and(|(at, _)| *at <= now) {
+            filters.extend(realm.lingering.pop_first().map(|(_, filter)| filter));
+        }
+        self.end_interests(id, &filters)
+    }
+
+    /// The subscriptions that match a topic. `None` if not even a lingering interest matches.
+    pub(super) fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
+        let interests = self.table.get(id)?.interests.matching(name);
+        let all = interests.iter().flat_map(|interest| &interest.subscribers);
+        (!interests.is_empty()).then(|| all.copied().collect())
+    }
+
+    /// The subscriptions that match a topic, rotated so that each comes first in turn.
+    pub(super) fn anycast_candidates(&mut self, id: &RealmId, name: &str) -> Vec<CursorId> {
+        let mut candidates = self.subscribers(id, name).unwrap_or_default();
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.anycast_turn = realm.anycast_turn.wrapping_add(1);
+            let first = realm.anycast_turn.checked_rem(candidates.len());
+            candidates.rotate_left(first.unwrap_or(0));
+        }
+        candidates
+    }
+
+    pub(super) fn topic(&self, id: &RealmId, name: &str) -> Option<TopicId> {
+        self.table.get(id)?.topics.get(name).copied()
+    }
+
+    pub(super) fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.topics.insert(name.into(), topic);
+        }
+    }
+
+    /// Removes a topic. A matching filter can no longer resume from before `last_offset`.
+    pub(super) fn remove_topic(&mut self, id: &RealmId, name: &str, last_offset: u64) {
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.topics.remove(name);
+            realm.interests.change_matching(name, |interest| {
+                interest.floor = interest.floor.max(last_offset);
+            });
+        }
+    }
+
+    pub(super) fn offset(&self, id: &RealmId) -> u64 {
+        self.table.get(id).map_or(0, |realm| realm.offset)
+    }
+
+    /// Assigns the offset of a new publication.
+    pub(super) fn next_offset(&mut self, id: &RealmId) -> u64 {
+        self.table.get_mut(id).map_or(0, |realm| {
+            realm.offset += 1;
+            realm.offset
+        })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub(super) fn interests(&self) -> usize {
+        self.table.values().map(|realm| realm.interests.len()).sum()
+    }
+
+    pub(super) fn lingers_cut(&self) -> u64 {
+        self.lingers_cut
+    }
+
+    pub(super) fn timers(&self) -> usize {
+        self.deadlines.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.len() * size_of::<Realm>()
+    }
+
+    pub(super) fn interest_memory(&self) -> usize {
+        let realms = self.table.values();
+        realms.map(|realm| realm.interests.memory()).sum()
+    }
+}
