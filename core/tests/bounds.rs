@@ -1,4 +1,4 @@
-//! Memory: where it was after ten thousand strangers, and never above what the limits allow.
+//! Memory returns to its baseline after ten thousand visitors, and never exceeds the limits.
 
 mod common;
 
@@ -10,7 +10,7 @@ use tidings::{
     StationConfig, StationLimits, StationRef, Subscribe,
 };
 
-/// What a line may have grown by when nothing more is in use: storage kept so that what fills and empties does not allocate each time.
+/// The spare capacity that an empty table may retain to avoid repeated allocation.
 const KEPT_BYTES: usize = 32 * 1024;
 
 fn show(report: &MemoryReport) -> String {
@@ -23,7 +23,7 @@ fn show(report: &MemoryReport) -> String {
     report.lines.iter().map(line).collect::<Vec<_>>().join(", ")
 }
 
-/// Every line is where it was.
+/// Asserts that every line is back at its baseline.
 fn back(before: &MemoryReport, after: &MemoryReport) {
     for (before, after) in before.lines.iter().zip(&after.lines) {
         assert_eq!(before.name, after.name);
@@ -45,7 +45,7 @@ fn down(station: &mut Station, now: tidings::Now, link: LinkId) {
     assert_eq!(told, Ok(link));
 }
 
-/// A station with one reader that stays, and strangers that do not.
+/// A station with one permanent subscriber and many short-lived nodes.
 struct Town {
     net: Net,
     station: usize,
@@ -73,7 +73,7 @@ impl Town {
         }
     }
 
-    /// One identity that was never seen comes, subscribes, publishes on two topics and goes.
+    /// A new identity connects, subscribes, publishes on two topics and leaves.
     fn stranger(&mut self, n: u64) {
         let now = self.net.now();
         let there = self.net.at_station(self.station);
@@ -98,7 +98,7 @@ impl Town {
         for item in self.net.items(self.reader, self.stream) {
             match item {
                 Item::Fact(_) => self.heard += 1,
-                // Nobody of these was heard before.
+                // All these publishers are new.
                 other => panic!("{other:?}"),
             }
         }
@@ -110,11 +110,11 @@ impl Town {
     }
 }
 
-/// State of peers long gone grew without end, because cleanup ran on one of several exits, or never.
+/// Every way in which a peer can leave must release its state.
 #[test]
 fn br_66_ten_thousand_strangers_leave_memory_where_it_was() {
     let mut town = Town::new();
-    // Interests linger, publications live, lanes rest; after that nothing is left of anybody.
+    // Wait until lingering interests, publications and idle lanes have expired.
     let calm = secs(3600);
     (0..10).for_each(|n| town.stranger(n));
     town.net.run_for(calm);
@@ -137,7 +137,7 @@ fn br_66_ten_thousand_strangers_leave_memory_where_it_was() {
     assert_eq!(town.net.faults(), 0);
 }
 
-/// The same when they come all at once, and when they end in the middle of their handshake.
+/// Peers that arrive together or leave during the handshake are released too.
 #[test]
 fn br_66_a_crowd_that_leaves_gives_its_room_back() {
     let mut station = common::station(StationConfig::new(signer(100)));
@@ -163,7 +163,7 @@ fn br_66_a_crowd_that_leaves_gives_its_room_back() {
     back(&before, &station.memory());
 }
 
-/// Tiny tables, all of them filled and asked for more: what is reported stays within what the limits allow.
+/// Overfills tiny tables and compares the memory report with the worst case.
 #[test]
 fn measured_bytes_never_exceed_the_worst_case() {
     for n in [1, 2, 3, 5, 8] {

@@ -1,4 +1,4 @@
-//! What guests of a station leave behind, and what it tells of itself when it gave something up.
+//! The state that departed nodes leave at a station, and how the station reports losses.
 
 mod common;
 
@@ -101,7 +101,8 @@ fn a_refused_publication_of_the_stations_own_uses_no_number() {
         request.ttl(secs(0))
     };
     assert_eq!(station.publish(at(0), own(1)).ok(), Some(1));
-    // The one entry there is may be reused for what comes after; another publisher's, which may not, takes its place first.
+    // The one entry there is may be reused for what comes after; another publisher's, which may
+    // not, takes its place first.
     let mut writer = Far::dial(&mut station, at(0), signer(7));
     let unnumbered = Fact {
         epoch: None,

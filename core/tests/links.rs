@@ -1,4 +1,4 @@
-//! Links as their machines keep them: liveness, sleep, redial, drain.
+//! Links in clients and stations: keepalive, suspension, reconnection and draining.
 
 mod common;
 
@@ -15,7 +15,7 @@ use tidings::{
 
 const EVERY: u64 = PROBE_EVERY.as_millis() as u64;
 
-/// A node of so many stations made by hand, which leave its probes unanswered.
+/// A node with scripted stations that do not answer its probes.
 fn node(stations: u16, request: Subscribe) -> Node {
     let config = (0..stations).fold(ClientConfig::new(signer(1)), |config, _| {
         config.station(None)
@@ -27,7 +27,7 @@ fn node(stations: u16, request: Subscribe) -> Node {
     node
 }
 
-/// The nonce of the one probe among what was written, if there is one.
+/// The nonce of the probe in the output, if there is one.
 fn probe(far: &mut Far, machine: &mut dyn Machine, now: Now) -> Option<[u8; 16]> {
     let bodies = far.read(machine, now);
     let mut nonces =
@@ -52,7 +52,7 @@ fn dials(client: &mut Client) -> usize {
         .count()
 }
 
-/// How long until a station is dialled again; it is dialled then.
+/// Waits for the next dial and returns the delay.
 fn redial_wait(client: &mut Client, now: &mut Now, station: usize) -> Duration {
     let LinkState::Waiting { until } = client.status().links[station].state else {
         panic!("it waits: {:?}", client.status().links[station]);
@@ -64,7 +64,7 @@ fn redial_wait(client: &mut Client, now: &mut Now, station: usize) -> Duration {
     wait
 }
 
-/// A link on which the other side still writes but no longer reads stayed up for ever, because everything heard counted as life.
+/// A peer that writes but no longer reads must not count as alive.
 #[test]
 fn a_station_that_only_writes_is_left_after_two_probes() {
     let mut node = node(1, open());
@@ -131,7 +131,7 @@ fn stray_answers_are_counted_and_change_nothing() {
     assert_eq!(counter(&station.status().counters, "stray_pongs"), 1);
 }
 
-/// Three hours with the lid closed, in which the monotonic clock stood still or ran on.
+/// A suspension of three hours, with a stopped or a running monotonic clock.
 fn sleeps() -> [Now; 2] {
     let asleep = 3 * 3600 * 1000;
     let wall = at(asleep + 1001).wall;
@@ -141,7 +141,7 @@ fn sleeps() -> [Now; 2] {
     ]
 }
 
-/// A node slept with its links up; its timers' clock had stood still, and it believed in them for another minute.
+/// After a suspension, a node must not trust its links until the next regular probe.
 #[test]
 fn br_52_a_node_that_slept_asks_at_once_and_leaves_who_does_not_answer() {
     for awake in sleeps() {
@@ -153,7 +153,7 @@ fn br_52_a_node_that_slept_asks_at_once_and_leaves_who_does_not_answer() {
             let mono = awake.mono.saturating_add(Duration::from_millis(ms));
             Now::new(mono, awake.wall.saturating_add(ms))
         };
-        // One is there, the other is not.
+        // Only one of the two stations answers.
         let Node { client, links, .. } = &mut node;
         let nonce = probe(&mut links[1], client, awake).expect("asked at once");
         assert!(probe(&mut links[0], client, awake).is_some());
@@ -227,7 +227,7 @@ fn a_step_of_the_wall_alone_costs_one_probe() {
         assert_eq!(status.links[0].probes.sent, 1, "{wall}");
         assert_eq!(counter(&status.counters, "clock_jumps"), 1, "{wall}");
     }
-    // Ten seconds apart are believed.
+    // A drift of ten seconds is tolerated.
     let mut node = node(1, open());
     let now = Now::new(Instant::from_millis(1000), at(11_000).wall);
     let _turn = node.client.handle_timeout(now);
@@ -325,7 +325,7 @@ fn a_station_that_takes_links_and_drops_them_is_dialled_ever_more_rarely() {
         longest = longest.max(redial_wait(&mut client, &mut now, 0));
     }
     assert!(longest > secs(10), "{longest:?}");
-    // One that lived as long as the wait before it is a new beginning.
+    // An uptime as long as the previous delay resets the backoff.
     assert_eq!(dials(&mut client), 1);
     let far = Far::answer(&mut client, now, signer(100), StationRef(0));
     let now = &mut Now::new(
@@ -353,7 +353,7 @@ fn a_draining_station_refuses_what_comes_and_leaves_who_has_everything() {
     let fact = common::Fact::numbered(1).sign(&signer(3));
     let _open = writer.publish(&mut station, at(10), 1, &fact);
     station.drain(at(20));
-    // Who has everything is told at once; the reader has its fact first, the writer its answer.
+    // An idle link closes at once. The reader first receives its fact, and the writer its answer.
     assert_eq!(idle.types(&mut station, at(20)), ["goodbye draining "]);
     assert_eq!(closed(&mut station), [(idle.id, CloseReason::Draining)]);
     let again = common::Fact::numbered(2).sign(&signer(3));
@@ -370,7 +370,7 @@ fn a_draining_station_refuses_what_comes_and_leaves_who_has_everything() {
         "{told:?}"
     );
     assert_eq!(told.last().map(String::as_str), Some("goodbye draining "));
-    // Whoever dials is told why not.
+    // A new dialler receives the reason for its refusal.
     let mut late = Far::new(&mut station, at(50), signer(5));
     let told = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         late.shake_hands(&mut station, at(50));

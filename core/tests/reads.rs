@@ -1,4 +1,4 @@
-//! Long frames under way share a budget: what links announce is counted before a driver has to buffer it.
+//! Long incoming frames share a budget, which is charged before a driver has to buffer them.
 
 mod common;
 
@@ -64,7 +64,7 @@ fn begin(station: &mut Station, now: Now, key: u64, frame: &[u8]) -> (Far, Intak
     (far, taken.expect("an honest link"))
 }
 
-/// The deadline a link that waits is told. What is due is worked off.
+/// Handles due timers and returns the retry deadline of a waiting link.
 fn look(station: &mut Station, now: Now) -> Now {
     let due = station.poll_timeout().expect("`Later` has a deadline");
     assert!(due > now.mono, "no hot loop");
@@ -87,7 +87,7 @@ fn what_is_announced_is_bounded_whatever_many_links_announce() {
     assert!(begun.iter().all(|(_, taken)| *taken != Intake::Paused));
     assert!(spent(&station) <= most);
     assert_eq!(later(&station), 196);
-    // Those that may go on and do not are ended, and others have their turn, until nobody is left.
+    // Links that hold budget without sending time out, and the next ones follow until none is left.
     let mut now = at(0);
     let mut begun = begun;
     let mut ended = 0;
@@ -113,7 +113,7 @@ fn a_long_frame_that_waited_arrives_whole_and_in_its_turn() {
         links.push((far, 1000));
     }
     let mut order = Vec::new();
-    // The last come first, and still wait for those before them.
+    // Later links retry first, but still wait for the earlier ones.
     for _ in 0..20 {
         for (n, (far, sent)) in links.iter_mut().enumerate().rev() {
             if far.append(&mut station, now, &[]) == Ok(Intake::Open) && *sent == 1000 {
@@ -177,7 +177,7 @@ fn short_frames_are_read_whatever_others_announce() {
         let taken = short.subscribe(&mut station, at(0), id, &format!("t{id}/x"));
         assert_eq!(taken, Ok(Intake::Open));
     }
-    // Half of one of 64 KiB is not counted either.
+    // An incomplete frame of 64 KiB needs no budget either.
     let mut whole = (FREE as u32 - 4).to_be_bytes().to_vec();
     whole.resize(FREE / 2, 0);
     assert_eq!(short.append(&mut station, at(0), &whole), Ok(Intake::Open));
@@ -191,7 +191,7 @@ fn a_link_that_ends_gives_its_bytes_and_its_place_to_the_next() {
         .map(|key| begin(&mut station, at(0), 1 + key, &frame).0)
         .collect();
     let reason = CloseReason::Io;
-    // The one that waits first goes before the one that is counted.
+    // The first waiting link ends before the link that holds the budget.
     for gone in [1, 0] {
         let link = links[gone].id;
         let down = LinkEvent::Down { link, reason };
@@ -208,7 +208,7 @@ fn a_link_that_ends_gives_its_bytes_and_its_place_to_the_next() {
     let down = LinkEvent::Down { link, reason };
     assert_eq!(station.handle_link(at(5), down), Ok(link));
     assert_eq!(spent(&station), 0);
-    // Nobody waits: no deadline is kept for it.
+    // No link is waiting, so there is no retry deadline.
     move_to(&mut station, at(60_000));
     assert_eq!(station.poll_timeout(), None);
 }
@@ -242,7 +242,7 @@ fn a_long_frame_whose_link_is_not_read_for_thirty_seconds_in_all_ends_its_link()
         let mut far = Far::dial(&mut station, at(0), signer(1));
         let mut id = 0;
         let stop = |station: &mut Station, far: &mut Far, now: Now, sent: usize| {
-            // Answers it does not read: that its subscriptions were ended.
+            // A purge queues answers that the peer does not read.
             assert_eq!(station.purge(now, common::id_of(&signer(1))), 2);
             assert_eq!(
                 far.append(station, now, &frame[sent..sent + 1]),

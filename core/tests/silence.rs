@@ -1,10 +1,10 @@
-//! What is kept of lanes that fell silent, and what a turn works off when much is due at once.
+//! Idle lanes, the work limit of one timeout call, and partial writes.
 
 mod common;
 
 use common::{EPOCH, Fact, Far, Node, TOPIC, at, open, realm, signer, station};
 use tidings::pump::LinkIo;
-use tidings::wire::{Frame, MAX_MAX_FRAME, Phase, Split, next_frame};
+use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, next_frame};
 use tidings::{
     Binding, ClientConfig, ClientLimits, Intake, LinkEvent, Publish, Sources, StationConfig,
     StationLimits, Subscribe, Turn,
@@ -21,7 +21,7 @@ fn records(node: &Node) -> usize {
     memory.line("resting_lanes").expect("a line").used
 }
 
-/// A node that heard one fact on each of two topics, and eleven minutes of silence since.
+/// A node that received one fact on each of two topics eleven minutes ago.
 fn silent(resting_lanes: usize) -> Node {
     let mut limits = ClientLimits::default();
     limits.resting_lanes = resting_lanes;
@@ -168,7 +168,7 @@ fn what_the_transport_takes_in_pieces_of_any_size_is_what_was_written() {
         }
         let mut kinds = Vec::new();
         let mut rest = &written[..];
-        while let Ok(Split::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
             let frame = Frame::decode(body, Phase::Established).expect("a frame");
             kinds.push(common::kind(&frame));
             rest = &rest[taken..];

@@ -1,4 +1,4 @@
-//! What a station does for readers that are slow, publishers that are fast, and guests that want too much.
+//! How a station treats slow subscribers, fast publishers and requests beyond its limits.
 
 mod common;
 
@@ -60,7 +60,8 @@ fn small(ring_items: usize) -> (Net, usize, usize, usize) {
 #[test]
 fn a_reader_that_never_reads_changes_neither_what_another_gets_nor_when() {
     let run = |with_sleeper: bool| {
-        // Half a ring is more than is published: pacing, which holds publishers for a moment, is shown elsewhere.
+        // Half a ring is more than is published: pacing, which holds publishers for a moment, is
+        // shown elsewhere.
         let (mut net, station, publisher, reader) = small(40_000);
         let sleeper = net.client(ClientConfig::new(fake_signer(3)), &[station]);
         net.run_for(secs(1));

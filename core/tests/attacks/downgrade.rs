@@ -1,4 +1,4 @@
-//! Versions, capabilities and bounds changed on their way. None of these frames is signed when it is sent; both proofs sign them.
+//! Versions, capabilities and limits that are modified in transit. Both proofs cover them.
 
 use sha2::{Digest, Sha384};
 use tidings::crypto::Signer;
@@ -22,7 +22,7 @@ fn is_connect(body: &[u8]) -> bool {
     matches!(Frame::decode(body, Phase::Connect), Ok(Frame::Connect(_)))
 }
 
-/// A node of a later version, by hand: it speaks 1 to 9 and signs as version 1 says.
+/// A scripted node that supports versions 1 to 9 and signs as version 1 requires.
 struct Later {
     key: Counted,
     opener: Vec<u8>,
@@ -67,7 +67,7 @@ impl Later {
         }))
     }
 
-    /// Its handshake with the station, its opener changed on the way.
+    /// Runs its handshake with the station and modifies the opener in transit.
     fn talks(&self, scene: &mut Scene, station: &mut End, opener: &[u8]) {
         scene.say(station, opener);
         let challenge = scene.hear_one(station);
@@ -76,7 +76,7 @@ impl Later {
     }
 }
 
-/// What the next is measured against.
+/// The baseline for the following tests.
 #[test]
 fn a_node_of_a_later_version_is_let_in() {
     let (mut scene, mut station) = (Scene::new(), End::station(channel(1)));
@@ -116,7 +116,7 @@ fn a_range_of_versions_narrowed_on_its_way_is_noticed() {
     );
 }
 
-/// The other way round, to a range the station still takes.
+/// The range is widened and still includes the station's version.
 #[test]
 fn a_range_of_versions_widened_on_its_way_is_noticed() {
     let mut scene = Scene::new();
@@ -146,7 +146,7 @@ fn a_range_of_versions_widened_on_its_way_is_noticed() {
     );
 }
 
-/// A range without version 1 ends it before anything was said that is worth something.
+/// A range without version 1 ends the handshake before anything is signed.
 #[test]
 fn a_range_of_versions_moved_on_its_way_makes_no_link() {
     let mut scene = Scene::new();
@@ -264,7 +264,7 @@ fn a_role_changed_on_its_way_is_noticed() {
     );
 }
 
-/// A node would be told that the station reads short frames only, and a station that it belongs to another mesh.
+/// The attacker changes the announced frame limit or mesh.
 #[test]
 fn bounds_and_mesh_changed_on_their_way_are_noticed() {
     for change in [

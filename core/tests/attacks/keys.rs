@@ -1,4 +1,4 @@
-//! Keys that are not the attacker's, or no keys at all.
+//! Handshakes with another party's public key or with an invalid key.
 
 use curve25519_dalek::constants::{ED25519_BASEPOINT_COMPRESSED, EIGHT_TORSION};
 use tidings::crypto::Signer;
@@ -36,7 +36,7 @@ fn challenge(key: &[u8; 32]) -> Vec<u8> {
     }))
 }
 
-/// Whoever knows the node's public key says it is the node, and signs with a key of its own.
+/// The attacker claims the node's public key and signs with another key.
 #[test]
 fn a_stolen_public_key_lets_nobody_in() {
     let (mut scene, mut station) = (Scene::new(), End::station(channel(1)));
@@ -60,7 +60,7 @@ fn a_stolen_public_key_lets_nobody_in() {
     );
 }
 
-/// Whoever knows the station's public key answers in its place. The node has signed before it can know.
+/// The attacker claims the station's public key. The node signs before it can detect this.
 #[test]
 fn a_stolen_public_key_makes_nobody_a_station() {
     let (mut scene, mut node) = (Scene::new(), End::node(channel(1)));
@@ -84,7 +84,8 @@ fn a_stolen_public_key_makes_nobody_a_station() {
     );
 }
 
-/// Under the neutral element as a key, (base point, 1) would be a signature of every message: no secret is needed.
+/// Under the neutral element as a key, (base point, 1) would be a signature of every message: no
+/// secret is needed.
 #[test]
 fn a_key_under_which_one_signature_fits_everything_is_none() {
     let (mut scene, mut station) = (Scene::new(), End::station(channel(1)));
@@ -111,7 +112,8 @@ fn a_key_under_which_one_signature_fits_everything_is_none() {
     );
 }
 
-/// All eight points of small order, and encodings that are not canonical, at either end and before anything is signed or verified.
+/// All eight points of small order, and encodings that are not canonical, at either end and before
+/// anything is signed or verified.
 #[test]
 fn keys_of_small_order_and_odd_encodings_are_refused_before_any_signature() {
     let mut keys: Vec<[u8; 32]> = EIGHT_TORSION
@@ -144,7 +146,7 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes(), body].concat()
 }
 
-/// A station that was told its own address, or is connected to itself by somebody. The dialling end sees it first and signs nothing.
+/// A station is connected to itself. The dialling side detects this and signs nothing.
 #[test]
 fn a_station_does_not_dial_itself() {
     let mut scene = Scene::new();
@@ -167,7 +169,7 @@ fn a_station_does_not_dial_itself() {
     );
 }
 
-/// A dialler that does not look is seen by the station, before it verifies anything.
+/// If the dialler skips that check, the station detects it before verifying the proof.
 #[test]
 fn a_station_lets_its_own_key_in_from_nowhere() {
     let (mut scene, mut station) = (Scene::new(), End::station(channel(1)));
@@ -190,7 +192,7 @@ fn a_station_lets_its_own_key_in_from_nowhere() {
     );
 }
 
-/// Whatever fills the 64 bytes: a proof costs the station one verification and the attacker 358 bytes.
+/// Any invalid proof costs the station one verification and the attacker 358 bytes.
 #[test]
 fn a_made_up_proof_costs_one_verification() {
     let (mut scene, mut station) = (Scene::new(), End::station(channel(1)));
@@ -199,7 +201,7 @@ fn a_made_up_proof_costs_one_verification() {
     scene.hear(&mut station);
     scene.say(&mut station, &connect(&own, &[7; 64]));
     scene.hear(&mut station);
-    // It has ended: nothing more is looked at.
+    // The link has ended and ignores further input.
     scene.say(&mut station, &connect(&own, &[7; 64]));
     scene.hear(&mut station);
     scene.shows(

@@ -1,12 +1,11 @@
-//! Attacks on the handshake, each with its transcript: who said what to whom, how it ended and what it cost either side.
+//! Attacks on the handshake (WIRE.md section 8), each with its expected transcript and cost.
 //!
-//! A transcript stands in its test as it must be; a test that fails prints the one there was. `signed` and `verified` count signatures,
-//! `out` and `in` bytes of the wire. The rules are those of WIRE.md section 8; `vectors/handshake.json` holds the same refusals as single
-//! transcripts for other implementations (`connect_of_another_handshake`, `hello_proof_echoed`, `connect_proof_over_…`, `key_…`).
+//! A failing test prints the actual transcript. `signed` and `verified` count signatures, and `out`
+//! and `in` count bytes. `vectors/handshake.json` has the same refusals for other implementations.
 //!
-//! What the order of the four frames gives: a station signs nothing before a proof has held, so whoever is refused has cost it one
-//! verification at most, and less bytes than were sent to it. A node signs once for each challenge of the station it named; who named none,
-//! once for each of any. It is the node that dials, so its redial waits bound that.
+//! A station signs nothing before it has verified a proof. A refused peer therefore costs it at
+//! most one verification, and fewer bytes than the peer sent. A node signs once per challenge of
+//! the expected station, or of any station if it expects none. Its reconnect backoff limits that.
 
 #[path = "../common/mod.rs"]
 mod common;

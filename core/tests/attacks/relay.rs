@@ -1,4 +1,4 @@
-//! Somebody in the middle, with a channel of his own to either side, or with a public key that is not his.
+//! A man in the middle who has a separate channel to each side, or claims another party's key.
 
 use tidings::wire::{Challenge, Connect, Frame, Hello, Phase};
 
@@ -41,7 +41,7 @@ pub(crate) fn proof(of: &[u8]) -> [u8; 64] {
     }
 }
 
-/// What the attacks are measured against: the same ends on one channel, and an attacker who only carries.
+/// The baseline: both ends share one channel, and the attacker only forwards.
 #[test]
 fn two_ends_of_one_channel_come_together() {
     let mut scene = Scene::new();
@@ -67,7 +67,7 @@ fn two_ends_of_one_channel_come_together() {
     );
 }
 
-/// Two sessions of TLS meet in the attacker, who passes on what is inside, byte for byte. The bindings differ.
+/// The attacker relays the plaintext between two TLS sessions, whose bindings differ.
 #[test]
 fn a_handshake_relayed_between_two_channels_is_refused() {
     let mut scene = Scene::new();
@@ -93,7 +93,8 @@ fn a_handshake_relayed_between_two_channels_is_refused() {
     );
 }
 
-/// The attacker answers for the station that was dialled, with its own key: the node signs nothing for it.
+/// The attacker answers for the station that was dialled, with its own key: the node signs nothing
+/// for it.
 #[test]
 fn another_station_than_the_one_named_gets_no_signature() {
     let mut scene = Scene::new();
@@ -112,7 +113,8 @@ fn another_station_than_the_one_named_gets_no_signature() {
     );
 }
 
-/// A node that dials the attacker on purpose is shown the station's challenge, so that it signs for the station.
+/// A node that dials the attacker on purpose is shown the station's challenge, so that it signs for
+/// the station.
 #[test]
 fn a_node_that_named_the_attacker_does_not_sign_for_the_station() {
     let mut scene = Scene::new();
@@ -135,12 +137,13 @@ fn a_node_that_named_the_attacker_does_not_sign_for_the_station() {
     );
 }
 
-/// The same with the station's nonce in a challenge of the attacker's own: what the node signs names the attacker.
+/// The same with the station's nonce in a challenge of the attacker's own: what the node signs
+/// names the attacker.
 #[test]
 fn a_nonce_lent_from_the_station_makes_no_proof_for_the_station() {
     let mut scene = Scene::new();
     let named = Some(key_of("attacker").id());
-    // Even on one channel, as two processes of one machine have it.
+    // This holds even with equal bindings, as on a local transport.
     let mut node = End::dialler("node", channel(1), named, 0);
     let mut station = End::station(channel(1));
     let key = tidings::crypto::Signer::public_key(&scene.attacker);
@@ -169,7 +172,7 @@ fn a_nonce_lent_from_the_station_makes_no_proof_for_the_station() {
     );
 }
 
-/// The attacker takes the node's connect, puts in its own key and signs it. It gets a link, as itself; the node gets none.
+/// The attacker re-signs the node's `connect` with its own key. Only the attacker gets a link.
 #[test]
 fn a_hello_for_another_dialler_is_none_for_this_one() {
     let mut scene = Scene::new();

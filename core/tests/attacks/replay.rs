@@ -1,11 +1,11 @@
-//! Proofs that were good once, and proofs sent back to where they came from.
+//! Replayed and reflected proofs.
 
 use tidings::wire::{Frame, Hello};
 
 use super::relay::{body, connect, proof};
 use super::scene::{End, Scene, channel, key_of};
 
-/// Everything the node said in an earlier handshake on the very same channel, said again.
+/// Replays the node's frames from an earlier handshake on the same channel.
 #[test]
 fn an_old_connect_proves_nothing_to_a_new_nonce() {
     let [opener, _, connect, _] =
@@ -30,7 +30,7 @@ fn an_old_connect_proves_nothing_to_a_new_nonce() {
     );
 }
 
-/// Everything the station said in an earlier handshake, to a node with a new nonce.
+/// Replays the station's frames to a node with a new nonce.
 #[test]
 fn an_old_hello_proves_nothing_to_a_new_nonce() {
     let mut other = End::dialler("other", channel(1), None, 0);
@@ -89,7 +89,7 @@ fn a_connect_for_one_station_is_none_at_another() {
     );
 }
 
-/// What the node says comes back to it.
+/// Reflects the node's frames back to it.
 #[test]
 fn a_node_does_not_talk_to_its_echo() {
     let mut scene = Scene::new();
@@ -138,7 +138,7 @@ fn a_connect_proof_sent_back_is_no_hello_proof() {
     );
 }
 
-/// The roles swapped: what a station signed for one that dialled it is shown to another station as if it had dialled there.
+/// Presents a station's `hello` proof to another station as a `connect` proof.
 #[test]
 fn a_hello_proof_is_no_connect_proof_elsewhere() {
     let mut own = End::dialler("attacker", channel(1), None, 0);
@@ -169,7 +169,7 @@ fn a_hello_proof_is_no_connect_proof_elsewhere() {
     );
 }
 
-/// The same sent back to the station itself, on a second link: it does not talk to itself, whatever is proved.
+/// Presents that proof to the same station, which refuses its own key.
 #[test]
 fn a_station_does_not_talk_to_its_own_proof() {
     let mut own = End::dialler("attacker", channel(1), None, 0);

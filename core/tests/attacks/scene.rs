@@ -1,19 +1,19 @@
-//! Two ends of a link and an attacker who holds every wire between them.
+//! Two ends of a link and an attacker who controls the network between them.
 //!
-//! An [`End`] owns its link as both machines do: frames off a buffer under the link's own cap, a dialler that proved itself is admitted.
-//! The [`Scene`] carries bodies by hand and writes down what passed.
+//! An [`End`] drives its link as clients and stations do, and admits every verified dialler. The
+//! [`Scene`] forwards frame bodies and records a transcript.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tidings::crypto::{Profile, SecretKey, SignError, Signer};
-use tidings::link::{Binding, Link, LinkSettings, Step};
-use tidings::wire::{Frame, HANDSHAKE_CAP, Hello, Phase, Role, Split, next_frame};
+use tidings::link::{Binding, HandshakeStep, Link, LinkSettings};
+use tidings::wire::{Frame, FrameSplit, HANDSHAKE_CAP, Hello, Phase, Role, next_frame};
 use tidings::{LinkError, NodeId, Now};
 
 use super::common::at;
 
-/// A channel between two parties; another number is another channel.
+/// The binding of a numbered channel.
 pub(crate) fn channel(number: u8) -> Binding {
     Binding::Exporter([number; 32])
 }
@@ -61,7 +61,7 @@ impl Signer for Counted {
     }
 }
 
-/// Who takes part, and the seed of its key.
+/// A participant and the seed of its key.
 const NAMES: [(&str, u8); 4] = [("node", 1), ("station", 2), ("attacker", 3), ("other", 4)];
 
 pub(crate) fn key_of(name: &str) -> Counted {
@@ -76,7 +76,7 @@ fn owner(key: &[u8; 32]) -> &'static str {
     found.map_or("nobody", |(name, _)| *name)
 }
 
-/// A body in a few words.
+/// Summarises a frame body.
 fn words(body: &[u8]) -> String {
     let phases = [
         Phase::Opener,
@@ -120,7 +120,7 @@ fn bits(capabilities: u64) -> String {
     }
 }
 
-/// What one side did.
+/// The work that one side has done.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cost {
     verified: usize,
@@ -133,7 +133,7 @@ pub(crate) struct End {
     pub(crate) name: &'static str,
     pub(crate) link: Link,
     key: Counted,
-    /// Bytes that are no whole frame yet.
+    /// The bytes of an incomplete frame.
     buffer: Vec<u8>,
     answers: bool,
     cost: Cost,
@@ -182,7 +182,7 @@ impl End {
         Self::new(name, key, link.expect("a bound link"))
     }
 
-    /// Whether it is the attacker's: what it does inside is nobody's business, but its signatures are counted.
+    /// Whether the attacker owns this end. Only its signatures are recorded then.
     fn is_own(&self) -> bool {
         self.name == "attacker"
     }
@@ -197,7 +197,7 @@ impl End {
         loop {
             let split = next_frame(&self.buffer, self.link.frame_cap())
                 .map_err(|fault| self.link.fail(fault.into()))?;
-            let Split::Frame { body, taken } = split else {
+            let FrameSplit::Frame { body, taken } = split else {
                 self.link.handle_partial(now.mono, !self.buffer.is_empty());
                 return Ok(());
             };
@@ -218,12 +218,12 @@ impl End {
         let verified = matches!(step, Ok(_) | Err(LinkError::ProofInvalid));
         self.cost.verified += usize::from(proves && verified);
         match step? {
-            Step::Verified(_) => self.link.admit(&self.key),
+            HandshakeStep::Verified(_) => self.link.admit(&self.key),
             _ => Ok(()),
         }
     }
 
-    /// The bodies of what it wants to say.
+    /// The bodies of the outgoing frames.
     fn write(&mut self, now: Now) -> Vec<Vec<u8>> {
         let mut bodies = Vec::new();
         loop {
@@ -234,14 +234,14 @@ impl End {
             self.link.handle_written(now, out.len());
             self.cost.sent += out.len();
             match next_frame(&out, HANDSHAKE_CAP) {
-                Ok(Split::Frame { body, .. }) => bodies.push(body.to_vec()),
+                Ok(FrameSplit::Frame { body, .. }) => bodies.push(body.to_vec()),
                 other => panic!("{other:?}"),
             }
         }
     }
 }
 
-/// What passes, and what it costs the attacker.
+/// The transcript and the attacker's cost.
 pub(crate) struct Scene {
     lines: Vec<String>,
     pub(crate) attacker: Counted,
@@ -259,7 +259,7 @@ impl Scene {
         }
     }
 
-    /// The attacker reads all an end wants to say.
+    /// The attacker reads all outgoing frames of an end.
     pub(crate) fn hear(&mut self, end: &mut End) -> Vec<Vec<u8>> {
         let bodies = end.write(at(0));
         if end.is_own() {
@@ -273,7 +273,7 @@ impl Scene {
         bodies
     }
 
-    /// The one body an end wants to say.
+    /// Reads the only outgoing frame of an end.
     pub(crate) fn hear_one(&mut self, end: &mut End) -> Vec<u8> {
         let mut bodies = self.hear(end);
         assert_eq!(bodies.len(), 1, "{}", self.lines.join("\n"));
@@ -287,7 +287,7 @@ impl Scene {
         self.say_bytes(end, &frame, &said);
     }
 
-    /// The attacker hands bytes to an end that are not a frame as it should be.
+    /// The attacker sends bytes that are not a valid frame.
     pub(crate) fn say_bytes(&mut self, end: &mut End, bytes: &[u8], said: &str) {
         if end.is_own() {
             return end.read(at(0), bytes).expect("it plays by the rules");
@@ -334,7 +334,7 @@ impl Scene {
         }
     }
 
-    /// A handshake as it should be, of which nothing is written down but the four bodies.
+    /// Runs a correct handshake outside the transcript and returns its four bodies.
     pub(crate) fn record(dialler: &mut End, answerer: &mut End) -> [Vec<u8>; 4] {
         let mut scene = Self::new();
         let mut bodies = Vec::new();
@@ -351,7 +351,7 @@ impl Scene {
         }
     }
 
-    /// Compares all that passed, and what it cost, with the transcript as it must be.
+    /// Compares the transcript and the costs with the expected text.
     pub(crate) fn shows(mut self, ends: &[&End], transcript: &str) {
         let (own, ends): (Vec<&End>, Vec<&End>) = ends.iter().partition(|end| end.is_own());
         for end in &ends {
@@ -373,7 +373,7 @@ impl Scene {
         let expected: Vec<&str> = transcript.trim().lines().map(str::trim).collect();
         let was = self.lines.join("\n");
         assert_eq!(self.lines, expected, "the transcript was\n{was}\n");
-        // What holds of every attack a station was asked to take part in.
+        // These bounds hold for every attack on a station.
         let answerers = ends.iter().filter(|end| end.answers);
         for end in answerers.filter(|end| end.link.error().is_some()) {
             assert_eq!(end.key.signed(), 0, "it signed for somebody it refused");

@@ -1,10 +1,10 @@
-//! Clients that never finish, that send a byte now and then, and that send too much, at a station that has others to serve.
+//! Peers that never finish, trickle bytes or send oversized frames.
 
 use bytes::BytesMut;
 use tidings::code::CloseReason;
 use tidings::crypto::SecretKey;
 use tidings::link::HANDSHAKE_TIMEOUT;
-use tidings::wire::{Frame, Hello, Opener, Phase, Split, next_frame};
+use tidings::wire::{Frame, FrameSplit, Hello, Opener, Phase, next_frame};
 use tidings::{Intake, LinkError, LinkEvent, LinkId, Now, Station, StationConfig};
 
 use super::common::{self, Far, at, closed, move_to};
@@ -16,7 +16,7 @@ const OVER: u64 = HANDSHAKE_TIMEOUT.as_millis() as u64;
 
 const TIMEOUT: CloseReason = CloseReason::HandshakeTimeout;
 
-/// A station whose signatures are counted, and what one attacker sends to it and is told.
+/// A station that counts its signatures, with one attacker's traffic.
 struct Siege {
     station: Station,
     key: Counted,
@@ -51,14 +51,14 @@ impl Siege {
         self.station.handle_input(at(ms), link, &mut input)
     }
 
-    /// What it says on a link, as frame types and bytes.
+    /// The station's output on a link, as frame types and bytes.
     fn told(&mut self, link: LinkId) -> (Vec<&'static str>, usize) {
         let (mut out, mut said) = (Vec::new(), Vec::new());
         while let Some(transmit) = self.station.poll_transmit(link, &mut out) {
             self.station.handle_written(at(0), link, transmit.len());
         }
         let all = out.len();
-        while let Ok(Split::Frame { body, taken }) = next_frame(&out, 4096) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&out, 4096) {
             let challenge = Frame::decode(body, Phase::Challenge);
             said.push(match challenge {
                 Ok(Frame::Challenge(_)) => "challenge",
@@ -85,7 +85,8 @@ fn opener() -> Vec<u8> {
 /// station ends it: handshake_timeout after 30 s, without another word
 /// ```
 ///
-/// A hundred of each, twice. None is signed for, none delays an honest node, and nothing is left of them.
+/// A hundred of each, twice. None is signed for, none delays an honest node, and nothing is left of
+/// them.
 #[test]
 fn clients_that_never_finish_are_gone_after_thirty_seconds() {
     let mut siege = Siege::new();
@@ -103,7 +104,7 @@ fn clients_that_never_finish_are_gone_after_thirty_seconds() {
             assert_eq!(siege.send(began, link, sent), Ok(Intake::Open));
             let (said, bytes) = siege.told(link);
             assert_eq!(said, says);
-            // More than it was sent, but to an address that answers: TCP has seen to that.
+            // The reply is larger than the request, but TCP has validated the address.
             assert!(bytes <= 260, "{bytes} bytes");
             links.push(link);
         }
@@ -181,7 +182,7 @@ fn a_byte_now_and_then_wins_no_time_after_it() {
     assert_eq!(ended, Some((130, LinkError::FrameTimeout)));
 }
 
-/// A node is held no longer by a station that answers a byte at a time.
+/// The same timeout protects a node from a trickling station.
 #[test]
 fn a_station_that_answers_a_byte_now_and_then_wins_no_time_either() {
     let mut node = End::node(channel(1));
@@ -224,7 +225,7 @@ fn a_frame_too_long_for_a_handshake_is_refused_from_its_length() {
             );
             assert_eq!(siege.key.signed(), 0);
         }
-        // The longest it may be is waited for, and no longer than anything else.
+        // A frame of the maximum length gets the ordinary timeout.
         let mut siege = Siege::new();
         let link = siege.link(0);
         let sent = [&before[..], &4096_u32.to_be_bytes(), &[0; 4095]].concat();
@@ -234,7 +235,7 @@ fn a_frame_too_long_for_a_handshake_is_refused_from_its_length() {
     }
 }
 
-/// The same of a station's frames, at a node.
+/// A node applies the same limit to a station's frames.
 #[test]
 fn a_station_may_not_say_too_much_either() {
     for length in [4097_u32, u32::MAX] {

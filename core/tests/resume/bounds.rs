@@ -1,4 +1,4 @@
-//! What a station does when it has as many topics as it may, or as many filters that linger.
+//! The limits on topics and on lingering filters.
 
 use tidings::StationLimits;
 use tidings::wire::ResumeOutcome;

@@ -1,9 +1,9 @@
-//! What a station gives a subscription that comes back with a position.
+//! Resuming a subscription from a position, and the limits of a station.
 
+mod batches;
 mod bounds;
 #[path = "../common/mod.rs"]
 mod common;
 mod model;
 mod rules;
-mod stretches;
 mod world;

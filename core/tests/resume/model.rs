@@ -1,7 +1,7 @@
-//! The station against a list of everything it admitted.
+//! Compares the station with a model that lists every admitted publication.
 //!
-//! The model keeps every publication with its offset, and for each interest where its recording began. What is gone, by the ring's items, the
-//! budget or a publication's life, is marked. A position is covered when nothing after it that the filter wants is marked.
+//! The model marks evicted and expired publications, and records where each interest began. A
+//! position can be resumed if no matching publication after it is marked.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const SKEW_MS: u64 = 300_000;
 #[derive(Clone, Copy, Debug)]
 enum From {
     Nothing,
-    /// Where this filter was last in this slot, so much later or earlier.
+    /// Relative to the last position of this filter in this slot.
     Last(i8),
     OtherRun,
 }
@@ -81,7 +81,7 @@ struct Admitted {
     topic: usize,
     bytes: usize,
     at_ms: u64,
-    /// On the clock of the world; the wall began with it.
+    /// On the test clock, which starts together with the wall clock.
     lives_to_ms: u64,
     gone: bool,
 }
@@ -96,7 +96,7 @@ struct Interest {
 struct Reader {
     id: u64,
     filter: usize,
-    /// What waits for it.
+    /// The unread publications.
     pending: Vec<u64>,
     /// The next frame is a progress.
     moved_past_a_loss: bool,
@@ -114,13 +114,13 @@ struct Model {
     interests: Vec<Interest>,
     links: Vec<Far>,
     readers: Vec<Option<Reader>>,
-    /// Of each slot and filter.
+    /// Indexed by slot and filter.
     last: Vec<[Option<Position>; FILTERS.len()]>,
     resumed: u64,
     expired: u64,
 }
 
-/// Which of two largest rings gives up first is not fixed by any rule.
+/// No rule says which of two equally large rings evicts first.
 struct Tie;
 
 impl Model {
@@ -307,7 +307,7 @@ impl Model {
                 self.run = Some(position.run);
             }
         }
-        // What was covered is this reader's place; else it begins where live reading does.
+        // A resumed reader starts at its position. Any other reader starts live.
         self.last[slot][filter] = Some(covered.unwrap_or(position));
         self.readers[slot] = Some(Reader {
             id,
@@ -332,7 +332,7 @@ impl Model {
         }
     }
 
-    /// Reads some frames, each of which must be what the list says comes next.
+    /// Reads some frames and compares each with the model.
     fn read(&mut self, slot: usize, frames: usize) {
         for _ in 0..frames {
             let told = self.world.frame(&self.links[slot]);
@@ -387,7 +387,7 @@ impl Model {
     }
 
     fn wait(&mut self, ms: u64) {
-        // Before a link that does not read is probed.
+        // Stay below the keepalive interval, because the links may not be reading.
         if self.world.now_ms + ms > 1_790_000 {
             return;
         }

@@ -1,4 +1,4 @@
-//! The edges, one by one.
+//! The edge cases of resuming.
 
 use tidings::pump::Machine;
 use tidings::sim::START;

@@ -1,4 +1,4 @@
-//! A station by hand: who publishes, who reads, and what each was told.
+//! A station with scripted publishers and subscribers.
 
 use tidings::wire::{self, Frame, Phase, Position, ResumeOutcome};
 use tidings::{Station, StationConfig, StationLimits};
@@ -37,7 +37,8 @@ pub(crate) fn events(offsets: impl IntoIterator<Item = u64>) -> Vec<Got> {
     offsets.into_iter().map(Got::Event).collect()
 }
 
-/// A station with rings of a few publications, a link that publishes, and as many that read as are wanted.
+/// A station with rings of a few publications, a link that publishes, and as many that read as are
+/// wanted.
 pub(crate) struct World {
     pub(crate) station: Station,
     pub(crate) writer: Far,

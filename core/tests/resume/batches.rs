@@ -1,4 +1,4 @@
-//! What a link is handed in long pieces, written for others before it, is what it would be handed frame by frame.
+//! Batched and cached output equals the output that is written frame by frame.
 
 use tidings::wire::{self, Frame};
 use tidings::{Intake, LinkId};
@@ -6,7 +6,7 @@ use tidings::{Intake, LinkId};
 use super::common::{Fact, Far, TOPIC, at, realm, signer};
 use super::world::World;
 
-/// What `Rng` is to the library, in three lines.
+/// A minimal random generator.
 struct Dice(u64);
 
 impl Dice {
@@ -17,14 +17,14 @@ impl Dice {
     }
 }
 
-/// One subscription on two links: one that offers no room and so gets one frame at a time, and one that offers some.
+/// The same subscription on two links. Only one link offers spare capacity for batches.
 struct Pair {
     plain: LinkId,
     roomy: LinkId,
     room: usize,
 }
 
-/// What both get. The objects of the narrow ones just fit, or just do not.
+/// The request of both links. Objects lie just below or just above the narrow limit.
 struct Wanted {
     id: u64,
     filter: &'static str,
@@ -53,7 +53,7 @@ impl Pair {
         }
     }
 
-    /// The one that offers room is polled so often at most, the other until it has as many bytes. Answers how many bytes were lent.
+    /// Polls the batched link, then the other up to the same length. Returns the shared bytes.
     fn read(&self, world: &mut World, calls: u64) -> usize {
         let (mut roomy, mut plain, mut lent) = (Vec::new(), Vec::new(), 0);
         for _ in 0..calls {
@@ -74,7 +74,7 @@ impl Pair {
     }
 }
 
-/// What a driver with so much room is handed at once, and how much of it is lent.
+/// The output of one poll with the given spare capacity, and how much of it is shared.
 fn poll(world: &mut World, link: LinkId, room: usize) -> Option<(Vec<u8>, usize)> {
     let mut out = Vec::with_capacity(room);
     let transmit = world.station.poll_transmit(link, &mut out)?;
