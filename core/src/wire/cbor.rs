@@ -4,15 +4,13 @@
 
 mod check;
 mod read;
-mod strict;
 mod write;
 
 use core::fmt;
 
 pub use check::check;
-pub(crate) use check::{Bounds, Simples, is_text, walk};
+pub(crate) use check::{Bounds, Simples, walk};
 pub use read::{Entries, Reader, Value};
-pub(crate) use strict::Strict;
 pub(crate) use write::Counter;
 pub use write::{RoomSink, Sink, SliceSink, TooSmall, Writer};
 

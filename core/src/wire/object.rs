@@ -3,7 +3,7 @@
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
-use super::cbor::{Reader, Sink, Strict, Writer};
+use super::cbor::{Counter, Reader, Sink, Writer};
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey, SEPARATOR, SignError, Signer};
 
@@ -41,43 +41,19 @@ impl<'a> Object<'a> {
     /// # Errors
     /// `malformed` for any other input.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ObjectFault> {
-        let object = Self::usual(bytes).or_else(|| Self::split_any(bytes));
-        object.ok_or(ObjectFault::Malformed)
+        Self::split(bytes).ok_or(ObjectFault::Malformed)
     }
 
-    /// How one begins whose key has the size it must have.
-    pub(crate) const FRONT: &'static [u8] = b"\xa3\x63key\x58\x20";
-
-    /// The least bytes of one with a key and a signature of the sizes there are.
-    pub(crate) const SHORTEST: usize = Self::FRONT.len() + 32 + 4 + 1 + 12 + 64;
-
-    /// With a key and a signature of the sizes there are: all but `tbs` has its place.
-    fn usual(bytes: &'a [u8]) -> Option<Self> {
-        Self::behind_front(bytes, bytes.strip_prefix(Self::FRONT)?)
-    }
-
-    /// [`usual`](Self::usual), from the key on.
-    #[inline(always)]
-    pub(crate) fn behind_front(bytes: &'a [u8], key_on: &'a [u8]) -> Option<Self> {
-        let (front, after) = key_on.split_first_chunk::<{ 32 + 4 }>()?;
-        let (tbs, back) = after.split_last_chunk::<{ 12 + 64 }>()?;
-        if !front.ends_with(b"\x63tbs") || !back.starts_with(b"\x69signature\x58\x40") {
-            return None;
-        }
-        Some(Self {
-            bytes,
-            key: &front[..32],
-            tbs: Strict::only_bytes(tbs)?,
-            signature: &back[12..],
-        })
-    }
-
-    fn split_any(bytes: &'a [u8]) -> Option<Self> {
-        let mut r = Strict::new(bytes);
-        let key = r.after(b"\xa3\x63key")?.bytes()?;
-        let tbs = r.after(b"\x63tbs")?.bytes()?;
-        let signature = r.after(b"\x69signature")?.bytes()?;
-        r.rest().is_empty().then_some(Self {
+    fn split(bytes: &'a [u8]) -> Option<Self> {
+        let mut reader = Reader::new(bytes);
+        reader.map().filter(|entries| *entries == 3)?;
+        let key = reader.field("key")?.bytes()?;
+        let tbs = reader.field("tbs")?.bytes()?;
+        let signature = reader.field("signature")?.bytes()?;
+        // An overlong head or a trailing byte makes the input longer than the canonical form.
+        let mut canonical = Counter::default();
+        write_parts(&mut canonical, key, tbs, signature);
+        (canonical.0 == bytes.len()).then_some(Self {
             bytes,
             key,
             tbs,
@@ -160,6 +136,10 @@ pub fn write_object<S: Sink + ?Sized>(
     tbs: &[u8],
     signature: &[u8; 64],
 ) {
+    write_parts(out, key, tbs, signature);
+}
+
+fn write_parts<S: Sink + ?Sized>(out: &mut S, key: &[u8], tbs: &[u8], signature: &[u8]) {
     let w = &mut Writer::new(out);
     w.map(3).text("key").bytes(key);
     w.text("tbs").bytes(tbs);

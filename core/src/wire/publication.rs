@@ -1,19 +1,18 @@
 //! Parsing, signing and expiry of publications (WIRE.md section 6).
 
-mod read;
+mod decode;
 mod sealed;
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
-use super::cbor::{Counter, Sink, Writer, is_text};
+use super::cbor::{Counter, Sink, Writer};
 use super::object::{Object, PUBLICATION_LABEL};
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey};
 #[cfg(feature = "alloc")]
 use crate::crypto::{SignError, Signer};
 use crate::{NodeId, PublicationHash, RealmId, WallMs};
-use read::Fields;
 
 /// The exclusive upper bound of protocol numbers: 2^53.
 pub const NUMBER_LIMIT: u64 = 1 << 53;
@@ -94,36 +93,6 @@ impl<'a> Publication<'a> {
     /// `malformed`, `bad_key_form` (the key is not 32 bytes) or `alg_mismatch`.
     pub fn parse(object_bytes: &'a [u8], profile: Profile) -> Result<Self, ObjectFault> {
         Self::of_object(&Object::parse(object_bytes)?, profile)
-    }
-
-    /// Like [`Publication::parse`], for an object that is already split.
-    #[inline]
-    pub(crate) fn of_object(object: &Object<'a>, profile: Profile) -> Result<Self, ObjectFault> {
-        let (key, signature) = object.key_and_signature()?;
-        let fields = Fields::read(object.tbs).ok_or(ObjectFault::Malformed)?;
-        if fields.alg != profile.alg().as_bytes() {
-            return Err(match is_text(fields.alg) {
-                true => ObjectFault::AlgMismatch,
-                false => ObjectFault::Malformed,
-            });
-        }
-        Ok(Self {
-            bytes: object.bytes,
-            key,
-            tbs: object.tbs,
-            signature,
-            ids: [fields.realm, fields.publisher],
-            realm: RealmId::new(*fields.realm),
-            topic: fields.topic,
-            publisher: NodeId::new(*fields.publisher),
-            epoch: fields.epoch,
-            seq: fields.seq,
-            published_at: WallMs::new(fields.published_at),
-            ttl_ms: fields.ttl_ms,
-            one: fields.one,
-            body: fields.body,
-            profile,
-        })
     }
 
     /// Parses and verifies a publication, and returns it with the decoded key.

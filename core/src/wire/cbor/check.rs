@@ -220,6 +220,6 @@ fn walk_with<const N: usize>(
 }
 
 /// Validates UTF-8, with a fast path for ASCII.
-pub(crate) fn is_text(bytes: &[u8]) -> bool {
+fn is_text(bytes: &[u8]) -> bool {
     bytes.is_ascii() || core::str::from_utf8(bytes).is_ok()
 }

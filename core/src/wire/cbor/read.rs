@@ -1,6 +1,6 @@
 //! A pull reader for validated CBOR.
 //!
-//! On unvalidated input the reader may return wrong values, but it never panics or loops.
+//! On unvalidated input the reader accepts some non-canonical forms, but never panics or loops.
 
 use super::major::{ARRAY, BYTES, MAP, NEGATIVE, OTHER, TAG, TEXT, UNSIGNED};
 
@@ -168,6 +168,11 @@ impl<'a> Reader<'a> {
     pub(crate) fn key(&mut self) -> Option<&'a [u8]> {
         let len = self.counted(TEXT)?;
         self.take(len)
+    }
+
+    /// Reads a key that must equal `name`, and leaves the reader at its value.
+    pub(crate) fn field(&mut self, name: &str) -> Option<&mut Self> {
+        (self.key()? == name.as_bytes()).then_some(self)
     }
 
     /// Reads a map head and returns the entry count. Consumes nothing on a type mismatch.

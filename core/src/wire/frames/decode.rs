@@ -2,16 +2,16 @@
 
 use super::{
     Challenge, Connect, Event, Frame, Goodbye, Hello, Interest, InterestEntries, Opener, Phase,
-    Progress, Publish, Published, Refused, Skipped, Subscribe, Subscribed, VERSION, Via,
+    Progress, Publish, Published, Refused, Skipped, Subscribe, Subscribed, VERSION,
 };
 use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
-use crate::wire::cbor::{self, Entries, Reader, Strict, Value};
+use crate::wire::MAX_HEAD;
+use crate::wire::cbor::{self, Entries, Reader, SliceSink, Value};
 use crate::wire::fields::{self as read, fields};
 use crate::wire::object::Object;
-use crate::wire::publication::NUMBER_LIMIT;
 
 impl<'a> Frame<'a> {
     /// Decodes a frame body. After the handshake, an unknown type yields [`Frame::Unknown`].
@@ -25,11 +25,11 @@ impl<'a> Frame<'a> {
         {
             return Ok(Self::Event(event));
         }
-        Self::judged(body, phase)
+        Self::decode_general(body, phase)
     }
 
-    /// Rule by rule, for the first that is broken.
-    pub(super) fn judged(body: &'a [u8], phase: Phase) -> Result<Self, LinkError> {
+    /// Decodes any frame, or finds the first violation.
+    pub(super) fn decode_general(body: &'a [u8], phase: Phase) -> Result<Self, LinkError> {
         cbor::check(body, false)?;
         let Some(entries) = Reader::new(body).entries() else {
             return Err(LinkError::NotAMap);
@@ -65,49 +65,32 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// An event that keeps every rule, read at one go, and its publication taken apart, whose key and signature have the usual sizes; what is not one
-/// is judged rule by rule. Three byte strings under three names are all there can be in a publication, so its outer map needs no other look.
-#[inline(always)]
+/// Decodes a valid `event` without the general decoder's three passes. Returns `None` otherwise.
+///
+/// Events dominate traffic, and a duplicate costs little besides decoding. The frame is valid if
+/// encoding its fields again gives the same bytes.
 pub(crate) fn plain_event(body: &[u8]) -> Option<(Event<'_>, Object<'_>)> {
-    let mut r = Strict::new(body);
-    let id = r.after(b"\xa6\x62id")?.number(NUMBER_LIMIT)?;
-    let via = if r.passes(b"\x63via\x66direct\x66offset") {
-        Via::Direct
-    } else {
-        r.passes(b"\x63via\x64mesh\x66offset")
-            .then_some(Via::Mesh)?
-    };
-    let offset = r.number(NUMBER_LIMIT)?;
-    const FRONT: &[u8] = b"\x67version\x01\x6aframe_type\x65event\x6bpublication";
-    const BOTH: [u8; FRONT.len() + Object::FRONT.len()] = joined(FRONT, Object::FRONT);
-    // Known to be there at once, what follows need not be looked for.
-    if r.rest().len() < FRONT.len() + Object::SHORTEST {
-        return None;
-    }
-    let object = r.rest().get(FRONT.len()..)?;
-    // In two parts: one that is longer would be compared by a call.
-    let (long, short) = BOTH.split_at(32);
-    let key_on = r.after(long)?.after(short)?.rest();
-    let object = Object::behind_front(object, key_on)?;
-    if id == 0 {
-        return None;
-    }
-    let event = Event {
-        id,
-        via,
-        offset,
-        publication: object.bytes,
-    };
-    Some((event, object))
-}
+    let mut reader = Reader::new(body);
+    reader.map()?;
+    let id = read::id(reader.field("id")?.value()?)?;
+    let via = read::via(reader.field("via")?.value()?)?;
+    let offset = read::uint(reader.field("offset")?.value()?)?;
 
-/// One constant behind the other.
-const fn joined<const N: usize>(one: &[u8], other: &[u8]) -> [u8; N] {
-    let mut both = [0; N];
-    let (first, second) = both.split_at_mut(one.len());
-    first.copy_from_slice(one);
-    second.copy_from_slice(other);
-    both
+    let mut head = [0; MAX_HEAD];
+    let mut sink = SliceSink::new(&mut head);
+    super::encode::event_entries(&mut sink, id, via, offset);
+    let len = sink.finish().ok()?;
+    let publication = body.strip_prefix(head.get(..len)?)?;
+    let object = Object::parse(publication).ok()?;
+    Some((
+        Event {
+            id,
+            via,
+            offset,
+            publication,
+        },
+        object,
+    ))
 }
 
 fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a>, LinkError> {

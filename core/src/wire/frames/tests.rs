@@ -372,7 +372,7 @@ fn errors_follow_the_specified_order() {
     assert_eq!(
         unknown,
         LinkError::UnknownField,
-        "keys are judged in their order"
+        "keys are general in their order"
     );
     let after = refused(&[("id", b"\x00"), ("xx", b"\x00"), VERSION_1, UNSUBSCRIBE]);
     assert_eq!(after, LinkError::BadField);
@@ -557,13 +557,13 @@ fn a_plain_event_keeps_every_rule() {
             for other in &others {
                 let plain = decode::plain_event(other).map(|(event, _)| event);
                 read[usize::from(plain.is_some())] += 1;
-                let judged = match Frame::judged(other, Phase::Established) {
+                let general = match Frame::decode_general(other, Phase::Established) {
                     Ok(Frame::Event(event)) => Some(event),
                     _ => None,
                 };
                 // Only the general decoder accepts a map that is not a signed object.
                 let objects =
-                    judged.filter(|event| crate::wire::Object::parse(event.publication).is_ok());
+                    general.filter(|event| crate::wire::Object::parse(event.publication).is_ok());
                 assert_eq!(plain, objects, "at {at}");
             }
         }

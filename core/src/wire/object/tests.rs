@@ -99,3 +99,16 @@ proptest! {
         prop_assert!(Object::parse(&bytes).is_err() || check(&bytes, false).is_ok());
     }
 }
+
+#[test]
+fn overlong_heads_and_trailing_bytes_are_malformed() {
+    let valid = b"\xa3\x63key\x41k\x63tbs\x41t\x69signature\x41s";
+    assert!(Object::parse(valid).is_ok());
+    for at in [0, 1, 5, 7, 11, 13, 23] {
+        let head = [valid[at] & 0xe0 | 24, valid[at] & 0x1f];
+        let long = [&valid[..at], &head, &valid[at + 1..]].concat();
+        assert_eq!(Object::parse(&long), Err(ObjectFault::Malformed), "{at}");
+    }
+    let trailing = [&valid[..], &[0]].concat();
+    assert_eq!(Object::parse(&trailing), Err(ObjectFault::Malformed));
+}

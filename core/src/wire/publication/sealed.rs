@@ -3,14 +3,13 @@
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
-use super::read::payload;
 use super::{Body, Draft, Publication, Sealed, object_len};
 #[cfg(feature = "alloc")]
 use crate::crypto::Signer;
 use crate::crypto::{
     OpenError, PeriodKey, Profile, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey,
 };
-use crate::wire::cbor::{Counter, RoomSink, Strict, Writer};
+use crate::wire::cbor::{Bounds, Counter, MAX_DEPTH, MAX_ITEMS, RoomSink, Simples, Writer, walk};
 #[cfg(feature = "alloc")]
 use crate::wire::object::PUBLICATION_LABEL;
 
@@ -168,10 +167,14 @@ impl<'a> Publication<'a> {
     /// Applies the rules for unsealed payloads to the plaintext.
     fn payload_of<'t>(&self, plain: &'t [u8]) -> Result<&'t [u8], OpenError> {
         let optional = [self.one, self.epoch.is_some(), self.ttl_ms.is_some()];
-        let optional = optional.iter().filter(|there| **there).count();
-        let mut r = Strict::new(plain);
-        let one_value = payload(&mut r, 7 + optional as u64).is_some() && r.rest().is_empty();
-        one_value.then_some(plain).ok_or(OpenError::TagInvalid)
+        let entries = 7 + optional.into_iter().map(u32::from).sum::<u32>();
+        // The enclosing map, its keys and its other values count towards the limits.
+        let bounds = Bounds {
+            depth: MAX_DEPTH - 1,
+            items: MAX_ITEMS - 2 * entries,
+        };
+        walk(plain, Simples::Anywhere, bounds).map_err(|_| OpenError::TagInvalid)?;
+        Ok(plain)
     }
 }
 

@@ -1,5 +1,3 @@
-mod plain;
-
 use std::vec;
 use std::vec::Vec;
 
@@ -297,12 +295,7 @@ proptest! {
         let bytes = signed(&draft, &signer);
         prop_assert_eq!(bytes.len(), draft.object_len(Profile::ED25519));
         let (read, _) = Publication::open(&bytes, Profile::ED25519).unwrap();
-        let again = Draft {
-            realm: read.realm, topic: read.topic, publisher: read.publisher, epoch: read.epoch,
-            seq: read.seq, published_at: read.published_at, ttl_ms: read.ttl_ms, one: read.one,
-            body: read.body,
-        };
-        prop_assert_eq!(again, draft);
+        prop_assert_eq!(draft_of(&read), draft);
         prop_assert_eq!(read.hash(), PublicationHash::of_tbs(read.tbs));
     }
 
@@ -348,27 +341,44 @@ fn any_tbs(choice: u32) -> Vec<u8> {
     tbs
 }
 
-fn around(tbs: &[u8]) -> Object<'_> {
-    Object {
+/// Returns whether `tbs` is accepted, and asserts that an accepted one encodes to the same bytes.
+fn accepts_canonically(tbs: &[u8]) -> bool {
+    let object = Object {
         bytes: tbs,
         key: &[3; 32],
         tbs,
         signature: &[4; 64],
+    };
+    let Ok(read) = Publication::of_object(&object, Profile::ED25519) else {
+        return false;
+    };
+    let mut again = Vec::new();
+    draft_of(&read).encode_tbs(Profile::ED25519, &mut again);
+    assert_eq!(again, tbs);
+    assert_eq!(crate::wire::cbor::check(tbs, true), Ok(()));
+    true
+}
+
+fn draft_of<'a>(read: &Publication<'a>) -> Draft<'a> {
+    Draft {
+        realm: read.realm,
+        topic: read.topic,
+        publisher: read.publisher,
+        epoch: read.epoch,
+        seq: read.seq,
+        published_at: read.published_at,
+        ttl_ms: read.ttl_ms,
+        one: read.one,
+        body: read.body,
     }
 }
 
-fn one_pass<'a>(object: &Object<'a>) -> Result<Publication<'a>, ObjectFault> {
-    Publication::of_object(object, Profile::ED25519)
-}
-
 #[test]
-fn one_pass_reads_what_the_plain_reading_reads() {
+fn only_canonical_mutations_are_accepted() {
     let mut accepted = 0;
     for choice in 0..256 {
         let tbs = any_tbs(choice);
-        let whole = around(&tbs);
-        assert!(plain::read(&whole).is_ok());
-        assert_eq!(one_pass(&whole), plain::read(&whole));
+        assert!(accepts_canonically(&tbs));
         // Truncate, delete, duplicate and corrupt each byte in turn.
         for at in 0..tbs.len() {
             let (before, after) = (&tbs[..at], &tbs[at + 1..]);
@@ -378,10 +388,7 @@ fn one_pass_reads_what_the_plain_reading_reads() {
                 others.push([before, &[tbs[at] ^ change], after].concat());
             }
             for other in others {
-                let other = around(&other);
-                let plain = plain::read(&other);
-                accepted += u32::from(plain != Err(ObjectFault::Malformed));
-                assert_eq!(one_pass(&other), plain, "{choice} at {at}");
+                accepted += u32::from(accepts_canonically(&other));
             }
         }
     }
@@ -392,13 +399,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn one_pass_agrees_on_pieces_of_two(
+    fn only_canonical_splices_are_accepted(
         choices in (0u32..256, 0u32..256),
         cuts in (0usize..400, 0usize..400),
     ) {
         let (one, two) = (any_tbs(choices.0), any_tbs(choices.1));
         let mixed = [&one[..cuts.0.min(one.len())], &two[cuts.1.min(two.len())..]].concat();
-        let mixed = around(&mixed);
-        prop_assert_eq!(one_pass(&mixed), plain::read(&mixed));
+        prop_assert!(accepts_canonically(&mixed) || (mixed != one && mixed != two));
     }
 }
