@@ -1,29 +1,32 @@
-//! A driver of one's own: a station and two nodes over real loopback sockets, with nothing but the standard library.
+//! A minimal driver: a station and two nodes over loopback, using only the standard library.
 //!
 //! `cargo run -p tidings --example own_loop`
 //!
-//! One thread, non-blocking sockets, one loop. A real driver waits for readiness instead of looking around; everything else is the same.
+//! The loop polls non-blocking sockets every millisecond. A production driver waits for readiness
+//! instead.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant as Clock};
 
+use tidings::code::CloseReason;
 use tidings::crypto::SecretKey;
 use tidings::pump::{LinkIo, Machine};
 use tidings::{
     Action, Binding, Client, ClientConfig, Entropy, Instant, Intake, Item, LinkEvent, Now, Outcome,
-    Publish, RealmId, Seed, Sources, Station, StationConfig, Subscribe, Turn, WallMs, code,
+    Publish, RealmId, Seed, Sources, Station, StationConfig, Subscribe, Turn, WallMs,
 };
 
-/// A machine with its sockets.
-struct Driven<M> {
+/// A client or station with its sockets.
+struct Driver<M> {
     machine: M,
     links: Vec<(LinkIo, TcpStream)>,
     settled: Vec<Outcome>,
 }
 
-impl<M: Machine> Driven<M> {
+impl<M: Machine> Driver<M> {
     fn new(machine: M) -> Self {
         Self {
             machine,
@@ -45,28 +48,34 @@ impl<M: Machine> Driven<M> {
         Ok(())
     }
 
-    /// One turn of everything; answers the stations to dial.
+    /// Handles input, then actions, then writes. Returns the stations to dial.
     fn turn(&mut self, now: Now) -> Vec<tidings::StationRef> {
         while self.machine.handle_timeout(now) == Turn::More {}
-        let mut ended = Vec::new();
+        let mut ended = BTreeMap::new();
         for (io, socket) in &mut self.links {
-            if !exchange(&mut self.machine, now, io, socket) {
-                ended.push(io.link());
+            if !receive(&mut self.machine, now, io, socket) {
+                ended.insert(io.link(), CloseReason::Io);
             }
         }
         let mut dials = Vec::new();
         while let Some(action) = self.machine.poll_action() {
             match action {
-                Action::Close { link, .. } => ended.push(link),
+                Action::Close { link, reason } => {
+                    ended.insert(link, reason);
+                }
                 Action::Dial { station } => dials.push(station),
                 Action::Settle { outcome, .. } => self.settled.push(outcome),
-                // This loop looks at every link and stream at each turn.
+                // This loop polls every link and subscription, so it can ignore `Ready`.
                 _ => {}
             }
         }
-        for link in ended {
+        for (io, socket) in &mut self.links {
+            if !send(&mut self.machine, now, io, socket) {
+                ended.entry(io.link()).or_insert(CloseReason::Io);
+            }
+        }
+        for (link, reason) in ended {
             self.links.retain(|(io, _)| io.link() != link);
-            let reason = code::CloseReason::Io;
             if let Err(misuse) = self
                 .machine
                 .handle_link(now, LinkEvent::Down { link, reason })
@@ -78,15 +87,18 @@ impl<M: Machine> Driven<M> {
     }
 }
 
-/// Reads and writes what is possible now. False when the transport has ended.
-fn exchange(machine: &mut impl Machine, now: Now, io: &mut LinkIo, socket: &mut TcpStream) -> bool {
+/// Reads until the socket is empty or the link pauses. Returns false if the transport ended.
+fn receive(machine: &mut impl Machine, now: Now, io: &mut LinkIo, socket: &mut TcpStream) -> bool {
     let mut chunk = [0; 4096];
     loop {
         match io.handle_read(machine, now) {
             Ok(Intake::Open) => {}
-            // Paused or later: what was read stays in the buffer; the socket is not read until it was taken.
+            // The link is paused. The buffer is passed in again on the next turn.
             Ok(_) => break,
-            Err(error) => eprintln!("a link ended: {error}"),
+            Err(error) => {
+                eprintln!("a link ended: {error}");
+                break;
+            }
         }
         match socket.read(&mut chunk) {
             Ok(0) => return false,
@@ -95,6 +107,11 @@ fn exchange(machine: &mut impl Machine, now: Now, io: &mut LinkIo, socket: &mut 
             Err(_) => return false,
         }
     }
+    true
+}
+
+/// Writes until the output is empty or the socket is full. Returns false if the transport ended.
+fn send(machine: &mut impl Machine, now: Now, io: &mut LinkIo, socket: &mut TcpStream) -> bool {
     while io.fill(machine) {
         let mut slices: [&[u8]; 16] = [&[]; 16];
         let count = io.chunks(&mut slices);
@@ -134,14 +151,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         .build()?;
     let seed = || -> Result<Seed, std::io::Error> { Ok(Seed::new(random()?)) };
     let entropy = || -> Result<Entropy, std::io::Error> { Ok(Entropy::from_os(random()?)) };
-    let mut station = Driven::new(Station::new(config, seed()?, entropy()?, now));
+    let mut station = Driver::new(Station::new(config, seed()?, entropy()?, now));
     let mut nodes = Vec::new();
     for _ in 0..2 {
         let config = ClientConfig::new(SecretKey::from_seed(random()?))
             .allow_local(true)
             .station(Some(station.machine.id()))
             .build()?;
-        nodes.push(Driven::new(Client::new(config, seed()?, entropy()?, now)));
+        nodes.push(Driver::new(Client::new(config, seed()?, entropy()?, now)));
     }
 
     let realm = RealmId::of_name("io.example");
@@ -190,7 +207,7 @@ fn main() -> Result<(), Box<dyn Error>> {
                     println!("{} (number {})", delivery.decode::<&str>()?, delivery.seq());
                     received += 1;
                 }
-                Item::Notice(notice) => println!("{notice:?}"),
+                Item::Notice(notice) => println!("{notice}"),
                 _ => {}
             }
         }

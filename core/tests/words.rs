@@ -1,4 +1,4 @@
-//! What people read: every refusal and error says what is wrong and what to do, and no secret is in any of it.
+//! Error messages name the problem and the next step, and never reveal secrets.
 
 use core::error::Error;
 use core::fmt::{Debug, Display};
@@ -14,11 +14,11 @@ use tidings::wire::cbor::{CborFault, SliceSink, TooSmall, Writer};
 use tidings::wire::{FrameFault, PayloadError, PositionsFault, Role, from_payload, to_payload};
 use tidings::{
     Binding, ClientConfig, ClientLimits, ConfigError, Duration, Entropy, Instant, LinkError,
-    LinkEvent, Misuse, NodeId, Notice, Now, Numbering, Outcome, RealmId, Refusal, Refused, Seed,
+    LinkEvent, Misuse, NodeId, Notice, Now, Outcome, RealmId, Refusal, Refused, Seed, SequenceId,
     Station, StationConfig, StationLimits, StationRef, WallMs,
 };
 
-/// Says something, in a few words, in lower case, without a full stop.
+/// Returns the message after checking that it starts in lower case and has no full stop.
 fn reads<T: Display + Error>(error: T) -> String {
     let text = error.to_string();
     assert!(text.len() > 2 && !text.ends_with('.'), "{text:?}");
@@ -122,6 +122,7 @@ fn a_refused_call_says_what_to_do() {
 }
 
 #[test]
+#[allow(deprecated, reason = "`table::Full` is still public")]
 fn errors_of_bytes_and_names_say_which_rule_was_broken() {
     assert_eq!(reads(CborFault::LongHead), CborFault::LongHead.text());
     assert_eq!(
@@ -138,9 +139,9 @@ fn errors_of_bytes_and_names_say_which_rule_was_broken() {
     );
     assert_eq!(reads(KeyError::SmallOrder), "a point of small order");
     assert_eq!(reads(SignError), "the signer could not sign");
-    assert_eq!(reads(dedup::Full::Table), "the dedup table is full");
+    assert_eq!(reads(dedup::DedupFull::Table), "the dedup table is full");
     assert_eq!(
-        reads(dedup::Full::Share),
+        reads(dedup::DedupFull::Share),
         "the publisher holds its quarter of the dedup table"
     );
     assert_eq!(reads(table::Full(())), "the table is full");
@@ -246,7 +247,7 @@ fn a_payload_of_another_kind_is_refused_and_no_number_becomes_infinite() {
     assert_eq!(choice, Err(PayloadError::InvalidType));
 }
 
-/// Shows `name` and not one of the secret's digits in a row.
+/// Asserts that the `Debug` output contains `name` and none of the secret.
 fn hides(value: &dyn Debug, name: &str) {
     let text = format!("{value:?}");
     assert!(text.contains(name), "{text}");
@@ -298,7 +299,7 @@ fn ids_read_as_hex_and_handles_as_two_numbers() {
 
 #[test]
 fn every_notice_has_its_word_and_its_window() {
-    let of = Numbering {
+    let of = SequenceId {
         publisher: NodeId::new([1; 32]),
         topic: "a/b/c/d/e_v1".to_owned(),
         epoch: 7,

@@ -1,14 +1,14 @@
-//! What both images do besides: who may speak, and who may read. A publisher that is looked up, the keys of a group from the bytes of an
-//! answer, and a sealed fact that waits for its key at the front of its lane.
+//! Heap-free checks of publisher admission, group keys and in-order decryption.
 
 use tidings::code::{SealPolicy, SourceRefusal, UnopenedReason};
 use tidings::crypto::{Profile, SEAL_TAG, Seal, SecretKey, SubkeySlot};
-use tidings::inbound::lane::{Admit, Lane, LaneConfig, LaneItem, Offer};
-use tidings::inbound::sources::{
-    Judgement, Settled, Slot, SourceAnswer, SourceDrop, SourceLimits, Sources, Window,
+use tidings::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult};
+use tidings::inbound::verdicts::{
+    Decision, LookupRateLimit, LookupResult, SourceAnswer, SourceDrop, SourceLimits, VerdictCache,
+    VerdictSlot,
 };
 use tidings::keyring::{
-    AnswerReader, KeyPeriod, Keyring, Lookup, PeriodSlot, PullSlot, Which, write_answer,
+    AnswerReader, KeyLookup, KeyPeriod, KeySelector, Keyring, PeriodSlot, RequestSlot, write_answer,
 };
 use tidings::wire::cbor::SliceSink;
 use tidings::wire::{Body, Draft, Publication};
@@ -18,27 +18,27 @@ use crate::steps::{WALL, at, draft, sign};
 
 const PREFIX: &str = "weather/acme/app";
 
-/// One publisher is admitted, one refused, one not found out about in time; of none more than one lookup is under way.
-pub(crate) fn judged() -> bool {
+/// One publisher is admitted, one is refused and one lookup times out. Each causes a single lookup.
+pub(crate) fn admission() -> bool {
     let mut limits = SourceLimits::default();
     limits.max_publishers = 4;
-    let slots = [Slot::<NodeId>::EMPTY; 5];
+    let slots = [VerdictSlot::<NodeId>::EMPTY; 5];
     let mut rng = Seed::new([6; 32]).fork("sources");
-    let Ok(mut sources) = Sources::new(slots, limits, &mut rng) else {
+    let Ok(mut sources) = VerdictCache::new(slots, limits, &mut rng) else {
         return false;
     };
-    let mut window = Window::new([None; 2]);
+    let mut window = LookupRateLimit::new([None; 2]);
     let [good, bad, unknown] = [1, 2, 3].map(|byte| NodeId::new([byte; 32]));
     let mut lookups = [None; 3];
     for (publisher, lookup) in [good, bad, unknown].iter().zip(&mut lookups) {
-        let judged = sources.judge(at(0), publisher, |known| {
+        let admission = sources.judge(at(0), publisher, |known| {
             window.take(at(0).mono, &limits, known, "link")
         });
-        let Judgement::Ask(begun) = judged else {
+        let Decision::Ask(begun) = admission else {
             return false;
         };
         *lookup = Some(begun.id);
-        if sources.judge(at(1), publisher, |_| false) != Judgement::Wait(begun.id) {
+        if sources.judge(at(1), publisher, |_| false) != Decision::Wait(begun.id) {
             return false;
         }
     }
@@ -49,20 +49,20 @@ pub(crate) fn judged() -> bool {
     let reason = SourceRefusal::Withdrawn;
     let admitted = sources.answer(at(2), first, SourceAnswer::Admit { until });
     let refused = sources.answer(at(2), second, SourceAnswer::Refuse(reason));
-    let late = (third, Settled::Drop(SourceDrop::Unanswered));
-    admitted == Some(Settled::Admit)
-        && refused == Some(Settled::Refuse(reason))
+    let late = (third, LookupResult::Drop(SourceDrop::Unanswered));
+    admitted == Some(LookupResult::Admit)
+        && refused == Some(LookupResult::Refuse(reason))
         && sources.handle_timeout(at(5000)) == Some(late)
-        && sources.judge(at(5001), &good, |_| false) == Judgement::Admit(None)
-        && sources.judge(at(5001), &bad, |_| false) == Judgement::Refuse(reason)
+        && sources.judge(at(5001), &good, |_| false) == Decision::Admit(None)
+        && sources.judge(at(5001), &bad, |_| false) == Decision::Refuse(reason)
         && sources.verdict(at(60_000), &good).is_none()
         && sources.poll_timeout().is_none()
 }
 
-type Ring = Keyring<[PeriodSlot; 4], [PullSlot; 4], [SubkeySlot; 4]>;
+type Ring = Keyring<[PeriodSlot; 4], [RequestSlot; 4], [SubkeySlot; 4]>;
 
-/// The answer to the only question that is open, as its bytes.
-fn given(ring: &mut Ring, millis: u64, secret: [u8; 32]) -> bool {
+/// Answers the pending key request through the wire encoding.
+fn answer_request(ring: &mut Ring, millis: u64, secret: [u8; 32]) -> bool {
     let Some(ask) = ring.poll_ask() else {
         return false;
     };
@@ -81,7 +81,7 @@ fn given(ring: &mut Ring, millis: u64, secret: [u8; 32]) -> bool {
     let Some(Ok(period)) = answer.next_period() else {
         return false;
     };
-    ask.which == Which::Current
+    ask.which == KeySelector::Current
         && ring
             .handle_keys(at(millis), ask.which, policy, &[period])
             .is_ok()
@@ -91,17 +91,17 @@ fn ring(label: &str) -> Ring {
     let periods = [const { PeriodSlot::EMPTY }; 4];
     let subkeys = [const { SubkeySlot::EMPTY }; 4];
     let rng = Seed::new([7; 32]).fork(label);
-    let mut ring = Keyring::new(periods, [PullSlot::EMPTY; 4], subkeys, rng);
+    let mut ring = Keyring::new(periods, [RequestSlot::EMPTY; 4], subkeys, rng);
     ring.join(at(0));
     ring
 }
 
-/// A member seals, another opens at the front of its lane once it has the key, and neither can when the key is over.
+/// A sealed publication waits in its lane for the key. An expired key neither seals nor opens.
 pub(crate) fn opened_in_order() -> bool {
     const PAYLOAD: &[u8] = b"\x65hello";
     let key = SecretKey::from_seed([9; 32]);
     let (mut writer, mut reader) = (ring("writer"), ring("reader"));
-    if !given(&mut writer, 0, [8; 32]) {
+    if !answer_request(&mut writer, 0, [8; 32]) {
         return false;
     }
     let mut objects = [[0; 1024]; 2];
@@ -154,7 +154,7 @@ pub(crate) fn opened_in_order() -> bool {
             anycast: false,
             copy_possible: false,
         };
-        if !matches!(lane.offer(at(2), offer, index), Admit::Taken) {
+        if !matches!(lane.offer(at(2), offer, index), OfferResult::Taken) {
             return false;
         }
     }
@@ -171,8 +171,8 @@ pub(crate) fn opened_in_order() -> bool {
                 return false;
             };
             let subkey = match reader.lookup(at(millis), body.key_id, &publication.publisher) {
-                Lookup::Held { subkey, .. } => subkey,
-                Lookup::Waiting => break,
+                KeyLookup::Held { subkey, .. } => subkey,
+                KeyLookup::Waiting => break,
                 _ => return false,
             };
             let mut text = [0; PAYLOAD.len() + SEAL_TAG];
@@ -182,15 +182,15 @@ pub(crate) fn opened_in_order() -> bool {
                 return false;
             }
         }
-        if millis == 3 && (read != 0 || !given(&mut reader, millis, [8; 32])) {
+        if millis == 3 && (read != 0 || !answer_request(&mut reader, millis, [8; 32])) {
             return false;
         }
     }
-    // 65 minutes, and five for clocks that differ, after it was last sealed under.
+    // The rotation, plus 65 minutes of acceptance and five of clock skew.
     let over = 900_000 + 3_900_000 + 300_000 + 1;
     let end = reader.lookup(at(over), b"period 1", &key.node_id());
     read == 2
-        && matches!(end, Lookup::Unopened(UnopenedReason::PeriodExpired))
+        && matches!(end, KeyLookup::Unopened(UnopenedReason::PeriodExpired))
         && reader.is_empty()
         && writer.sealing(at(900_000), &key.node_id()).is_err()
 }

@@ -1,4 +1,4 @@
-//! The smallest allocator that serves: a fixed arena that only ever moves forward. A program of a few steps needs no more.
+//! A bump allocator over a fixed arena.
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::cell::UnsafeCell;
@@ -10,7 +10,7 @@ const SIZE: usize = 32 << 20;
 #[repr(align(64))]
 struct Arena(UnsafeCell<[u8; SIZE]>);
 
-// SAFETY: each byte of the arena is handed out once, by `Forward`, to whoever asked for it.
+// SAFETY: `Forward` allocates each byte of the arena at most once.
 unsafe impl Sync for Arena {}
 
 static ARENA: Arena = Arena(UnsafeCell::new([0; SIZE]));

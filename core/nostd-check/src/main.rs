@@ -1,5 +1,7 @@
-//! The core without std and without libc: a static Linux program with its own `_start`, panic handler and, in the second image,
-//! its own allocator. It uses what it links, so that the linker keeps it, and exits with the number of the first step that fails.
+//! A static Linux program that runs the core without std or libc.
+//!
+//! It supplies its own `_start`, panic handler and optional allocator. The exit code is the number
+//! of the first failing step.
 
 #![no_std]
 #![no_main]
@@ -7,12 +9,12 @@
 #[cfg(feature = "alloc")]
 extern crate alloc;
 
+mod access;
 #[cfg(feature = "alloc")]
 mod heap;
-#[cfg(feature = "alloc")]
-mod large;
 mod memory;
-mod rights;
+#[cfg(feature = "alloc")]
+mod network;
 mod steps;
 
 use core::arch::{asm, global_asm};

@@ -1,5 +1,6 @@
-//! The five routines the compiler may call on its own, which libc or the target would otherwise bring. In string instructions, so that no
-//! loop here is turned into a call of itself.
+//! The five memory routines that the compiler expects from libc.
+//!
+//! They use string instructions, because the compiler could turn a loop into a recursive call.
 
 use core::arch::asm;
 
@@ -52,6 +53,6 @@ unsafe extern "C" fn memcmp(a: *const u8, b: *const u8, len: usize) -> i32 {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn bcmp(a: *const u8, b: *const u8, len: usize) -> i32 {
-    // SAFETY: the same promise.
+    // SAFETY: `memcmp` has the same requirements.
     unsafe { memcmp(a, b, len) }
 }

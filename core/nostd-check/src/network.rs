@@ -1,4 +1,4 @@
-//! What the second image does besides: a client, a publisher and a station over real keys, in one hand-moved network.
+//! Checks for the `alloc` image: two clients and a station with real keys on a simulated network.
 
 use tidings::crypto::SecretKey;
 use tidings::sim::Net;

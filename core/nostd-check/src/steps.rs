@@ -1,17 +1,15 @@
-//! What both images do: a device without an allocator, from its key to a fact in its order. Each step answers whether it came out as it
-//! must.
+//! Heap-free checks from the handshake to ordered delivery. Each returns whether it passed.
 
 use tidings::crypto::{
     PeriodKey, Profile, SEAL_TAG, Seal, SecretKey, Signer, SubkeyCache, SubkeySlot,
 };
-use tidings::inbound::dedup::{self, Dedup, Group, NewEntry, groups_for};
-use tidings::inbound::lane::{Admit, Lane, LaneConfig, LaneItem, Offer};
+use tidings::inbound::dedup::{self, Bucket, Dedup, NewEntry, buckets_for};
+use tidings::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult};
 use tidings::link::{Binding, Link, LinkSettings, Step};
-use tidings::ring::{Resume, Ring};
-use tidings::table::Table;
+use tidings::ring::{ReadFrom, Ring};
 use tidings::wire::cbor::{SliceSink, check};
 use tidings::wire::object::{PUBLICATION_LABEL, sign_tbs, write_object};
-use tidings::wire::{Body, Draft, Publication, Role, Split, next_frame};
+use tidings::wire::{Body, Draft, FrameSplit, Publication, Role, next_frame};
 use tidings::{Duration, Instant, NodeId, Now, RealmId, Seed, WallMs, soonest, topic};
 
 pub(crate) const ALL: &[fn() -> bool] = &[
@@ -21,10 +19,10 @@ pub(crate) const ALL: &[fn() -> bool] = &[
     handshake,
     publication,
     sealed,
-    crate::rights::judged,
-    crate::rights::opened_in_order,
+    crate::access::admission,
+    crate::access::opened_in_order,
     #[cfg(feature = "alloc")]
-    crate::large::facts_arrive,
+    crate::network::facts_arrive,
 ];
 
 pub(crate) const WALL: WallMs = WallMs::new(1_790_000_000_000);
@@ -44,26 +42,30 @@ fn clocks() -> bool {
     soonest(Some(later), Some(Instant::from_micros(u64::MAX))) == Some(Instant::from_micros(6000))
 }
 
+#[allow(
+    deprecated,
+    reason = "the released `Table` must keep working without a heap"
+)]
 fn tables() -> bool {
     let mut rng = Seed::new([3; 32]).fork("tables");
-    let mut table = Table::new([const { None }; 8], 4, &mut rng);
+    let mut table = tidings::table::Table::new([const { None }; 8], 4, &mut rng);
     let known =
         (0..4u64).all(|key| table.insert(key, key * 2).is_ok()) && table.get(&3) == Some(&6);
     let mut ring = Ring::new([const { None }; 4], 1000);
     for number in 0..6u32 {
         ring.push(number, 10);
     }
-    known && table.insert(9, 9).is_err() && matches!(ring.resume(0), Resume::Expired { .. })
+    known && table.insert(9, 9).is_err() && matches!(ring.resume(0), ReadFrom::Expired { .. })
 }
 
-/// A fixed buffer of frames on their way.
+/// A fixed buffer for frames in transit.
 struct Wire {
     bytes: [u8; 1024],
     len: usize,
 }
 
 impl Wire {
-    /// Moves what `from` has to send to `to`; answers what the last frame brought.
+    /// Passes the output of `from` to `to` and returns the last frame's result.
     fn carry(from: &mut Link, to: &mut Link, signer: &SecretKey) -> Option<Step> {
         let mut wire = Self {
             bytes: [0; 1024],
@@ -76,7 +78,8 @@ impl Wire {
                 return brought;
             }
             wire.len = sink.finish().ok()?;
-            let Ok(Split::Frame { body, .. }) = next_frame(&wire.bytes[..wire.len], to.frame_cap())
+            let Ok(FrameSplit::Frame { body, .. }) =
+                next_frame(&wire.bytes[..wire.len], to.frame_cap())
             else {
                 return None;
             };
@@ -133,7 +136,7 @@ pub(crate) fn draft(key: &SecretKey, seq: u64) -> Draft<'static> {
     }
 }
 
-/// Writes a signed publication into `out` and answers its length.
+/// Writes a signed publication into `out` and returns its length.
 fn write(key: &SecretKey, seq: u64, out: &mut [u8]) -> Option<usize> {
     let mut tbs = [0; 512];
     let mut sink = SliceSink::new(&mut tbs);
@@ -155,8 +158,8 @@ pub(crate) fn sign(key: &SecretKey, tbs: &[u8], out: &mut [u8]) -> Option<usize>
 fn publication() -> bool {
     let key = SecretKey::from_seed([9; 32]);
     let mut rng = Seed::new([4; 32]).fork("dedup");
-    let slots = [const { dedup::Slot::EMPTY }; 8];
-    let groups: [Group; groups_for(8)] = [const { Group::EMPTY }; groups_for(8)];
+    let slots = [const { dedup::DedupSlot::EMPTY }; 8];
+    let groups: [Bucket; buckets_for(8)] = [const { Bucket::EMPTY }; buckets_for(8)];
     let mut dedup = Dedup::new(slots, groups, [0; 2], &mut rng);
     let lane_slots = [const { [const { [const { None }; 4] }; 2] }; 2];
     let mut lane = Lane::new(
@@ -202,7 +205,7 @@ fn publication() -> bool {
             copy_possible: false,
         };
         if dedup.commit(now, entry).is_err()
-            || !matches!(lane.offer(now, offer, seq as u8), Admit::Taken)
+            || !matches!(lane.offer(now, offer, seq as u8), OfferResult::Taken)
         {
             return false;
         }

@@ -8,7 +8,7 @@ use super::{
     Honest, HonestClient, HonestStation, Json, bytes, counter, ended, goodbye, read, text,
 };
 
-/// Brings a stranger to the phase a frame is for.
+/// Opens a new link and advances its handshake to `phase`.
 fn at_phase(honest: &mut dyn Honest, phase: &str) -> Far {
     let mut far = honest.stranger(at(0));
     let machine = honest.machine();
@@ -22,14 +22,15 @@ fn at_phase(honest: &mut dyn Honest, phase: &str) -> Far {
         "open" => far.shake_hands(machine, at(0)),
         other => panic!("{other}"),
     }
-    // What it has to say so far is not what is looked at.
+    // Discard earlier output.
     drop(far.read(machine, at(0)));
     drop(closed(machine));
     far
 }
 
-/// What the other side of this fault reads: a refusal from the answerer of a handshake, nothing from its dialler, else a goodbye.
-fn told(phase: &str, error: LinkError) -> Option<String> {
+/// The expected reply to a fault: during the handshake a station's refusal or nothing, afterwards a
+/// goodbye.
+fn expected_reply(phase: &str, error: LinkError) -> Option<String> {
     match phase {
         "open" => Some(goodbye(error)),
         "opener" | "connect" => Some(format!("hello {}", error.refusal())),
@@ -47,8 +48,8 @@ fn refuses(honest: &mut dyn Honest, entry: &Json, phase: &str) {
     };
     assert_eq!(error.text(), text(entry, "refuse"), "{name}");
     assert_eq!(honest.links_failed(), failed + 1, "{name}");
-    match told(phase, error) {
-        Some(told) => ended(honest, at(0), &mut far, error, &told),
+    match expected_reply(phase, error) {
+        Some(expected_reply) => ended(honest, at(0), &mut far, error, &expected_reply),
         None => {
             let machine = honest.machine();
             assert_eq!(closed(machine), [(far.id, error.code())], "{name}");
@@ -95,7 +96,7 @@ fn every_malformed_frame_ends_its_own_link_at_a_client() {
 }
 
 #[test]
-fn unknown_types_are_read_past_and_counted() {
+fn unknown_types_are_ignored_and_counted() {
     let mut entries = read("frames");
     entries.retain(|entry| entry["expect"]["known"] == false);
     assert!(entries.len() >= 12, "the family shrank");
@@ -153,10 +154,10 @@ fn a_length_too_great_ends_its_link_from_four_bytes() {
             let error = LinkError::FrameTooLarge;
             let result = far.raw(honest.machine(), at(0), &bytes(&entry));
             assert_eq!(result, Err(error), "{}", entry["name"]);
-            // A ping before it was answered.
+            // The preceding ping still gets its answer.
             let mut wrote = far.types(honest.machine(), at(0));
             let last = wrote.pop();
-            assert_eq!(last, told(phase, error), "{}", entry["name"]);
+            assert_eq!(last, expected_reply(phase, error), "{}", entry["name"]);
             assert!(wrote.iter().all(|word| word == "pong"), "{wrote:?}");
             assert_eq!(closed(honest.machine()), [(far.id, error.code())]);
             honest.still_delivers(at(0));

@@ -1,4 +1,4 @@
-//! Ids: reused, never given out, answered twice.
+//! Request ids that are reused, unknown or answered twice.
 
 use tidings::code::{ObjectFault, OutcomeCode, SkipReason};
 use tidings::wire::{Frame, Progress, Published, Skipped};
@@ -40,7 +40,7 @@ fn an_id_reused_ends_the_link() {
 }
 
 #[test]
-fn what_speaks_of_an_id_never_given_out_ends_the_link() {
+fn an_unknown_id_ends_the_link() {
     let object = Fact::numbered(1).sign(&signer(7));
     let skipped = Skipped {
         id: 9,
@@ -93,7 +93,7 @@ fn what_speaks_of_an_id_never_given_out_ends_the_link() {
 }
 
 #[test]
-fn what_a_station_says_of_a_stream_it_has_not_accepted_is_counted_and_changes_nothing() {
+fn frames_for_an_unaccepted_subscription_are_counted_and_ignored() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
     let request = Subscribe::new(realm(), TOPIC, Sources::Open);
@@ -170,7 +170,7 @@ fn common_client() -> tidings::Client {
 }
 
 #[test]
-fn what_comes_before_the_acceptance_is_passed_over() {
+fn events_before_acceptance_are_ignored() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
     let request = Subscribe::new(realm(), TOPIC, Sources::Open);
@@ -210,7 +210,7 @@ fn events_after_an_unsubscribe_are_dropped_and_the_link_lives() {
 }
 
 #[test]
-fn what_nobody_wants_any_more_is_not_looked_up_by_its_hash() {
+fn unmatched_publications_are_not_looked_up_by_hash() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
     let mut streams = Vec::new();
@@ -220,7 +220,7 @@ fn what_nobody_wants_any_more_is_not_looked_up_by_its_hash() {
         far.accept(&mut client, at(0), id);
     }
     let object = Fact::numbered(1).sign(&signer(7));
-    // The last bytes are its signature's.
+    // The signature is at the end of the object.
     let mut resigned = object.clone();
     *resigned.last_mut().expect("it is not empty") ^= 1;
     for (id, offset, object) in [(1, 1, &object), (2, 1, &resigned)] {

@@ -1,4 +1,4 @@
-//! What peers get wrong ends exactly their own link, or drops exactly one object, and is counted by its reason.
+//! Invalid input ends only the sender's link or drops only one object, and is counted by reason.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -42,14 +42,14 @@ fn bytes(entry: &Json) -> Vec<u8> {
         .collect()
 }
 
-/// A machine with one honest link that must go on, whatever the others do.
+/// A client or station with one well-behaved link, which must survive faults on other links.
 trait Honest {
     fn machine(&mut self) -> &mut dyn Machine;
-    /// A new link, its handshake not begun.
+    /// Opens another link without starting its handshake.
     fn stranger(&mut self, now: Now) -> Far;
-    /// What a stranger whose handshake is over owes this machine.
+    /// Sends the answers that a newly connected peer owes.
     fn welcome(&mut self, far: &mut Far);
-    /// A fact goes its whole way on the honest link.
+    /// Asserts that the well-behaved link still delivers.
     fn still_delivers(&mut self, now: Now);
     fn links_failed(&self) -> u64;
 }
@@ -103,9 +103,9 @@ impl Honest for HonestStation {
             .writer
             .publish(&mut self.station, now, self.sent, &object);
         assert_eq!(taken, Ok(Intake::Open));
-        let mut told = self.reader.types(&mut self.station, now);
-        told.retain(|word| word != "progress");
-        assert_eq!(told, [format!("event {}", self.sent)]);
+        let mut expected_reply = self.reader.types(&mut self.station, now);
+        expected_reply.retain(|word| word != "progress");
+        assert_eq!(expected_reply, [format!("event {}", self.sent)]);
         let answer = self.writer.types(&mut self.station, now);
         assert_eq!(answer, [format!("published {} routed", self.sent)]);
     }
@@ -115,7 +115,7 @@ impl Honest for HonestStation {
     }
 }
 
-/// A client with an honest station and a place for another.
+/// A client with a well-behaved station and a second one configured.
 struct HonestClient {
     client: Client,
     honest: Far,
@@ -164,8 +164,8 @@ impl Honest for HonestClient {
             .honest
             .event(&mut self.client, now, 1, self.sent, &object);
         assert_eq!(taken, Ok(Intake::Open));
-        let told = words(&items(&mut self.client, self.stream));
-        assert_eq!(told, [self.sent.to_string()]);
+        let expected_reply = words(&items(&mut self.client, self.stream));
+        assert_eq!(expected_reply, [self.sent.to_string()]);
     }
 
     fn links_failed(&self) -> u64 {
@@ -173,13 +173,13 @@ impl Honest for HonestClient {
     }
 }
 
-/// The fault ended that link and no other: the error is repeated, the driver is told once, a goodbye (or the handshake's refusal) is
-/// written where the other side can read one, and the honest link delivers.
-fn ended(honest: &mut dyn Honest, now: Now, far: &mut Far, error: LinkError, told: &str) {
+/// Asserts that only the faulty link ended, with a repeatable error, one `Close` and the expected
+/// reply.
+fn ended(honest: &mut dyn Honest, now: Now, far: &mut Far, error: LinkError, expected_reply: &str) {
     let failed = honest.links_failed();
     let machine = honest.machine();
     assert_eq!(closed(machine), [(far.id, error.code())]);
-    assert_eq!(far.types(machine, now), [told], "{error}");
+    assert_eq!(far.types(machine, now), [expected_reply], "{error}");
     assert_eq!(far.raw(machine, now, b"more"), Err(error), "it repeats");
     assert!(closed(machine).is_empty());
     assert!(far.read(machine, now).is_empty());
@@ -197,7 +197,7 @@ fn ended(honest: &mut dyn Honest, now: Now, far: &mut Far, error: LinkError, tol
     assert_eq!(honest.links_failed(), failed, "counted once");
 }
 
-/// What the other side reads of a fault after the handshake.
+/// The summary of the goodbye for `error`.
 fn goodbye(error: LinkError) -> String {
     format!("goodbye {} {}", CloseReason::ProtocolError, error.text())
 }

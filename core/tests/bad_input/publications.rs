@@ -1,4 +1,4 @@
-//! Objects that break WIRE.md sections 5 and 6: dropped alone.
+//! An invalid publication (WIRE.md sections 5 and 6) is dropped without ending its link.
 
 use std::collections::BTreeMap;
 
@@ -51,8 +51,8 @@ fn good(seq: u64, wall: WallMs) -> Vec<u8> {
     object
 }
 
-/// Reasons a live machine may find before the one that stands first for a publication taken alone: it looks at what is cheap first, and
-/// verifies last.
+/// Allows other fault orders than the vectors', because clients and stations run cheap checks
+/// before the signature.
 fn may_be(entry: &Json, found: ObjectFault) -> bool {
     let wanted = text(entry, "refuse");
     let name = text(entry, "name");
@@ -60,7 +60,7 @@ fn may_be(entry: &Json, found: ObjectFault) -> bool {
     found.text() == wanted || (changed && !matches!(found, ObjectFault::Duplicate))
 }
 
-/// The one reason that was counted since.
+/// Returns the single fault whose count increased.
 fn counted(
     before: &mut BTreeMap<ObjectFault, u64>,
     now: impl Iterator<Item = (ObjectFault, u64)>,
@@ -138,16 +138,20 @@ fn every_bad_publication_is_refused_alone_at_a_station() {
         let id = 2 * n as u64 + 1;
         let taken = far.publish(&mut station, now, id, &bytes(entry));
         assert_eq!(taken, Ok(Intake::Open), "{name}");
-        let told = far.types(&mut station, now);
+        let expected_reply = far.types(&mut station, now);
         let found = counted(&mut counts, station.status().faults.iter());
-        if told == [format!("published {id} route_mismatch")] {
+        if expected_reply == [format!("published {id} route_mismatch")] {
             assert!(found.is_empty(), "{name}: {found:?}");
             continue;
         }
-        assert_eq!(found.len(), 1, "{name}: {found:?} and {told:?}");
+        assert_eq!(found.len(), 1, "{name}: {found:?} and {expected_reply:?}");
         assert!(may_be(entry, found[0]), "{name}: {}", found[0]);
         exact += usize::from(found[0].text() == text(entry, "refuse"));
-        assert_eq!(told, [format!("published {id} {}", found[0])], "{name}");
+        assert_eq!(
+            expected_reply,
+            [format!("published {id} {}", found[0])],
+            "{name}"
+        );
         let taken = far.publish(&mut station, now, id + 1, &good(n as u64 + 1, now.wall));
         assert_eq!(taken, Ok(Intake::Open), "{name}");
         assert_eq!(

@@ -6,7 +6,7 @@ use tidings::{ClientConfig, Intake, LinkError, StationConfig};
 use super::common::{Far, at, closed, move_to, signer};
 use super::{Honest, HonestClient, HonestStation, goodbye};
 
-/// Both machines, each with a stranger.
+/// Runs `check` on a new link of a client and of a station.
 fn both(check: impl Fn(&mut dyn Honest, Far)) {
     let mut station = HonestStation::new(StationConfig::new(signer(1)));
     let far = station.stranger(at(0));
@@ -56,7 +56,7 @@ fn a_frame_not_whole_in_thirty_seconds_ends_the_link_however_it_trickles() {
         honest.welcome(&mut far);
         drop(far.read(honest.machine(), at(0)));
         drop(closed(honest.machine()));
-        // The length comes in three seconds, and then 27 of the 200 bytes it promises.
+        // Send the length over three seconds, then 27 of the 200 announced bytes.
         let trickle = [0, 0, 0, 200].into_iter().chain(core::iter::repeat(b'x'));
         for (second, byte) in (1..=30).zip(trickle) {
             let now = at(second * 1000);

@@ -1,4 +1,4 @@
-//! The other end of a link, by hand: a handshake as it should be, and after it any bytes at all.
+//! A test peer that completes a valid handshake and can then send arbitrary bytes.
 
 #![allow(
     dead_code,
@@ -14,7 +14,7 @@ use tidings::link::{Link, LinkSettings, PROBE_EVERY_MAX, Step};
 use tidings::pump::Machine;
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::{
-    self, Body, Draft, Event, Frame, Phase, Publication, Role, Split, Via, next_frame,
+    self, Body, Draft, Event, Frame, FrameSplit, Phase, Publication, Role, Via, next_frame,
 };
 use tidings::{
     Action, AskId, Binding, Client, ClientConfig, Duration, Instant, Intake, Item, LinkError,
@@ -23,10 +23,10 @@ use tidings::{
 };
 
 pub const TOPIC: &str = "weather/acme/app/days/measured_v1";
-/// When the publishers of these tests began to count: before any subscription.
+/// The epoch of test publishers, earlier than any subscription.
 pub const EPOCH: u64 = START.as_millis() * 1000 - 1_000_000;
 
-/// Three things of one tick, in every order.
+/// All permutations of three simultaneous inputs.
 pub const ORDERS: [[u8; 3]; 6] = [
     [0, 1, 2],
     [0, 2, 1],
@@ -48,7 +48,7 @@ pub fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Both clocks, so long after the start.
+/// Both clocks, `millis` after the start.
 pub fn at(millis: u64) -> Now {
     Now::new(Instant::from_millis(millis), START.saturating_add(millis))
 }
@@ -57,18 +57,18 @@ pub fn seed() -> Seed {
     Seed::new([3; 32])
 }
 
-/// A client whose links are left in peace: peers made by hand answer probes only when they read.
+/// A client that rarely probes, because test peers answer probes only when they read.
 pub fn client(config: ClientConfig) -> Client {
     probing_client(config.probe_every(PROBE_EVERY_MAX))
 }
 
-/// A client that probes as it is configured to.
+/// A client with the configured probe interval.
 pub fn probing_client(config: ClientConfig) -> Client {
     let config = config.allow_local(true).build().expect("valid");
     Client::new(config, seed(), entropy(3), at(0))
 }
 
-/// The same of a station.
+/// A station that rarely probes.
 pub fn station(config: StationConfig) -> Station {
     probing_station(config.probe_every(PROBE_EVERY_MAX))
 }
@@ -78,7 +78,7 @@ pub fn probing_station(config: StationConfig) -> Station {
     Station::new(config, seed(), entropy(4), at(0))
 }
 
-/// One signed publication, every part of it chosen.
+/// The fields of a test publication.
 #[derive(Clone, Copy)]
 pub struct Fact<'a> {
     pub topic: &'a str,
@@ -133,16 +133,16 @@ impl Fact<'_> {
     }
 }
 
-/// The far end of one link of a machine.
+/// The peer's end of a link to the client or station under test.
 pub struct Far {
     pub id: LinkId,
     link: Link,
     signer: Box<dyn Signer>,
-    /// Bytes the machine wrote that were not looked at.
+    /// Output that the test has not read yet.
     unread: Vec<u8>,
-    /// Bytes it was sent and has not taken.
+    /// Input that the machine has not consumed yet.
     partial: BytesMut,
-    /// Whether it answers probes, and shows none, when it reads.
+    /// Whether `read` answers probes and hides them from the test.
     pub answers: bool,
 }
 
@@ -193,7 +193,7 @@ impl Far {
         Self::answering_with(client, now, signer, station, wire::DEFAULT_MAX_FRAME)
     }
 
-    /// The same as a station that reads frames of at most `max_frame` bytes.
+    /// Like `answering`, with a custom `max_frame`.
     pub fn answering_with(
         client: &mut Client,
         now: Now,
@@ -215,7 +215,7 @@ impl Far {
         Self::over(id, link.expect("local links are allowed"), signer)
     }
 
-    /// Answers a client's dial as a station of a mesh; the handshake is over.
+    /// Accepts a client's dial as a member of `mesh` and completes the handshake.
     pub fn answer_in(
         client: &mut Client,
         now: Now,
@@ -235,14 +235,14 @@ impl Far {
         far
     }
 
-    /// A link to a station whose handshake is over.
+    /// Dials a station and completes the handshake.
     pub fn dial(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
         let mut far = Self::new(station, now, signer);
         far.shake_hands(station, now);
         far
     }
 
-    /// The same, which reads frames of at most `max_frame` bytes.
+    /// Like `dial`, with a custom `max_frame`.
     pub fn reading(
         station: &mut Station,
         now: Now,
@@ -254,7 +254,7 @@ impl Far {
         far
     }
 
-    /// A link from a client whose handshake is over.
+    /// Accepts a client's dial and completes the handshake.
     pub fn answer(
         client: &mut Client,
         now: Now,
@@ -276,7 +276,7 @@ impl Far {
             }
             for body in self.read(machine, now) {
                 if self.link.is_up() {
-                    // The first frame after the handshake: it is looked at again.
+                    // Put back the first frame after the handshake.
                     let mut frame = (body.len() as u32).to_be_bytes().to_vec();
                     frame.extend_from_slice(&body);
                     self.unread.extend_from_slice(&frame);
@@ -291,7 +291,7 @@ impl Far {
         assert!(self.link.is_up(), "the handshake is over");
     }
 
-    /// As the answerer: takes the opener and sends the challenge, so that the dialler waits for the hello.
+    /// Reads the opener and sends the challenge, which leaves the client waiting for `hello`.
     pub fn challenge(&mut self, machine: &mut dyn Machine, now: Now) {
         let opener = self.read(machine, now).remove(0);
         let step = self.link.handle_frame(now, &opener, &*self.signer);
@@ -301,7 +301,7 @@ impl Far {
         assert_eq!(self.raw(machine, now, &out), Ok(Intake::Open));
     }
 
-    /// Sends bytes that may be part of a frame: what the machine leaves is kept for the next.
+    /// Sends part of a frame and keeps unconsumed bytes for the next call.
     pub fn append(
         &mut self,
         machine: &mut dyn Machine,
@@ -347,7 +347,7 @@ impl Far {
         self.raw(machine, now, &bytes)
     }
 
-    /// Hands a publication to a client, under the id of its subscribe.
+    /// Sends a publication to a client's subscription.
     pub fn event(
         &mut self,
         machine: &mut dyn Machine,
@@ -382,7 +382,7 @@ impl Far {
         self.frame(machine, now, &Frame::Subscribe(subscribe))
     }
 
-    /// Hands a publication to a station.
+    /// Sends a publication to a station.
     pub fn publish(
         &mut self,
         machine: &mut dyn Machine,
@@ -398,7 +398,7 @@ impl Far {
         self.frame(machine, now, &Frame::Publish(publish))
     }
 
-    /// Hands a station an anycast of this number, signed by seed 7.
+    /// Sends an anycast publication signed with seed 7.
     pub fn publish_one(&mut self, machine: &mut dyn Machine, now: Now, seq: u64) {
         let one = Fact {
             one: true,
@@ -427,7 +427,7 @@ impl Far {
         assert_eq!(taken, Ok(Intake::Open));
     }
 
-    /// The bodies the machine wrote to this link since the last look.
+    /// Returns the frame bodies written since the last call.
     pub fn read(&mut self, machine: &mut dyn Machine, now: Now) -> Vec<Vec<u8>> {
         loop {
             let mut out = Vec::new();
@@ -439,7 +439,7 @@ impl Far {
             machine.handle_written(now, self.id, transmit.len());
         }
         let mut bodies = Vec::new();
-        while let Split::Frame { body, taken } =
+        while let FrameSplit::Frame { body, taken } =
             next_frame(&self.unread, u32::MAX).expect("no length is too long")
         {
             bodies.push(body.to_vec());
@@ -459,7 +459,7 @@ impl Far {
         bodies
     }
 
-    /// Answers the probes the machine wrote and leaves the rest for the next look.
+    /// Answers probes and leaves other frames unread.
     pub fn heed(&mut self, machine: &mut dyn Machine, now: Now) {
         for body in self.read(machine, now) {
             self.unread
@@ -468,7 +468,7 @@ impl Far {
         }
     }
 
-    /// What the machine wrote, by its frame types.
+    /// Reads the pending frames and returns their summaries.
     pub fn types(&mut self, machine: &mut dyn Machine, now: Now) -> Vec<String> {
         let name = |body: Vec<u8>| {
             let frame = Frame::decode(&body, Phase::Established);
@@ -481,7 +481,7 @@ impl Far {
     }
 }
 
-/// A frame in a few words.
+/// Summarises a frame.
 pub fn kind(frame: &Frame<'_>) -> String {
     match frame {
         Frame::Event(event) => format!("event {}", event.offset),
@@ -504,7 +504,7 @@ pub fn kind(frame: &Frame<'_>) -> String {
     }
 }
 
-/// Whose publications are among what was read, and their numbers.
+/// Returns the publisher and sequence number of each event.
 pub fn numbers(bodies: &[Vec<u8>]) -> Vec<(NodeId, u64)> {
     let number = |body: &Vec<u8>| match Frame::decode(body, Phase::Established) {
         Ok(Frame::Event(event)) => {
@@ -517,7 +517,7 @@ pub fn numbers(bodies: &[Vec<u8>]) -> Vec<(NodeId, u64)> {
     bodies.iter().filter_map(number).collect()
 }
 
-/// Links the machine has ended since the last look, with the coarse reason.
+/// Drains the actions and returns the closed links with their reasons.
 pub fn closed(machine: &mut dyn Machine) -> Vec<(LinkId, tidings::code::CloseReason)> {
     let mut closed = Vec::new();
     while let Some(action) = machine.poll_action() {
@@ -528,7 +528,7 @@ pub fn closed(machine: &mut dyn Machine) -> Vec<(LinkId, tidings::code::CloseRea
     closed
 }
 
-/// The questions about signatures that are open.
+/// Drains the actions and returns the signature checks.
 pub fn asked(client: &mut Client) -> Vec<(AskId, VerifyJob)> {
     let mut asked = Vec::new();
     while let Some(action) = client.poll_action() {
@@ -544,18 +544,18 @@ pub fn asked(client: &mut Client) -> Vec<(AskId, VerifyJob)> {
     asked
 }
 
-/// One of a status' counters.
+/// Looks up a status counter by name.
 pub fn counter(counters: &[(&'static str, u64)], name: &str) -> u64 {
     let found = counters.iter().find(|(known, _)| *known == name);
     found.unwrap_or_else(|| panic!("no counter {name}")).1
 }
 
-/// Everything that can be read of a stream.
+/// Drains a subscription.
 pub fn items(client: &mut Client, stream: SubscriptionId) -> Vec<Item> {
     core::iter::from_fn(|| client.poll_item(stream)).collect()
 }
 
-/// A stream in a few words: `1`, `*2` for a late one, and notices by their code.
+/// Summarises items: `1` for a fact, `*2` for a late fact, and the code for a notice.
 pub fn words(items: &[Item]) -> Vec<String> {
     let word = |item: &Item| match item {
         Item::Fact(fact) if fact.late() => format!("*{}", fact.seq()),
@@ -576,7 +576,7 @@ pub fn words(items: &[Item]) -> Vec<String> {
     items.iter().map(word).collect()
 }
 
-/// Moves a machine to a moment, working off every deadline on the way at its time.
+/// Advances time, firing each timer at its deadline.
 pub fn move_to(machine: &mut dyn Machine, to: Now) {
     while let Some(due) = machine.poll_timeout().filter(|due| *due <= to.mono) {
         let left = to.mono.saturating_since(due).as_millis() as u64;
@@ -598,7 +598,7 @@ pub fn id_of(signer: &dyn Signer) -> NodeId {
     NodeId::of_key(signer.profile().name(), &signer.public_key())
 }
 
-/// A node with as many links as wanted, one subscription accepted on all of them, and a publisher's key.
+/// A client with one subscription accepted on all its links, and a publisher's key.
 pub struct Node {
     pub client: Client,
     pub links: Vec<Far>,
@@ -617,7 +617,7 @@ impl Node {
         Self::of(client((0..links).fold(config, dials)), links, request)
     }
 
-    /// With a client that has so many stations to dial.
+    /// Connects a client that has `links` configured stations.
     pub fn of(mut client: Client, links: u16, request: Subscribe) -> Self {
         let links: Vec<Far> = (0..links)
             .map(|n| {
@@ -640,7 +640,7 @@ impl Node {
         node
     }
 
-    /// Hands an object over on one link; the link must go on.
+    /// Sends an object on one link and asserts that the link stays open.
     pub fn object(&mut self, now: Now, link: usize, object: &[u8]) {
         self.offset += 1;
         let offset = self.offset;
@@ -657,7 +657,7 @@ impl Node {
         self.object(now, link, &object);
     }
 
-    /// Moves the node to a moment; its peers answer probes twice an hour.
+    /// Advances time. The peers answer probes every half hour.
     pub fn time(&mut self, to: Now) {
         let half_hour = Duration::from_secs(1800);
         let mut at = self.client.poll_timeout().unwrap_or(to.mono);
