@@ -1,4 +1,4 @@
-//! The CBOR rule against its model: the same verdict with the same reason, and what is accepted is written again as the same bytes.
+//! The CBOR validator agrees with its model, and accepted values encode to the same bytes.
 
 #![no_main]
 
@@ -25,7 +25,7 @@ fuzz_target!(|data: &[u8]| {
         write(&mut Writer::new(&mut again), tree);
         assert_eq!(again, bytes, "a value has one encoding");
     }
-    // Bytes nobody checked: any answer, but an end.
+    // The reader must terminate on unvalidated bytes.
     let mut reader = Reader::new(bytes);
     let mut left = bytes.len();
     while reader.value().is_some() {

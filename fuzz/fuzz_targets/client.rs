@@ -1,13 +1,14 @@
-//! A node with links to three stations that say anything at all, one of which keeps the rules besides. Whatever they say: what is
-//! delivered was signed, wanted and not delivered before; nothing that was taken goes missing in silence; after a timeout nothing is due
-//! and nothing wakes without end; what is paused can be drained; every table keeps its bound; and the trace is the same wherever the bytes
-//! are cut, each stream's the same for every drain habit.
+//! A client connected to three hostile stations. Checks that:
 //!
-//! In guarded scripts publishers are looked up and groups are joined, and whoever is asked says anything as well: who is not admitted is not
-//! delivered, what is sealed is opened under a key that was given and is not over, and nothing under a group is published in the clear.
+//! - every delivery is authentic, wanted and unique, and every loss is reported;
+//! - timers make progress, paused links can resume and tables stay within their limits;
+//! - results do not depend on how input is split or when output is drained.
 //!
-//! Input: a byte with the number of cuts, whether habits are compared and whether the script is guarded, the cuts, and steps (`words.rs`);
-//! kinds a station does not use are the application's calls.
+//! Guarded scripts add lookups and groups with arbitrary answers. Only admitted publishers are
+//! delivered, only live keys decrypt, and a group's publications are always sealed.
+//!
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`). Step kinds that stations do not
+//! use become application calls.
 
 #![no_main]
 
@@ -19,17 +20,18 @@ use tidings::{
 };
 use tidings_fuzz::accounts::Reader;
 use tidings_fuzz::asks::{Bounds, ORG};
-use tidings_fuzz::hostile::{Habit, LINKS, Play, Scene, Under, compare};
-use tidings_fuzz::said::{node, realm};
-use tidings_fuzz::{keys, words};
+use tidings_fuzz::draft::{node, realm};
+use tidings_fuzz::hostile::{DriverStyle, Harness, LINKS, Options, Subject, compare};
+use tidings_fuzz::{keys, steps};
 
-fuzz_target!(|data: &[u8]| compare(data, play));
+fuzz_target!(|data: &[u8]| compare(data, harness));
 
-/// Tight: streams that fill, and readers that pause their links.
-fn limits(scene: Scene) -> ClientLimits {
-    let Scene { tight, guarded, .. } = scene;
+/// Tight limits make queues fill and links pause.
+fn limits(setup: Options) -> ClientLimits {
+    let Options { tight, guarded, .. } = setup;
     let mut limits = ClientLimits::default();
-    // A subscription that ended keeps its place until its reader took `Ended`, and the places say who is offered a fact first.
+    // An ended subscription keeps its slot until `Ended` is read, and slots determine delivery
+    // order.
     limits.subscriptions = if tight { 4 } else { 256 };
     limits.lanes = if tight { 6 } else { 4096 };
     limits.resting_lanes = if tight { 4 } else { 4096 };
@@ -39,7 +41,7 @@ fn limits(scene: Scene) -> ClientLimits {
     limits.publish_window = 4;
     limits.tickets = 8;
     limits.publishers = 4;
-    // What a peer asked for and was not handed out pauses its link: a lazy driver reads on later, and not before others.
+    // Unsent answers pause a link, which would reorder input for a lazy driver.
     limits.answers = if tight { 64 } else { 1024 };
     if tight && guarded {
         limits.held_bytes = 4 * MAX_FRAME as usize;
@@ -58,16 +60,16 @@ fn limits(scene: Scene) -> ClientLimits {
     limits
 }
 
-/// Of tight guarded scripts: some publications fill the memory for those that wait.
+/// Small enough that waiting publications can exhaust their memory limit.
 const MAX_FRAME: u32 = 1024;
 
-fn client(scene: Scene, limits: ClientLimits) -> Client {
+fn client(setup: Options, limits: ClientLimits) -> Client {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
         .station(None)
         .station(None)
         .station(None);
-    if scene.tight && scene.guarded {
+    if setup.tight && setup.guarded {
         config = config.max_frame(MAX_FRAME);
     }
     let config = config.limits(limits).build().expect("limits of this file");
@@ -75,69 +77,69 @@ fn client(scene: Scene, limits: ClientLimits) -> Client {
     Client::new(config, Seed::new([3; 32]), entropy(4), now)
 }
 
-fn play<'a>(habit: Habit<'a>, data: &[u8], scene: Scene) -> Play<'a> {
-    let limits = limits(scene);
+fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
+    let limits = limits(setup);
     let asked = Bounds {
         lookups: limits.sources.max_publishers,
         keys: limits.groups * (limits.group_pulls + 1),
         cache_ttl_ms: limits.sources.cache_ttl_ms,
         refusal_ttl_ms: limits.sources.refusal_ttl_ms,
     };
-    let under = Under::Client(Box::new(client(scene, limits)));
-    let mut play = Play::new(under, habit, scene, asked);
-    if scene.guarded {
-        play.join(0, None);
-        subscribe(&mut play, 0, 8, 0);
+    let under = Subject::Client(Box::new(client(setup, limits)));
+    let mut harness = Harness::new(under, style, setup, asked);
+    if setup.guarded {
+        harness.join(0, None);
+        subscribe(&mut harness, 0, 8, 0);
     } else {
-        subscribe(&mut play, 0, 0, 0);
+        subscribe(&mut harness, 0, 0, 0);
     }
-    play.wait(0, 0);
+    harness.wait(0, 0);
     for at in 0..LINKS {
-        play.connect(at);
+        harness.connect(at);
     }
-    words::steps(data, |kind, bytes, raw| {
-        if !words::common(&mut play, kind, bytes, raw) {
+    steps::steps(data, |kind, bytes, raw| {
+        if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
-                0xf0.. if scene.guarded => guarded(&mut play, kind, bytes),
-                0xf0.. => local(&mut play, bytes),
-                _ => words::station(&mut play, kind, bytes),
+                0xf0.. if setup.guarded => guarded(&mut harness, kind, bytes),
+                0xf0.. => local(&mut harness, bytes),
+                _ => steps::station(&mut harness, kind, bytes),
             }
         }
-        play.settle();
+        harness.settle();
     });
-    play.wait(2_000_000, 0);
-    play.balance();
-    play
+    harness.wait(2_000_000, 0);
+    harness.balance();
+    harness
 }
 
-/// The application calls.
-fn local(play: &mut Play<'_>, [a, b, c]: [u8; 3]) {
+/// Makes an application call.
+fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
     match a % 4 {
-        0 => subscribe(play, b, 0, 0),
-        1 => play.unsubscribe(usize::from(b % 4)),
+        0 => subscribe(harness, b, 0, 0),
+        1 => harness.unsubscribe(usize::from(b % 4)),
         _ => {
-            let topic = words::TOPICS[usize::from(b % 4)];
+            let topic = steps::TOPICS[usize::from(b % 4)];
             let request = lasting(Publish::new(realm(), topic, &c).expect("a number"), c);
-            let now = play.now();
-            if let Some(client) = play.under.client() {
+            let now = harness.now();
+            if let Some(client) = harness.under.client() {
                 let taken = client.publish(now, request).is_ok();
-                play.say(format_args!("published: {taken}"));
+                harness.say(format_args!("published: {taken}"));
             }
         }
     }
 }
 
-/// The application calls in a guarded script, or answers.
-fn guarded(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
+/// Makes an application call or answers a question, in a guarded script.
+fn guarded(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
     let groups = keys::PREFIXES.len();
     match kind {
-        0xf9 => subscribe(play, b, a, c),
-        0xfa => play.unsubscribe(usize::from(b % 8)),
-        0xfb => publish(play, a, b, c),
-        0xfc | 0xfd => play.answer(a, b, c),
-        0xfe => play.join(usize::from(b) % groups, (a & 1 == 1).then_some(c)),
-        _ if a % 4 == 0 => play.leave(usize::from(b) % groups),
-        _ => play.answer(a, b, c),
+        0xf9 => subscribe(harness, b, a, c),
+        0xfa => harness.unsubscribe(usize::from(b % 8)),
+        0xfb => publish(harness, a, b, c),
+        0xfc | 0xfd => harness.answer(a, b, c),
+        0xfe => harness.join(usize::from(b) % groups, (a & 1 == 1).then_some(c)),
+        _ if a % 4 == 0 => harness.leave(usize::from(b) % groups),
+        _ => harness.answer(a, b, c),
     }
 }
 
@@ -148,12 +150,12 @@ fn lasting(request: Publish, c: u8) -> Publish {
     }
 }
 
-/// What is published says how many were before it.
-fn publish(play: &mut Play<'_>, a: u8, b: u8, c: u8) {
-    let topic = words::GUARDED[usize::from(b % 4)];
-    let payload = tidings::wire::to_payload(&play.books.made.len()).expect("a number");
+/// Publishes a running count as the payload.
+fn publish(harness: &mut Harness<'_>, a: u8, b: u8, c: u8) {
+    let topic = steps::GUARDED[usize::from(b % 4)];
+    let payload = tidings::wire::to_payload(&harness.books.made.len()).expect("a number");
     let group = usize::from(a % 4).checked_sub(1);
-    let named = group.and_then(|group| play.asks.group(group));
+    let named = group.and_then(|group| harness.asks.group(group));
     let mut request = lasting(Publish::raw(realm(), topic, payload.clone()), c);
     if let Some(id) = named {
         request = request.group(id);
@@ -161,8 +163,8 @@ fn publish(play: &mut Play<'_>, a: u8, b: u8, c: u8) {
     if b & 32 != 0 {
         request = request.one();
     }
-    let (now, covering) = (play.now(), play.books.trust.covering(topic));
-    let Some(client) = play.under.client() else {
+    let (now, covering) = (harness.now(), harness.books.trust.covering(topic));
+    let Some(client) = harness.under.client() else {
         return;
     };
     let published = client
@@ -176,19 +178,19 @@ fn publish(play: &mut Play<'_>, a: u8, b: u8, c: u8) {
     }
     if published.is_ok() {
         let group = group.filter(|_| named.is_some());
-        play.books.made.insert(payload, group);
+        harness.books.made.insert(payload, group);
     }
-    play.say(format_args!("published: {published:?}"));
+    harness.say(format_args!("published: {published:?}"));
 }
 
-/// `which`: filter, mode and the first publisher alone; `guard`: of a guarded script, whose facts and which group.
-fn subscribe(play: &mut Play<'_>, which: u8, guard: u8, c: u8) {
-    let (now, scene) = (play.now(), play.scene);
+/// `which` selects filter, mode and publisher list. `guard` selects source and group.
+fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
+    let (now, setup) = (harness.now(), harness.setup);
     let mut from = (which & 1 == 1).then_some(node(10));
     let mut source = None;
     let mut filters = ["a/b", "a/*", "**", "d"];
     let mut group = None;
-    if scene.guarded {
+    if setup.guarded {
         filters = ["a/b", "a/b/**", "**", "a/c"];
         source = match guard % 8 {
             0..=2 => Some(String::new()),
@@ -208,18 +210,18 @@ fn subscribe(play: &mut Play<'_>, which: u8, guard: u8, c: u8) {
     let filter = filters[usize::from(which >> 1 & 3)];
     let mode = [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives][usize::from(which >> 3) % 3];
     let full = [OnFull::Lag, OnFull::Disconnect, OnFull::Pause][usize::from(which >> 5) % 3];
-    let on_full = if scene.tight { full } else { OnFull::Lag };
+    let on_full = if setup.tight { full } else { OnFull::Lag };
     let mut request = Subscribe::new(realm(), filter, sources)
         .mode(mode)
         .on_full(on_full);
     if c & 1 == 1 {
         request = request.committing();
     }
-    let named = group.and_then(|group| play.asks.group(group));
+    let named = group.and_then(|group| harness.asks.group(group));
     if let Some(id) = named {
         request = request.group(id);
     }
-    if let Some(Ok(id)) = play
+    if let Some(Ok(id)) = harness
         .under
         .client()
         .map(|client| client.subscribe(now, request))
@@ -227,6 +229,6 @@ fn subscribe(play: &mut Play<'_>, which: u8, guard: u8, c: u8) {
         let mut reader = Reader::new(filter, from, mode);
         reader.source = source;
         reader.group = group.filter(|_| named.is_some());
-        play.reads(id, reader);
+        harness.reads(id, reader);
     }
 }

@@ -1,14 +1,14 @@
-//! A stream of frames in one phase of a link: the same frames wherever the stream is cut, CBOR faults before all others, and each frame
-//! that is taken is written again as the same bytes, into a `Vec` and into a slice of exactly its length.
+//! Framing does not depend on how input is split, and CBOR faults take precedence. Accepted frames
+//! encode to the same bytes.
 //!
-//! Input: a byte for the phase, a byte with the number of cuts, the cuts, and the stream.
+//! Input: the phase, the number of chunk lengths, the lengths, then the stream.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use tidings::LinkError;
 use tidings::wire::{
-    DEFAULT_MAX_FRAME, Frame, FrameFault, HANDSHAKE_CAP, Phase, Split, next_frame,
+    DEFAULT_MAX_FRAME, Frame, FrameFault, FrameSplit, HANDSHAKE_CAP, Phase, next_frame,
 };
 use tidings_fuzz::{cbor, cuts};
 
@@ -38,7 +38,7 @@ fuzz_target!(|data: &[u8]| {
     }
 });
 
-/// The bodies of the whole frames, and how it ended: a refused length, or how many bytes are left over.
+/// Returns the complete bodies, and either the leftover byte count or the framing error.
 fn split(pieces: &[&[u8]], cap: u32) -> (Vec<Vec<u8>>, Result<usize, FrameFault>) {
     let mut buffered = Vec::new();
     let mut bodies = Vec::new();
@@ -46,12 +46,12 @@ fn split(pieces: &[&[u8]], cap: u32) -> (Vec<Vec<u8>>, Result<usize, FrameFault>
         buffered.extend_from_slice(piece);
         loop {
             match next_frame(&buffered, cap) {
-                Ok(Split::Frame { body, taken }) => {
+                Ok(FrameSplit::Frame { body, taken }) => {
                     assert_eq!(taken, body.len() + 4);
                     bodies.push(body.to_vec());
                     buffered.drain(..taken);
                 }
-                Ok(Split::More(missing)) => {
+                Ok(FrameSplit::More(missing)) => {
                     assert!(missing > 0 && missing <= cap as usize + 4);
                     break;
                 }

@@ -1,9 +1,10 @@
-//! The keys of a group under a script of facts, answers and times: nothing is held or sealed under past its bound by either clock, no answer that
-//! breaks a rule leaves a key, a policy is never loosened, a publisher has its share of questions, and after a timeout nothing is due. And
-//! answers as bytes: what is read is what is written again.
+//! A keyring under scripted publications, answers and clock changes.
 //!
-//! Input: an even first byte, then the bytes of an answer; or an odd one, then steps of four bytes: what happens, of which period, and by how
-//! much mono and the wall move.
+//! Keys expire by either clock, invalid answers add no key and the policy never weakens. Request
+//! quotas hold, and timers make progress.
+//!
+//! Input: an even first byte and an encoded answer, or an odd one and four-byte steps (kind,
+//! period, monotonic step, wall step).
 
 #![no_main]
 
@@ -13,8 +14,8 @@ use libfuzzer_sys::fuzz_target;
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::SubkeySlot;
 use tidings::keyring::{
-    ACCEPT_MS, KeyPeriod, Keyring, Lookup, PULLS_PER_PUBLISHER, PeriodSlot, PullSlot, Which,
-    write_answer,
+    ACCEPT_MS, KeyLookup, KeyPeriod, KeySelector, Keyring, PULLS_PER_PUBLISHER, PeriodSlot,
+    RequestSlot, write_answer,
 };
 use tidings::{Instant, KeyPeriods, NodeId, Now, Seed, WallMs};
 use tidings_fuzz::keys::Given;
@@ -26,11 +27,11 @@ const SKEW: u64 = 300_000;
 
 fuzz_target!(|data: &[u8]| match data.split_first() {
     Some((mode, rest)) if mode % 2 == 0 => answer(rest),
-    Some((_, rest)) => Play::new().run(rest),
+    Some((_, rest)) => Harness::new().run(rest),
     None => (),
 });
 
-/// Whoever reads these bytes as an answer writes such an answer, which is read as the same.
+/// A decoded answer must round-trip.
 fn answer(bytes: &[u8]) {
     let Ok(read) = KeyPeriods::read(bytes, PREFIX) else {
         return;
@@ -48,15 +49,15 @@ fn answer(bytes: &[u8]) {
     assert_eq!(times(&again), times(&read));
 }
 
-type Ring = Keyring<Vec<PeriodSlot>, Vec<PullSlot>, Vec<SubkeySlot>>;
+type Ring = Keyring<Vec<PeriodSlot>, Vec<RequestSlot>, Vec<SubkeySlot>>;
 
-struct Play {
+struct Harness {
     ring: Ring,
     mono: u64,
     wall: u64,
-    /// When each period was last given.
+    /// When each period was last received.
     given: BTreeMap<u8, Given>,
-    /// Questions by id, and whose fact they were asked for last.
+    /// Tracks requests by id.
     asked: BTreeMap<u8, u64>,
     policy: Option<SealPolicy>,
     memory: usize,
@@ -73,11 +74,11 @@ fn period(n: u8) -> KeyPeriod {
     )
 }
 
-impl Play {
+impl Harness {
     fn new() -> Self {
         let periods = (0..4).map(|_| PeriodSlot::EMPTY).collect();
         let subkeys = (0..4).map(|_| SubkeySlot::EMPTY).collect();
-        let pulls = vec![PullSlot::EMPTY; 6];
+        let pulls = vec![RequestSlot::EMPTY; 6];
         let rng = Seed::new([9; 32]).fork("fuzz");
         let mut ring = Keyring::new(periods, pulls, subkeys, rng);
         ring.join(Now::new(Instant::ORIGIN, WallMs::new(START)));
@@ -128,7 +129,7 @@ impl Play {
         match what % 8 {
             0 => self.ring.want(now, &id, &by),
             1 => {
-                let held = matches!(self.ring.lookup(now, &id, &by), Lookup::Held { .. });
+                let held = matches!(self.ring.lookup(now, &id, &by), KeyLookup::Held { .. });
                 let until = START + (u64::from(n) + 1) * R + ACCEPT_MS + SKEW;
                 assert!(!held || !self.is_over(n, until), "{n} is over");
             }
@@ -141,7 +142,9 @@ impl Play {
             }
             3 => {
                 let both = [period(n), period(n.wrapping_add(1))];
-                let given = self.ring.handle_keys(now, Which::Current, policy, &both);
+                let given = self
+                    .ring
+                    .handle_keys(now, KeySelector::Current, policy, &both);
                 if given.is_ok() {
                     self.take(n, policy);
                     self.take(n.wrapping_add(1), policy);
@@ -150,9 +153,9 @@ impl Play {
             4 => {
                 let one = [period(n)];
                 let which = if what & 0x80 == 0 {
-                    Which::One(id)
+                    KeySelector::One(id)
                 } else {
-                    Which::Current
+                    KeySelector::Current
                 };
                 if self.ring.handle_keys(now, which, policy, &one).is_ok() {
                     self.take(n, policy);
@@ -161,9 +164,9 @@ impl Play {
             5 => {
                 let reason = UnopenedReason::ALL[usize::from(n) % UnopenedReason::ALL.len()];
                 let which = if what & 0x80 == 0 {
-                    Which::One(id)
+                    KeySelector::One(id)
                 } else {
-                    Which::Current
+                    KeySelector::Current
                 };
                 let _asked = self.ring.handle_refusal(now, which, reason);
             }
@@ -190,13 +193,13 @@ impl Play {
         let mut by_id = 0;
         while let Some(ask) = self.ring.poll_ask() {
             assert!(ask.deadline > Instant::from_millis(self.mono));
-            if let Which::One(id) = ask.which {
+            if let KeySelector::One(id) = ask.which {
                 *self.asked.entry(id[0]).or_default() += 1;
                 by_id += 1;
             }
         }
         self.pulls += by_id;
-        // Sixteen publishers, each with its share in every rotation, one step at a time.
+        // One step must stay within one publisher's quota.
         assert!(by_id <= PULLS_PER_PUBLISHER);
         assert!(self.ring.under_way() <= 7, "six by id, and what is current");
         assert_eq!(self.ring.memory(), self.memory);

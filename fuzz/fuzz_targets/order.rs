@@ -1,12 +1,12 @@
-//! A lane under a script of facts, closed places, replays and times, against a ledger.
+//! Checks a lane against the ledger under scripted facts, drops, replays and timers.
 //!
-//! Input: see `script.rs`. Beside the ledger: after a timeout was handled nothing is due, what is due next is known exactly, what is
-//! held stays within its bound, `has_room` keeps its word, and calm ends everything.
+//! Deadlines must be exact, buffers bounded and `has_room` accurate. An idle lane must drain. See
+//! `script.rs` for the input format.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::inbound::lane::{Admit, Lane, Mode, Offer, Slot};
+use tidings::inbound::lane::{Lane, Mode, Offer, OfferResult, OrderSlot};
 use tidings::{Instant, Now, WallMs};
 use tidings_fuzz::ledger::{Ledger, Taken};
 use tidings_fuzz::script::{self, Config, Step, WALL};
@@ -17,25 +17,25 @@ fuzz_target!(|data: &[u8]| {
         if trace {
             println!("{config:?}");
         }
-        Play::new(config, trace).run(&steps);
+        Harness::new(config, trace).run(&steps);
     }
 });
 
-struct Play {
+struct Harness {
     config: Config,
-    lane: Lane<u32, Vec<Option<Slot<u32>>>>,
+    lane: Lane<u32, Vec<Option<OrderSlot<u32>>>>,
     ledger: Ledger,
     now_us: u64,
     step: usize,
-    /// Everything was handed out before the step at hand.
+    /// The lane was drained before the current step.
     drained: bool,
-    /// Only facts were given: what is due next is the oldest of those held.
+    /// The script has only offered facts, so the oldest buffered one sets the deadline.
     plain: bool,
-    /// Say what goes in and comes out.
+    /// Print inputs and outputs.
     trace: bool,
 }
 
-impl Play {
+impl Harness {
     fn new(config: Config, trace: bool) -> Self {
         let slots = || (0..config.slots).map(|_| None).collect();
         Self {
@@ -64,7 +64,7 @@ impl Play {
             if self.trace {
                 println!("@{} ms: {step:?}", self.now_us / 1000);
             }
-            self.play(step);
+            self.harness(step);
             assert!(
                 self.lane.held() <= 2 * self.config.slots,
                 "more is held than there are slots"
@@ -75,10 +75,10 @@ impl Play {
                 self.drained = !self.lane.is_ready();
             }
         }
-        self.calm(steps.len());
+        self.run_until_idle(steps.len());
     }
 
-    fn play(&mut self, step: &Step) {
+    fn harness(&mut self, step: &Step) {
         let now = self.now();
         match *step {
             Step::Offer(offer) => {
@@ -132,28 +132,28 @@ impl Play {
             println!("    {admit:?}, due {:?}", self.lane.poll_timeout());
         }
         match admit {
-            Admit::Taken => self.ledger.took(Taken {
+            OfferResult::Taken => self.ledger.record_input(Taken {
                 epoch: offer.epoch,
                 seq: offer.seq,
                 anycast: offer.anycast,
                 at: self.now_us,
                 step: self.step,
             }),
-            Admit::Busy(back) => {
+            OfferResult::Busy(back) => {
                 assert_eq!(back, name);
                 assert!(self.lane.is_ready(), "busy with nothing to hand out");
                 assert!(!room || offer.anycast, "there was room");
                 return true;
             }
-            Admit::Conflict(back) => {
+            OfferResult::Conflict(back) => {
                 assert_eq!(back, name);
                 self.plain = false;
                 self.ledger.conflicted();
             }
-            Admit::Duplicate(back) | Admit::Superseded(back) => {
+            OfferResult::Duplicate(back) | OfferResult::Superseded(back) => {
                 assert_eq!(back, name);
                 if offer.copy_possible {
-                    // Where a numbering begins anew it may be the first of its number, and closes its place.
+                    // After a restart, this can be the first use of its number and close it.
                     self.plain = false;
                     self.ledger.closed(offer.epoch, offer.seq, false);
                 }
@@ -198,8 +198,8 @@ impl Play {
         }
     }
 
-    /// No more input: all that is due comes, and then nothing is.
-    fn calm(&mut self, steps: usize) {
+    /// Fires timers until the lane is idle.
+    fn run_until_idle(&mut self, steps: usize) {
         self.lane.replay_end(self.now());
         self.drain();
         for _ in 0..=4 * steps + 8 {

@@ -1,5 +1,5 @@
-//! Committed positions against their model: the same verdict with the same reason, the same lanes and stations, and what is accepted is
-//! written again as the same bytes, in whatever order it was collected.
+//! The positions decoder agrees with its model. Accepted positions encode to the same bytes in any
+//! input order.
 
 #![no_main]
 
@@ -9,14 +9,14 @@ use tidings_fuzz::positions::{Committed, Lane, Station, read};
 
 fuzz_target!(|data: &[u8]| {
     let decoded = Positions::decode(data);
-    let said = decoded.as_ref().map(said).map_err(|fault| fault.text());
-    assert_eq!(said, read(data));
+    let spec = decoded.as_ref().map(spec).map_err(|fault| fault.text());
+    assert_eq!(spec, read(data));
     let Ok(positions) = decoded else {
         return;
     };
     assert_eq!(positions.encode(), data, "positions have one encoding");
     let (mut lanes, mut stations) = (positions.lanes().to_vec(), positions.stations().to_vec());
-    // Doubles less far on, and everything the other way round.
+    // Add older duplicates and reverse the lists.
     lanes.extend(positions.lanes().iter().map(|lane| {
         let mut lane = lane.clone();
         lane.seq /= 2;
@@ -27,7 +27,7 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(Positions::new(lanes, stations), positions);
 });
 
-fn said(positions: &Positions) -> Committed {
+fn spec(positions: &Positions) -> Committed {
     let lane = |lane: &tidings::wire::LanePosition| -> Lane {
         (
             lane.publisher.as_bytes().to_vec(),

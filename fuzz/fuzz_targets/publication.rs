@@ -1,7 +1,7 @@
-//! Publications against their model, under either profile: the same first fault, the same fields, and the same bytes when written again.
-//! Then, with a signer at hand, one byte of a signed publication is changed, and it must not be taken.
+//! The publication decoder agrees with its model under both profiles, and accepted input
+//! round-trips. A signed publication with one changed byte is rejected.
 //!
-//! Input: a byte that chooses the profile and the byte to change, then an object; or, where that is refused, a body to be signed.
+//! Input: a byte that selects the profile and the mutation, then an object or a body to sign.
 
 #![no_main]
 
@@ -29,40 +29,40 @@ fuzz_target!(|data: &[u8]| {
 
 fn received(bytes: &[u8], profile: Profile) {
     let decode = |key: &[u8]| PublicKey::decode(profile, key.try_into().ok()?).ok();
-    let said = model::read(bytes, profile.alg(), |key| decode(key).is_some());
+    let decoded = model::read(bytes, profile.alg(), |key| decode(key).is_some());
     let opened = Publication::open(bytes, profile);
-    let said = match said {
-        Ok(said) => said,
+    let decoded = match decoded {
+        Ok(decoded) => decoded,
         Err(reason) => {
             assert_eq!(opened.err().map(|fault| fault.text()), Some(reason));
             return;
         }
     };
-    let key = decode(&said.key).expect("the model saw a key");
-    let signature = said.signature[..]
+    let key = decode(&decoded.key).expect("the model saw a key");
+    let signature = decoded.signature[..]
         .try_into()
         .expect("the model saw 64 bytes");
-    let late = if said.publisher != key.node_id().as_bytes() {
+    let late = if decoded.publisher != key.node_id().as_bytes() {
         Some("key_id_mismatch")
-    } else if !key.verify("TIDINGS-PUBLICATION-V1", &said.tbs, signature) {
+    } else if !key.verify("TIDINGS-PUBLICATION-V1", &decoded.tbs, signature) {
         Some("signature_invalid")
     } else {
         None
     };
     assert_eq!(opened.err().map(|fault| fault.text()), late);
     let parsed = Publication::parse(bytes, profile).expect("what opens parses");
-    assert_eq!(parsed.key[..], said.key);
-    assert_eq!(parsed.tbs, said.tbs);
-    assert_eq!(parsed.signature[..], said.signature);
-    assert_eq!(parsed.publisher.as_bytes()[..], said.publisher);
-    assert_eq!(parsed.realm.as_bytes()[..], said.realm);
-    assert_eq!(parsed.topic, said.topic);
-    assert_eq!(parsed.epoch, said.epoch.map(|epoch| epoch as u64));
-    assert_eq!(parsed.seq, said.seq as u64);
-    assert_eq!(parsed.published_at.as_millis(), said.published_at as u64);
-    assert_eq!(parsed.ttl_ms, said.ttl_ms.map(|ttl| ttl as u32));
-    assert_eq!(parsed.one, said.one);
-    assert_eq!(matches!(parsed.body, Body::Sealed(_)), said.sealed);
+    assert_eq!(parsed.key[..], decoded.key);
+    assert_eq!(parsed.tbs, decoded.tbs);
+    assert_eq!(parsed.signature[..], decoded.signature);
+    assert_eq!(parsed.publisher.as_bytes()[..], decoded.publisher);
+    assert_eq!(parsed.realm.as_bytes()[..], decoded.realm);
+    assert_eq!(parsed.topic, decoded.topic);
+    assert_eq!(parsed.epoch, decoded.epoch.map(|epoch| epoch as u64));
+    assert_eq!(parsed.seq, decoded.seq as u64);
+    assert_eq!(parsed.published_at.as_millis(), decoded.published_at as u64);
+    assert_eq!(parsed.ttl_ms, decoded.ttl_ms.map(|ttl| ttl as u32));
+    assert_eq!(parsed.one, decoded.one);
+    assert_eq!(matches!(parsed.body, Body::Sealed(_)), decoded.sealed);
     let mut again = Vec::new();
     draft(&parsed).encode_tbs(profile, &mut again);
     assert_eq!(again, parsed.tbs, "a publication has one encoding");
@@ -83,7 +83,7 @@ fn draft<'a>(publication: &Publication<'a>) -> Draft<'a> {
     }
 }
 
-/// Both ends are inclusive, whatever the numbers are.
+/// Both ends of the validity period are inclusive.
 fn freshness(publication: &Publication<'_>) {
     let at = i128::from(publication.published_at.as_millis());
     let life = i128::from(publication.ttl_ms.unwrap_or(600_000));

@@ -1,18 +1,22 @@
-//! Verdicts under a script of facts, answers, times and walls that jump, against the plain list of the core's own tests.
+//! Compares the verdict cache with the core's test model under scripted facts, answers and clock
+//! jumps.
 //!
-//! Input: eight bytes of bounds, then four for each step. Beside the model: a fact that is admitted has a verdict that no clock has ended, an
-//! answer is taken once, after a timeout was handled nothing is due, and calm leaves no lookup and no fact waiting.
+//! An admitted fact needs a live verdict, an answer counts once, and an idle cache has nothing
+//! pending.
+//!
+//! Input: eight bytes of limits, then four bytes per step.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use tidings::code::SourceRefusal;
-use tidings::inbound::sources::{
-    Judgement, LookupId, Settled, Slot, SourceAnswer, SourceDrop, SourceLimits, Sources, Window,
+use tidings::inbound::verdicts::{
+    Decision, LookupId, LookupRateLimit, LookupResult, SourceAnswer, SourceDrop, SourceLimits,
+    VerdictCache, VerdictSlot,
 };
 use tidings::{Instant, Now, Seed, WallMs};
 
-#[path = "../../core/src/inbound/sources/tests/model.rs"]
+#[path = "../../core/src/inbound/verdicts/tests/model.rs"]
 mod model;
 
 use model::{Model, Said, Windows};
@@ -22,15 +26,15 @@ fuzz_target!(|data: &[u8]| {
         let limits = limits(bounds);
         let rng = || Seed::new([bounds[7]; 32]).fork("sources");
         let room = [limits.max_publishers, limits.max_publishers.div_ceil(4)];
-        let growing = Sources::growing(limits, &mut rng()).expect("valid");
-        Play::new(growing, limits, room).run(steps);
+        let growing = VerdictCache::growing(limits, &mut rng()).expect("valid");
+        Harness::new(growing, limits, room).run(steps);
         // Fewer slots than there may be publishers.
         let room = match limits.slots() {
             all @ ..=5 => [all - room[1], room[1]],
             _ => [4, 1],
         };
-        let few = Sources::new([Slot::EMPTY; 5], limits, &mut rng()).expect("valid");
-        Play::new(few, limits, room).run(steps);
+        let few = VerdictCache::new([VerdictSlot::EMPTY; 5], limits, &mut rng()).expect("valid");
+        Harness::new(few, limits, room).run(steps);
     }
 });
 
@@ -57,11 +61,11 @@ fn limits(bounds: &[u8; 8]) -> SourceLimits {
     limits
 }
 
-struct Play<S> {
-    sources: Sources<u64, S>,
+struct Harness<S> {
+    sources: VerdictCache<u64, S>,
     limits: SourceLimits,
     model: Model,
-    window: Window<u8, [Option<(u8, u32)>; 3]>,
+    window: LookupRateLimit<u8, [Option<(u8, u32)>; 3]>,
     windows: Windows,
     /// The n-th is the model's lookup n + 1.
     lookups: Vec<LookupId>,
@@ -69,13 +73,13 @@ struct Play<S> {
     wall: u64,
 }
 
-impl<S: AsRef<[Slot<u64>]> + AsMut<[Slot<u64>]>> Play<S> {
-    fn new(sources: Sources<u64, S>, limits: SourceLimits, room: [usize; 2]) -> Self {
+impl<S: AsRef<[VerdictSlot<u64>]> + AsMut<[VerdictSlot<u64>]>> Harness<S> {
+    fn new(sources: VerdictCache<u64, S>, limits: SourceLimits, room: [usize; 2]) -> Self {
         Self {
             sources,
             limits,
             model: Model::new(limits, room[0], room[1]),
-            window: Window::new([None; 3]),
+            window: LookupRateLimit::new([None; 3]),
             windows: Windows::default(),
             lookups: Vec::new(),
             mono: 1000,
@@ -93,13 +97,13 @@ impl<S: AsRef<[Slot<u64>]> + AsMut<[Slot<u64>]>> Play<S> {
             self.step(*kind, *a, *b, *c);
             self.look();
         }
-        // Calm: whatever is asked is given up, and nothing waits any more.
+        // Let every pending lookup time out.
         self.mono += self.limits.lookup_timeout_ms;
         self.timeout();
         self.look();
         assert_eq!((self.sources.lookups(), self.sources.held()), (0, 0));
         assert_eq!(self.sources.poll_timeout(), None);
-        // Long after that nobody is remembered.
+        // Let every verdict expire.
         self.mono += 2 * self.limits.cache_ttl_ms + self.limits.refusal_ttl_ms;
         self.sources.sweep(self.now(), usize::MAX);
         assert!(self.sources.is_empty(), "{} are left", self.sources.len());
@@ -148,33 +152,33 @@ impl<S: AsRef<[Slot<u64>]> + AsMut<[Slot<u64>]>> Play<S> {
         });
         let windows = &mut self.windows;
         let mono = self.mono;
-        let stopped = matches!(judged, Judgement::Drop(_) | Judgement::Refuse(_)).then_some(judged);
+        let stopped = matches!(judged, Decision::Drop(_) | Decision::Refuse(_)).then_some(judged);
         assert_eq!(stops, stopped, "what would be refused or dropped is");
         let wanted = self.model.judge(mono, self.wall, key, |known| {
             windows.take(mono, &limits, 3, known, link)
         });
-        if let Judgement::Ask(lookup) | Judgement::Admit(Some(lookup)) = judged {
+        if let Decision::Ask(lookup) | Decision::Admit(Some(lookup)) = judged {
             self.lookups.push(lookup.id);
         }
-        let admits = matches!(judged, Judgement::Admit(_));
+        let admits = matches!(judged, Decision::Admit(_));
         assert_eq!(
             admits,
             before == Some(Ok(())),
             "who is admitted has a verdict"
         );
         let begun = (self.lookups.len() as u32, mono + limits.lookup_timeout_ms);
-        let said = match judged {
-            Judgement::Admit(lookup) => Said::Admit(lookup.map(|_| begun)),
-            Judgement::Ask(_) => Said::Ask(begun.0, begun.1),
-            Judgement::Drop(reason) => Said::Drop(reason),
-            Judgement::Refuse(reason) => Said::Refuse(reason),
-            Judgement::Wait(id) => Said::Wait(self.turn(id)),
+        let outcome = match judged {
+            Decision::Admit(lookup) => Said::Admit(lookup.map(|_| begun)),
+            Decision::Ask(_) => Said::Ask(begun.0, begun.1),
+            Decision::Drop(reason) => Said::Drop(reason),
+            Decision::Refuse(reason) => Said::Refuse(reason),
+            Decision::Wait(id) => Said::Wait(self.turn(id)),
             other => panic!("{other:?}"),
         };
-        assert_eq!(said, wanted);
+        assert_eq!(outcome, wanted);
     }
 
-    /// One of the last lookups.
+    /// Selects a recent lookup.
     fn lookup(&self, back: u8) -> Option<usize> {
         self.lookups.len().checked_sub(1 + usize::from(back % 8))
     }
@@ -217,7 +221,7 @@ impl<S: AsRef<[Slot<u64>]> + AsMut<[Slot<u64>]>> Play<S> {
         assert!(self.sources.poll_timeout().is_none_or(|due| due > now.mono));
     }
 
-    /// Everything that can be seen.
+    /// Compares all observable state.
     fn look(&self) {
         let due = self
             .sources

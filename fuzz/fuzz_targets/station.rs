@@ -1,8 +1,10 @@
-//! A station with links from three nodes that say anything at all, one of which answers probes besides: what it answered `routed` reaches
-//! every subscription that was accepted when it came, once, or is counted in a `skipped`; after a timeout nothing is due and nothing wakes
-//! without end; what is paused can be drained; every table keeps its bound; and the trace is the same wherever the bytes are cut.
+//! A station connected to three hostile nodes. Checks that:
 //!
-//! Input: a byte with the number of cuts and whether habits are compared, the cuts, and steps (`words.rs`).
+//! - each `routed` publication reaches every existing subscription once, or a `skipped` counts it;
+//! - timers make progress, paused links can resume and tables stay within their limits;
+//! - the trace does not depend on how input is split.
+//!
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`).
 
 #![no_main]
 
@@ -10,13 +12,13 @@ use libfuzzer_sys::fuzz_target;
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::{Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
-use tidings_fuzz::hostile::{Habit, LINKS, Play, Scene, Under, compare};
-use tidings_fuzz::said::realm;
-use tidings_fuzz::words;
+use tidings_fuzz::draft::realm;
+use tidings_fuzz::hostile::{DriverStyle, Harness, LINKS, Options, Subject, compare};
+use tidings_fuzz::steps;
 
-fuzz_target!(|data: &[u8]| compare(data, play));
+fuzz_target!(|data: &[u8]| compare(data, harness));
 
-/// `tight`: rings and answers that fill.
+/// `tight` selects limits small enough to be reached.
 fn station(tight: bool) -> Station {
     let mut limits = StationLimits::default();
     limits.links = 4;
@@ -40,43 +42,43 @@ fn station(tight: bool) -> Station {
     Station::new(config, Seed::new([3; 32]), entropy(4), now)
 }
 
-fn play<'a>(habit: Habit<'a>, data: &[u8], scene: Scene) -> Play<'a> {
-    // A station asks nothing.
-    let scene = Scene {
+fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
+    // A station has no lookups or groups.
+    let setup = Options {
         guarded: false,
         answered: false,
-        ..scene
+        ..setup
     };
-    let under = Under::Station(Box::new(station(scene.tight)));
-    let mut play = Play::new(under, habit, scene, Bounds::default());
-    play.anycast = true;
+    let under = Subject::Station(Box::new(station(setup.tight)));
+    let mut harness = Harness::new(under, style, setup, Bounds::default());
+    harness.anycast = true;
     for at in 0..LINKS {
-        play.connect(at);
+        harness.connect(at);
     }
-    words::steps(data, |kind, bytes, raw| {
-        if !words::common(&mut play, kind, bytes, raw) {
+    steps::steps(data, |kind, bytes, raw| {
+        if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
-                0xf0.. => own(&mut play, bytes),
-                // Frames a station sends are as unexpected here as anything.
-                _ => words::station(&mut play, kind, bytes),
+                0xf0.. => own(&mut harness, bytes),
+                // Also send frames that only a station may send.
+                _ => steps::station(&mut harness, kind, bytes),
             }
         }
-        play.settle();
+        harness.settle();
     });
-    play.wait(2_000_000, 0);
-    play.balance();
-    play
+    harness.wait(2_000_000, 0);
+    harness.balance();
+    harness
 }
 
 /// The station publishes a fact of its own.
-fn own(play: &mut Play<'_>, [_, b, c]: [u8; 3]) {
-    let now = play.now();
-    let topic = words::TOPICS[usize::from(b % 4)];
+fn own(harness: &mut Harness<'_>, [_, b, c]: [u8; 3]) {
+    let now = harness.now();
+    let topic = steps::TOPICS[usize::from(b % 4)];
     let request = Publish::new(realm(), topic, &c).expect("a number");
-    let reached = play.under.station().map(|station| {
+    let reached = harness.under.station().map(|station| {
         station
             .publish(now, request)
             .map_err(|refused| refused.reason)
     });
-    play.say(format_args!("published: {reached:?}"));
+    harness.say(format_args!("published: {reached:?}"));
 }

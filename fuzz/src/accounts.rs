@@ -1,10 +1,11 @@
-//! The ledger of a whole machine under hostile peers: what was handed to it and taken, and what came out or was reported instead.
+//! Accounts for every publication that a client or station accepts from hostile peers.
 //!
-//! A client: each genuine, fresh publication of an accepted subscription that was taken for the first time is delivered to every reader
-//! that wants it, or lies inside a `Skipped`, or is told of as `Unopened`, or is one of those that `Dropped`, `Lagged`, `Conflict` and the
-//! count of superseded facts tell of; or it was refused, which is counted: its publisher by the reader's source, or itself, being in the clear
-//! (`trust.rs`). A station: each publication it answered `routed` is written to every subscription that was accepted when it came, once and in
-//! the order of its offsets, or is counted in a `skipped`.
+//! A client must deliver each new, authentic and fresh publication to every matching reader.
+//! Otherwise a notice (`Skipped`, `Unopened`, `Dropped`, `Lagged`, `Conflict`) or a counter of
+//! superseded or refused publications must cover it.
+//!
+//! A station must send each `routed` publication once and in offset order to every subscription
+//! that existed when it arrived. Otherwise a `skipped` frame must count it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +15,9 @@ use tidings::topic;
 use tidings::wire::{Body, Frame, Publication, Route};
 use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, WallMs};
 
+use crate::draft::Seal;
 use crate::hostile::LINKS;
 use crate::keys;
-use crate::said::Seal;
 use crate::trust::Trust;
 
 /// A genuine publication.
@@ -31,13 +32,13 @@ pub struct Sent {
     /// Its payload is this number.
     pub payload: u8,
     pub seal: Option<Seal>,
-    /// The first and the last wall time at which it is taken.
+    /// The validity period, inclusive.
     pub from: WallMs,
     pub until: WallMs,
 }
 
 impl Sent {
-    /// What an `Unopened` names it by.
+    /// The fields that identify this publication in an `Unopened` notice.
     fn name(&self) -> Option<Name> {
         let key_id = keys::id_of(self.seal?.period);
         Some((self.publisher, self.topic.to_owned(), self.seq, key_id))
@@ -47,18 +48,18 @@ impl Sent {
 /// Publisher, topic, number, and the id of the key.
 type Name = (NodeId, String, u64, [u8; 8]);
 
-/// One local subscription, what it should get and what it was handed.
+/// A local subscription, with its expected and delivered publications.
 #[derive(Debug)]
 pub struct Reader {
     pub filter: &'static str,
-    /// Whose facts it wants, if not everybody's.
+    /// The only admitted publisher, if the subscription has a list.
     pub from: Option<NodeId>,
-    /// The source that is looked up, where members have no name.
+    /// The organisation to look up. An empty name means the realm's members.
     pub source: Option<String>,
     /// One of [`keys::PREFIXES`].
     pub group: Option<usize>,
     pub mode: Mode,
-    /// With the time at which each was first taken, in µs.
+    /// Each publication with its first arrival time in µs.
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
     /// (publisher, topic, epoch, first, last)
@@ -67,7 +68,7 @@ pub struct Reader {
     /// Publications that notices count without naming them.
     pub counted: u64,
     pub ended: bool,
-    /// The application gave it up; its last items may still be to come.
+    /// The application unsubscribed. Queued items may still follow.
     pub left: bool,
 }
 
@@ -111,19 +112,19 @@ impl Reader {
     }
 }
 
-/// A subscription on a link, at a client as at a station.
+/// A subscription on a link.
 #[derive(Debug, Default)]
-struct Wired {
+struct LinkSubscription {
     filter: String,
     accepted: bool,
-    /// At a station: what has to be written to it, and what was.
+    /// At a station: the publications it must send.
     expected: Vec<PublicationHash>,
     got: BTreeSet<PublicationHash>,
     offset: u64,
     skipped: u64,
 }
 
-/// A publish that waits for its answer: what it was, and the subscriptions that were accepted when it came.
+/// An unanswered publish, and the subscriptions that existed when it arrived.
 #[derive(Debug)]
 struct Asked {
     hash: PublicationHash,
@@ -134,20 +135,20 @@ struct Asked {
 pub struct Books {
     pub readers: Vec<Reader>,
     pub trust: Trust,
-    /// What comes out does so as soon as it is decided; and no table makes room.
+    /// Whether output is drained immediately and no table evicts.
     pub at_once: bool,
     pub roomy: bool,
-    /// What the application published, by its payload, and for which group.
+    /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
     genuine: BTreeMap<PublicationHash, Sent>,
-    /// By the bytes of the whole object.
+    /// Keyed by the encoded object.
     objects: BTreeMap<Vec<u8>, PublicationHash>,
-    /// What a machine took at any time.
+    /// Every publication accepted so far.
     known: BTreeSet<PublicationHash>,
-    /// The latest wall the machine was told.
+    /// The greatest wall time passed to the machine.
     pub latest: WallMs,
-    wired: [BTreeMap<u64, Wired>; LINKS],
-    /// Subscriptions that a peer refused before they were handed out, as who guesses their ids may: they end there.
+    wired: [BTreeMap<u64, LinkSubscription>; LINKS],
+    /// Subscriptions that a peer refused before they were sent, by guessing their ids.
     refused: BTreeSet<(usize, u64)>,
     asked: BTreeMap<(usize, u64), Asked>,
 }
@@ -158,8 +159,8 @@ impl Books {
         self.objects.insert(object.to_vec(), sent.hash);
     }
 
-    /// A frame is handed to the machine, which reads on there at once or, it may be, later.
-    pub fn hands(&mut self, frame: &Frame<'_>, now: Now, at_once: bool) {
+    /// Records a frame's arrival. A paused machine reads it later.
+    pub fn record_arrival(&mut self, frame: &Frame<'_>, now: Now, at_once: bool) {
         if let Frame::Event(event) = frame
             && let Some(sent) = self.sent(event.publication)
         {
@@ -167,7 +168,7 @@ impl Books {
         }
     }
 
-    /// Whether somebody signed anything with the key of this node.
+    /// Whether this node's key signed any publication.
     pub fn is_publisher(&self, node: &NodeId) -> bool {
         let mut all = self.genuine.values();
         all.any(|sent| sent.publisher == *node)
@@ -182,7 +183,8 @@ impl Books {
         readers.any(|reader| reader.filter == filter && reader.is_there())
     }
 
-    /// The application gives a reader up. What nobody reads any more is withdrawn from then on, written or not.
+    /// Records an unsubscribe. An upstream subscription without readers ends immediately, even
+    /// before the frame is sent.
     pub fn leaves(&mut self, index: usize) {
         self.readers[index].left = true;
         let filter = self.readers[index].filter;
@@ -193,8 +195,8 @@ impl Books {
         }
     }
 
-    /// The machine took this frame of a peer.
-    pub fn took(&mut self, at: usize, frame: &Frame<'_>, now: Now) {
+    /// Records a frame that the machine consumed.
+    pub fn record_input(&mut self, at: usize, frame: &Frame<'_>, now: Now) {
         match frame {
             // To a client.
             Frame::Subscribed(subscribed) => {
@@ -216,7 +218,7 @@ impl Books {
                             && self.is_read(&wired.filter)
                     });
                     let due = held && (sent.from..=sent.until).contains(&now.wall);
-                    self.came(sent, due, now.mono.as_micros());
+                    self.record_event(sent, due, now.mono.as_micros());
                 }
             }
             // To a station.
@@ -225,9 +227,9 @@ impl Books {
             }
             Frame::Subscribe(subscribe) => {
                 let filter = subscribe.filter.to_owned();
-                let fresh = Wired {
+                let fresh = LinkSubscription {
                     filter,
-                    ..Wired::default()
+                    ..LinkSubscription::default()
                 };
                 self.wired[at].entry(subscribe.id).or_insert(fresh);
             }
@@ -237,7 +239,7 @@ impl Books {
                 {
                     let all = self.wired.iter().enumerate();
                     let holders = all.flat_map(|(at, wired)| {
-                        let holds = |wired: &Wired| {
+                        let holds = |wired: &LinkSubscription| {
                             wired.accepted && topic::matches(&wired.filter, sent.topic)
                         };
                         wired
@@ -256,9 +258,9 @@ impl Books {
         }
     }
 
-    /// A client took an event for the first time.
-    fn came(&mut self, sent: Sent, is_due: bool, at: u64) {
-        // Anycast is for the subscription it names alone, and promises less.
+    /// Records an event at a client.
+    fn record_event(&mut self, sent: Sent, is_due: bool, at: u64) {
+        // Anycast targets one subscription and has weaker guarantees.
         if !self.known.insert(sent.hash) || !is_due || sent.one || topic::is_system(sent.topic) {
             return;
         }
@@ -276,15 +278,15 @@ impl Books {
             Frame::Subscribe(subscribe) if self.refused.remove(&(at, subscribe.id)) => {}
             Frame::Subscribe(subscribe) => {
                 let filter = subscribe.filter.to_owned();
-                let wired = Wired {
+                let wired = LinkSubscription {
                     filter,
-                    ..Wired::default()
+                    ..LinkSubscription::default()
                 };
                 let before = self.wired[at].insert(subscribe.id, wired);
                 assert!(before.is_none(), "an id is used once on a link");
             }
             Frame::Unsubscribe(id) => {
-                // It may cross the station's own word that this one has ended.
+                // The station may have withdrawn the subscription at the same time.
                 self.wired[at].remove(id);
             }
             Frame::Publish(publish) if !self.made.is_empty() => self.published(publish.publication),
@@ -345,7 +347,7 @@ impl Books {
         }
     }
 
-    /// A client wrote a publication of its own: what was published for a group is sealed, under a key that was given for that time.
+    /// Checks that a publication for a group is sealed under a key valid at that time.
     fn published(&self, object: &[u8]) {
         let read = Publication::parse(object, FAKE_PROFILE).expect("its own");
         let Body::Sealed(sealed) = read.body else {
@@ -384,7 +386,8 @@ impl Books {
             Item::Fact(fact) => {
                 let hash = fact.hash();
                 assert!(self.genuine.contains_key(&hash), "nobody signed it");
-                // A wall that was set back over the end of its life may bring it again: nothing remembers it any more.
+                // An expired publication is forgotten, so setting the clock back can deliver it
+                // again.
                 let was_over = self.latest > self.genuine[&hash].until;
                 assert!(reader.seen.insert(hash) || was_over, "delivered twice");
                 assert!(
@@ -429,8 +432,8 @@ impl Books {
         }
     }
 
-    /// `status`: what was superseded and refused to this reader; `None` where the subscription is gone. `clear`: what was refused to all,
-    /// being in the clear.
+    /// `status` holds the reader's superseded and refused counts, or `None` if it has ended.
+    /// `clear` counts publications refused for being unsealed.
     pub fn balance_reader(&self, index: usize, status: Option<[u64; 2]>, clear: u64) {
         let reader = &self.readers[index];
         let Some([superseded, refused]) = status.filter(|_| !reader.ended) else {

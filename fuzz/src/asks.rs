@@ -1,15 +1,15 @@
-//! What a machine asks, and who answers: rightly, wrongly, late, twice, or not at all.
+//! Answers the client's questions correctly, wrongly, late, twice or never.
 
 use tidings::code::{SealPolicy, SourceRefusal, UnopenedReason};
-use tidings::inbound::sources::SourceAnswer;
-use tidings::keyring::Which;
+use tidings::inbound::verdicts::SourceAnswer;
+use tidings::keyring::KeySelector;
 use tidings::{Answer, AskId, Group, GroupId, Misuse, NodeId, Now, Question, Source, Token};
 
-use crate::hostile::Play;
+use crate::draft::{node, realm};
+use crate::hostile::Harness;
 use crate::keys::{self, Fault, PREFIXES};
-use crate::said::{node, realm};
 
-/// Questions that a script may answer, counted from the last.
+/// How many of the most recent questions a script can answer.
 const REACH: usize = 12;
 /// The organisation whose nodes are looked up.
 pub const ORG: &str = "acme";
@@ -18,8 +18,8 @@ pub const ORG: &str = "acme";
 enum About {
     Keys {
         group: usize,
-        which: Which,
-        /// Which time it was joined.
+        which: KeySelector,
+        /// Counts how often the group was joined.
         joined: u32,
     },
     Source((String, NodeId)),
@@ -33,7 +33,7 @@ struct Asked {
     answered: bool,
 }
 
-/// The bounds of questions, and how long verdicts last.
+/// Question limits and verdict lifetimes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Bounds {
     pub lookups: usize,
@@ -60,7 +60,7 @@ impl Asks {
         }
     }
 
-    /// A group's handle; of one that was left, too.
+    /// Returns a group's handle, even after the group was left.
     pub fn group(&self, group: usize) -> Option<GroupId> {
         self.groups[group]
     }
@@ -111,8 +111,8 @@ impl Asks {
     }
 }
 
-impl Play<'_> {
-    /// The machine asks.
+impl Harness<'_> {
+    /// Records an `Action::Ask`.
     pub fn asks(&mut self, ask: AskId, question: &Question, deadline_us: u64) {
         if let Question::Source(question) = question {
             let known = self.books.is_publisher(&question.publisher);
@@ -122,7 +122,7 @@ impl Play<'_> {
         self.asks.asks(ask, question, deadline_us, now);
     }
 
-    /// The machine says how joining went.
+    /// Checks an `Action::Keys`.
     pub fn keys(&self, group: GroupId, ready: Result<SealPolicy, UnopenedReason>) {
         let index = self.asks.groups.iter().position(|id| *id == Some(group));
         if let (Some(index), Ok(policy), true) = (index, ready, self.books.at_once) {
@@ -166,7 +166,7 @@ impl Play<'_> {
         }
     }
 
-    /// Somebody answers one of the last questions, whatever became of it.
+    /// Answers a recent question, whether or not it is still open.
     pub fn answer(&mut self, back: u8, kind: u8, c: u8) {
         self.drain();
         let back = 1 + usize::from(back) % REACH;
@@ -190,7 +190,7 @@ impl Play<'_> {
             About::Keys { which, .. } => {
                 let all = UnopenedReason::ALL;
                 let period = match which {
-                    Which::One(id) => u64::from_be_bytes(*id),
+                    KeySelector::One(id) => u64::from_be_bytes(*id),
                     _ => keys::current(now.wall),
                 };
                 let period = match kind % 8 {
@@ -198,7 +198,7 @@ impl Play<'_> {
                     _ => period,
                 };
                 let following = match which {
-                    Which::Current => u64::from(kind & 8 == 0),
+                    KeySelector::Current => u64::from(kind & 8 == 0),
                     _ => u64::from(kind & 24 == 24),
                 };
                 let fault = match kind % 8 {
@@ -223,7 +223,7 @@ impl Play<'_> {
         }
     }
 
-    /// What is left to those who answer by themselves.
+    /// Answers the questions that the script left open.
     pub fn answer_all(&mut self) {
         let now = self.now();
         loop {
@@ -247,7 +247,7 @@ impl Play<'_> {
                 About::Keys { group, which, .. } => {
                     let policy = SealPolicy::ALL[(group + 1) % 3];
                     let (period, following) = match which {
-                        Which::One(id) => (u64::from_be_bytes(*id), 0),
+                        KeySelector::One(id) => (u64::from_be_bytes(*id), 0),
                         _ => (keys::current(now.wall), 1),
                     };
                     if keys::is_known(period) {
@@ -262,7 +262,7 @@ impl Play<'_> {
     }
 
     fn answer_source(&mut self, index: usize, answer: SourceAnswer) {
-        if !self.hand(index, Answer::Source(answer)) {
+        if !self.submit(index, Answer::Source(answer)) {
             return;
         }
         let now = self.now();
@@ -280,7 +280,7 @@ impl Play<'_> {
                 let left = until.since(now.wall).unsigned_abs();
                 trust.admits(of, now, left.min(cache_ttl_ms));
             }
-            // One that is over refuses.
+            // An expired admission acts as a refusal.
             SourceAnswer::Admit { .. } | SourceAnswer::Refuse(_) => {
                 trust.refuses(of, now, refusal_ttl_ms);
             }
@@ -297,21 +297,21 @@ impl Play<'_> {
         }
         let answer = keys::answer(group, policy, given.0, given.1, given.2);
         let now = self.now();
-        if self.hand(index, Answer::KeyPeriods(Ok(answer))) {
+        if self.submit(index, Answer::KeyPeriods(Ok(answer))) {
             self.books.trust.gives(group, which, policy, given, now);
         }
     }
 
     fn refuse_keys(&mut self, index: usize, reason: UnopenedReason) {
-        if self.hand(index, Answer::KeyPeriods(Err(reason)))
+        if self.submit(index, Answer::KeyPeriods(Err(reason)))
             && let About::Keys { group, .. } = self.asks.all[index].about
         {
             self.books.trust.denies(group, reason);
         }
     }
 
-    /// An answer is taken once and in time. Whether this one is.
-    fn hand(&mut self, index: usize, answer: Answer) -> bool {
+    /// Submits an answer and returns whether it was accepted. Only the first timely answer may be.
+    fn submit(&mut self, index: usize, answer: Answer) -> bool {
         let now = self.now();
         let asked = &self.asks.all[index];
         let (ask, open) = (asked.ask, self.asks.is_open(asked, now));
@@ -329,7 +329,7 @@ impl Play<'_> {
         open
     }
 
-    /// An answer to another kind of question leaves this one as it is.
+    /// An answer of the wrong kind must leave the question open.
     fn answer_wrong(&mut self, index: usize, answer: Answer) {
         let (now, ask) = (self.now(), self.asks.all[index].ask);
         let taken = self

@@ -1,6 +1,6 @@
 //! WIRE.md section 2, as a recursive reader into an owned tree.
 
-/// A value under the rule.
+/// A canonical CBOR value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Tree {
     Integer(i64),
@@ -13,7 +13,7 @@ pub enum Tree {
 }
 
 impl Tree {
-    /// Levels of containers; 0 for what is none.
+    /// The nesting depth, which is 0 for a scalar.
     pub fn depth(&self) -> usize {
         match self {
             Self::Array(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
@@ -23,7 +23,7 @@ impl Tree {
     }
 }
 
-/// The value `bytes` are, or the reason they are none. `simples`: whether `false`, `true` and `null` may stand in it.
+/// Parses one value. `simples` allows `false`, `true` and `null`.
 pub fn parse(bytes: &[u8], simples: bool) -> Result<Tree, &'static str> {
     Parser {
         bytes,
@@ -35,7 +35,7 @@ pub fn parse(bytes: &[u8], simples: bool) -> Result<Tree, &'static str> {
     .whole()
 }
 
-/// The same for the `tbs` of a publication: `false`, `true` and `null` may stand inside its `payload` alone.
+/// Parses a publication's `tbs`, which allows simple values only inside `payload`.
 pub fn parse_tbs(bytes: &[u8]) -> Result<Tree, &'static str> {
     Parser {
         bytes,

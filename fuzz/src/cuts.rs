@@ -1,6 +1,6 @@
 //! Cutting bytes at places the input chooses.
 
-/// `bytes` in pieces; `recipe` gives their lengths, over and over. Without a recipe, one piece.
+/// Splits `bytes` by cycling through the lengths in `recipe`. An empty recipe gives one piece.
 pub fn pieces<'a>(mut bytes: &'a [u8], recipe: &[u8]) -> Vec<&'a [u8]> {
     let mut pieces = Vec::new();
     for length in recipe.iter().cycle() {

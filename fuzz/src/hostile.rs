@@ -1,8 +1,8 @@
-//! A whole machine with a few links, whose other ends shake hands as they must and then say whatever the input makes them say. The last
-//! of them is honest besides: at every wait it answers what it was asked.
+//! Runs a client or station against peers that complete the handshake and then follow the fuzz
+//! input. The last peer also answers requests correctly.
 //!
-//! Everything the machine writes, asks, decides and hands out becomes one trace, so that two runs can be compared byte by byte; what went
-//! in and what came out are entered in the books of `accounts.rs`.
+//! All output goes into a trace, so that two runs can be compared. `accounts.rs` checks that
+//! nothing is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -10,7 +10,7 @@ use std::fmt::Write;
 use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::START;
-use tidings::wire::{Frame, MAX_MAX_FRAME, Phase, Split, next_frame};
+use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, next_frame};
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
     PublicationHash, Question, Station, StationRef, SubscriptionId, Turn, WallMs,
@@ -19,20 +19,20 @@ use tidings::{
 use crate::accounts::{Books, Reader};
 use crate::asks::{Asks, Bounds};
 use crate::cuts;
-use crate::peer::{ONES, Wire, honest, stream_of};
-use crate::said::Said;
+use crate::draft::PublicationSpec;
+use crate::peer::{ONES, PeerLink, honest, stream_of};
 
-/// Links a machine may have at once; the last one's peer is honest.
+/// The maximum number of links. The last peer is honest.
 pub const LINKS: usize = 3;
 
 /// The machine under test.
 #[derive(Debug)]
-pub enum Under {
+pub enum Subject {
     Client(Box<Client>),
     Station(Box<Station>),
 }
 
-impl Under {
+impl Subject {
     fn machine(&mut self) -> &mut dyn Machine {
         match self {
             Self::Client(client) => client.as_mut(),
@@ -62,38 +62,38 @@ impl Under {
     }
 }
 
-/// What differs between two runs that must not differ.
+/// Driver behaviour that must not affect the result.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Habit<'a> {
-    /// Where arriving bytes are cut; nowhere without.
+pub struct DriverStyle<'a> {
+    /// Chunk lengths for incoming bytes. Empty means no splitting.
     pub cuts: &'a [u8],
-    /// Hands out only before time passes and before links change.
+    /// Drains output only before time advances or a link changes.
     pub lazy: bool,
 }
 
-/// What the first byte of an input says of both its plays.
+/// Options from the first input byte, shared by both runs.
 #[derive(Clone, Copy, Debug)]
-pub struct Scene {
-    /// Bounds that fill.
+pub struct Options {
+    /// Uses limits small enough to be reached.
     pub tight: bool,
-    /// Publishers are looked up and groups are joined: the application's kinds mean more.
+    /// Enables publisher lookups and sealed groups.
     pub guarded: bool,
-    /// Whatever the script leaves open is answered at each wait.
+    /// Answers all open questions at each wait.
     pub answered: bool,
 }
 
 #[derive(Debug)]
-pub struct Play<'a> {
-    pub under: Under,
+pub struct Harness<'a> {
+    pub under: Subject,
     pub books: Books,
-    /// Whether there is anycast: which of several readers gets one depends on the place it has.
+    /// Allows anycast, whose recipient depends on slot allocation.
     pub anycast: bool,
-    pub scene: Scene,
+    pub setup: Options,
     pub asks: Asks,
-    habit: Habit<'a>,
+    style: DriverStyle<'a>,
     mono_us: u64,
     wall_ms: i64,
-    links: [Option<Wire>; LINKS],
+    links: [Option<PeerLink>; LINKS],
     wanted: BTreeSet<StationRef>,
     readers: Vec<SubscriptionId>,
     trace: String,
@@ -104,48 +104,53 @@ pub struct Play<'a> {
     failed: BTreeSet<u32>,
     /// Streams whose reader left.
     left: BTreeSet<(u32, u64)>,
-    /// A link is ending, which its driver reports at once, however lazy.
+    /// A link is closing. Even a lazy driver reports that immediately.
     ending: bool,
     print: bool,
 }
 
-/// Plays an input twice. Tight machines, whose bounds fill: the trace is the same wherever the bytes are cut. Roomy ones: each stream is
-/// the same for an eager driver and a lazy one. The first byte says which, how many cuts follow it, and whether it is a guarded script, which
-/// only two of its upper halves do.
-pub fn compare(data: &[u8], play: impl for<'a> Fn(Habit<'a>, &[u8], Scene) -> Play<'a>) {
+/// Runs an input twice and compares the results.
+///
+/// With tight limits, the trace must not depend on how bytes are split. Otherwise each stream must
+/// be the same for an eager and a lazy driver. The first byte selects the options and the number of
+/// chunk lengths that follow.
+pub fn compare(
+    data: &[u8],
+    harness: impl for<'a> Fn(DriverStyle<'a>, &[u8], Options) -> Harness<'a>,
+) {
     let Some((&first, rest)) = data.split_first() else {
         return;
     };
     let (cuts, steps) = rest.split_at(usize::from(first % 8).min(rest.len()));
-    let eager = Habit::default();
-    let scene = Scene {
+    let eager = DriverStyle::default();
+    let setup = Options {
         tight: first & 8 == 0,
         guarded: matches!(first >> 4, 1 | 4),
         answered: first >> 4 == 4,
     };
-    if scene.tight {
-        let whole = play(eager, steps, scene);
-        let cut = play(Habit { cuts, ..eager }, steps, scene);
+    if setup.tight {
+        let whole = harness(eager, steps, setup);
+        let cut = harness(DriverStyle { cuts, ..eager }, steps, setup);
         assert_eq!(whole.trace(), cut.trace(), "the cut of the bytes shows");
     } else {
-        let whole = play(eager, steps, scene);
-        let lazy = play(Habit { cuts, lazy: true }, steps, scene);
+        let whole = harness(eager, steps, setup);
+        let lazy = harness(DriverStyle { cuts, lazy: true }, steps, setup);
         whole.assert_same_streams(&lazy);
     }
 }
 
-impl<'a> Play<'a> {
-    pub fn new(under: Under, habit: Habit<'a>, scene: Scene, asked: Bounds) -> Self {
+impl<'a> Harness<'a> {
+    pub fn new(under: Subject, style: DriverStyle<'a>, setup: Options, asked: Bounds) -> Self {
         let mut books = Books::default();
-        books.at_once = !habit.lazy;
-        books.roomy = !scene.tight;
+        books.at_once = !style.lazy;
+        books.roomy = !setup.tight;
         Self {
             under,
             books,
-            anycast: scene.tight,
-            scene,
+            anycast: setup.tight,
+            setup,
             asks: Asks::new(asked),
-            habit,
+            style,
             mono_us: 0,
             wall_ms: START.as_millis() as i64,
             links: [const { None }; LINKS],
@@ -168,13 +173,13 @@ impl<'a> Play<'a> {
         )
     }
 
-    /// Everything that came out, in the order it was handed out.
+    /// Returns all output in order.
     pub fn trace(self) -> String {
         self.trace
     }
 
-    /// Whether a lazy run gave every stream what this eager one gave it: a client each reader, a station each id of a link. Where the machine ended
-    /// the link, or its reader left, what was not handed out by then may be missing.
+    /// Compares this eager run with a lazy one, per reader or per link and id. A stream may end
+    /// early if its link closed or its reader left.
     pub fn assert_same_streams(&self, lazy: &Self) {
         let none = String::new();
         let names: BTreeSet<_> = self.streams.keys().chain(lazy.streams.keys()).collect();
@@ -204,7 +209,7 @@ impl<'a> Play<'a> {
         self.books.readers.push(reader);
     }
 
-    /// The application gives a subscription up.
+    /// Unsubscribes as the application.
     pub fn unsubscribe(&mut self, index: usize) {
         let now = self.now();
         let id = self.readers.get(index).copied();
@@ -215,15 +220,15 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Brings a link up, as far as the machine wants one.
+    /// Opens a link if the machine wants one.
     pub fn connect(&mut self, at: usize) {
         self.drain();
         if self.links[at].is_some() {
             return;
         }
         let dialled = match self.under {
-            Under::Station(_) => None,
-            Under::Client(_) => match self.wanted.take(&StationRef(at as u16)) {
+            Subject::Station(_) => None,
+            Subject::Client(_) => match self.wanted.take(&StationRef(at as u16)) {
                 Some(station) => Some(station),
                 None => return,
             },
@@ -237,7 +242,7 @@ impl<'a> Play<'a> {
             return;
         };
         self.connections += 1;
-        let wire = Wire::new(id, self.connections, at, dialled.is_some(), now);
+        let wire = PeerLink::new(id, self.connections, at, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for _ in 0..6 {
             let mut bytes = Vec::new();
@@ -249,10 +254,11 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Bytes from the other end arrive. Whether the machine took them all, on a link that carried nothing but frames so far.
+    /// Feeds bytes from a peer. Returns whether all were consumed on a link that has carried only
+    /// whole frames.
     pub fn feed(&mut self, at: usize, bytes: &[u8]) -> bool {
         let now = self.now();
-        let cuts = self.habit.cuts;
+        let cuts = self.style.cuts;
         let Some(wire) = &mut self.links[at] else {
             return false;
         };
@@ -286,12 +292,12 @@ impl<'a> Play<'a> {
             self.left.insert((wire.connection, *id));
         }
         let taken = self.feed(at, &framed);
-        self.books.hands(frame, now, taken);
+        self.books.record_arrival(frame, now, taken);
         if taken {
-            self.books.took(at, frame, now);
+            self.books.record_input(at, frame, now);
         }
         if matches!(frame, Frame::Goodbye(_)) {
-            // What comes after it is not read.
+            // Later frames are not read.
             self.ending = true;
             self.links[at]
                 .iter_mut()
@@ -300,17 +306,18 @@ impl<'a> Play<'a> {
         self.settle();
     }
 
-    /// A publication, signed by its publisher or by nobody.
-    pub fn publication(&mut self, said: &Said) -> Vec<u8> {
-        let one = said.one && self.anycast;
-        let (object, sent) = Said { one, ..*said }.sign();
+    /// Builds an authentic or forged publication.
+    pub fn publication(&mut self, spec: &PublicationSpec) -> Vec<u8> {
+        let one = spec.one && self.anycast;
+        let (object, sent) = PublicationSpec { one, ..*spec }.sign();
         if let Some(sent) = sent {
             self.books.signed(&object, sent);
         }
         object
     }
 
-    /// The wall steps, and time passes: the machine is woken exactly when it asked to be, and not too often.
+    /// Steps the wall clock and advances time. Fires each timer at its deadline and limits the
+    /// number of wake-ups.
     pub fn wait(&mut self, ms: u64, wall_step: i64) {
         self.drain();
         self.answer_honestly();
@@ -379,14 +386,14 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// After a step: an eager driver hands out at once.
+    /// Drains the output unless the driver is lazy.
     pub fn settle(&mut self) {
-        if !self.habit.lazy || core::mem::take(&mut self.ending) {
+        if !self.style.lazy || core::mem::take(&mut self.ending) {
             self.drain();
         }
     }
 
-    /// Takes out everything there is.
+    /// Drains all output.
     pub fn drain(&mut self) {
         loop {
             let mut moved = false;
@@ -411,7 +418,7 @@ impl<'a> Play<'a> {
                 "paused, and nothing is left to drain"
             );
         }
-        let later = |wire: &Wire| wire.intake == Intake::Later;
+        let later = |wire: &PeerLink| wire.intake == Intake::Later;
         if self.links.iter().flatten().any(later) {
             let due = self.under.machine().poll_timeout();
             assert!(due.is_some(), "later, and no deadline tells when");
@@ -467,7 +474,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// What an earlier pause left unread.
+    /// Retries input that a pause left in the buffer.
     fn read_on(&mut self, at: usize) -> bool {
         let now = self.now();
         let Some(wire) = &mut self.links[at] else {
@@ -491,7 +498,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Moves what the machine has to write to the other end.
+    /// Passes the machine's output to the peer.
     fn transmit(&mut self, at: usize) -> bool {
         let now = self.now();
         let Some(wire) = &mut self.links[at] else {
@@ -522,9 +529,9 @@ impl<'a> Play<'a> {
         true
     }
 
-    /// The last link's peer keeps the rules.
+    /// Sends the honest peer's replies.
     fn answer_honestly(&mut self) {
-        if self.scene.answered {
+        if self.setup.answered {
             self.answer_all();
         }
         let at = LINKS - 1;
@@ -535,10 +542,10 @@ impl<'a> Play<'a> {
             }
             let now = self.now();
             let mut rest = &replies[..];
-            while let Ok(Split::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
+            while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
                 let frame = Frame::decode(body, Phase::Established).expect("our own frame");
                 if self.feed(at, &rest[..taken]) {
-                    self.books.took(at, &frame, now);
+                    self.books.record_input(at, &frame, now);
                 }
                 rest = &rest[taken..];
             }
@@ -568,7 +575,7 @@ impl<'a> Play<'a> {
         self.books.item(index, item, self.now());
     }
 
-    /// After calm: nothing went missing in silence.
+    /// Checks, once the run is idle, that every loss was reported.
     pub fn balance(&mut self) {
         let clear = self.under.client().map_or(0, |client| {
             let counters = client.status().counters;

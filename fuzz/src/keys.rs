@@ -1,47 +1,47 @@
-//! The keys of the scripts' groups, and how long whoever was given one may use it.
+//! Group keys for the scripts, and a model of their validity.
 
 use std::ops::Range;
 
 use tidings::code::SealPolicy;
-use tidings::crypto::{PeriodKey, Subkey, Subkey1};
-use tidings::keyring::{ACCEPT_MS, KeyPeriod, Which};
+use tidings::crypto::{AesSubkey, PeriodKey, Subkey};
+use tidings::keyring::{ACCEPT_MS, KeyPeriod, KeySelector};
 use tidings::sim::START;
 use tidings::{KeyPeriods, NodeId, WallMs};
 
-/// The groups there are.
+/// The prefixes of the groups.
 pub const PREFIXES: [&str; 3] = ["a/b", "a/c", "a/b/x"];
 
-/// How long a period is sealed under.
+/// The length of a key period.
 pub const ROTATION_MS: u64 = 60_000;
-/// By how much clocks may differ.
+/// The tolerated clock skew.
 const SKEW_MS: u64 = 300_000;
 /// The number of the period at the start.
 const FIRST: u64 = 10_000;
-/// One that nobody gives out.
+/// A period that no distributor knows.
 pub const UNKNOWN: u64 = 3 * FIRST;
 
-/// The period that is sealed under at this time.
+/// The period in use at `wall`.
 pub fn current(wall: WallMs) -> u64 {
     FIRST.saturating_add_signed(wall.since(START).div_euclid(ROTATION_MS as i64))
 }
 
-/// When it is sealed under, in Unix ms.
+/// The time range for encryption, in Unix ms.
 pub fn sealed_under(period: u64) -> Range<u64> {
     let from = START.as_millis() + period * ROTATION_MS - FIRST * ROTATION_MS;
     from..from + ROTATION_MS
 }
 
-/// Until when it opens, in Unix ms.
+/// The last time for decryption, in Unix ms.
 pub fn opens_until(period: u64) -> u64 {
     sealed_under(period).end + ACCEPT_MS + SKEW_MS
 }
 
-/// Whether whoever gives keys out may know it.
+/// Whether a distributor can know the period.
 pub fn is_known(period: u64) -> bool {
     (FIRST / 2..FIRST + FIRST).contains(&period)
 }
 
-/// Two groups may name their keys alike.
+/// Key ids deliberately collide between groups.
 pub fn id_of(period: u64) -> [u8; 8] {
     period.to_be_bytes()
 }
@@ -57,7 +57,7 @@ fn key(group: usize, period: u64) -> PeriodKey {
     PeriodKey::new(id_of(period), secret(group, period, false))
 }
 
-/// Of the other key that an answer may give.
+/// The subkey that results from `Fault::Secret`.
 pub fn wrong_subkey(group: usize, period: u64, publisher: &NodeId) -> Subkey {
     let key = PeriodKey::new(id_of(period), secret(group, period, true));
     Subkey::derive(&key, publisher)
@@ -67,15 +67,15 @@ pub fn subkey(group: usize, period: u64, publisher: &NodeId) -> Subkey {
     Subkey::derive(&key(group, period), publisher)
 }
 
-pub fn subkey1(group: usize, period: u64, publisher: &NodeId) -> Subkey1 {
-    Subkey1::derive(&key(group, period), publisher)
+pub fn subkey1(group: usize, period: u64, publisher: &NodeId) -> AesSubkey {
+    AesSubkey::derive(&key(group, period), publisher)
 }
 
-/// What is wrong with an answer, if anything is.
+/// A defect to inject into an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     None,
-    /// Nothing that can be seen: another key than the one that is sealed under.
+    /// A well-formed answer with the wrong secret.
     Secret,
     TooMany,
     Apart,
@@ -83,7 +83,7 @@ pub enum Fault {
     Acceptance,
 }
 
-/// An answer that hands out this period and so many that follow it.
+/// Builds an answer with `period` and its successors.
 pub fn answer(
     group: usize,
     policy: SealPolicy,
@@ -114,13 +114,19 @@ pub fn answer(
     }
 }
 
-/// Whether such an answer may be used: it is about what was asked, and about now.
-pub fn is_usable(which: Which, period: u64, following: u64, fault: Fault, wall: WallMs) -> bool {
+/// Whether the keyring should accept such an answer.
+pub fn is_usable(
+    which: KeySelector,
+    period: u64,
+    following: u64,
+    fault: Fault,
+    wall: WallMs,
+) -> bool {
     let wall = wall.as_millis();
     let Range { start, end } = sealed_under(period);
     let suits = match which {
-        Which::Current => following < 2 && start <= wall + SKEW_MS && wall < end + SKEW_MS,
-        Which::One(id) => {
+        KeySelector::Current => following < 2 && start <= wall + SKEW_MS && wall < end + SKEW_MS,
+        KeySelector::One(id) => {
             id == id_of(period)
                 && following == 0
                 && start <= wall + SKEW_MS + ROTATION_MS / 3
@@ -128,13 +134,13 @@ pub fn is_usable(which: Which, period: u64, following: u64, fault: Fault, wall: 
         }
         _ => false,
     };
-    // One alone is apart from none.
+    // A single period is always contiguous.
     let shaped =
         matches!(fault, Fault::None | Fault::Secret) || (fault == Fault::Apart && following == 0);
     suits && shaped
 }
 
-/// When a key was given, by both clocks: what it allows ends by the one that says first.
+/// The time a key arrived, on both clocks. Either clock can expire it.
 #[derive(Clone, Copy, Debug)]
 pub struct Given {
     pub mono_ms: u64,
@@ -142,7 +148,7 @@ pub struct Given {
 }
 
 impl Given {
-    /// Whether what it allows until then, by the wall, is over.
+    /// Whether either clock has passed the wall deadline `until`.
     pub fn is_over(self, now: Self, until: u64) -> bool {
         now.wall_ms > until || now.mono_ms > self.ends(until)
     }
@@ -151,7 +157,8 @@ impl Given {
         self.mono_ms + until.saturating_sub(self.wall_ms)
     }
 
-    /// It is given again. What is held stays as it was, what is over begins anew: either way no later than this.
+    /// Updates the expiry bound for a repeated key. A held key keeps its deadline, and an expired
+    /// key gets a new one.
     pub fn again(&mut self, now: Self, until: u64) {
         if self.is_over(now, until) || self.ends(until) < now.ends(until) {
             *self = now;

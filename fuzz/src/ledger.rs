@@ -1,43 +1,45 @@
-//! What one lane was given and what it handed out, kept as plainly as possible: sets of numbers, no ring, no ranges.
+//! A simple model of one lane's input and output. It checks that:
 //!
-//! It holds a lane to: each fact it took leaves once and as it was; within a numbering nothing leaves twice or out of order, and every
-//! number passed over was told once, as skipped or closed; a fact waits for its timeout at most; conflicts are told in full.
+//! - each accepted fact is delivered once and unchanged;
+//! - each sequence is in order, and every missing number is skipped or closed exactly once;
+//! - no fact waits longer than its timeout;
+//! - every conflict is reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::inbound::lane::{LaneItem, Mode};
 
-/// A fact the lane took.
+/// A fact that the lane accepted.
 #[derive(Clone, Copy, Debug)]
 pub struct Taken {
     /// 0 where the publication has none.
     pub epoch: u64,
     pub seq: u64,
-    /// Outside any numbering.
+    /// Anycast facts belong to no sequence.
     pub anycast: bool,
     /// Arrival in µs.
     pub at: u64,
-    /// The step of the script it came in.
+    /// The script step in which it arrived.
     pub step: usize,
 }
 
-/// One numbering from one `Restarted` to the next.
+/// One sequence from one `Restarted` to the next.
 #[derive(Debug, Default)]
 struct Run {
-    /// The first number it answers for.
+    /// The first number that must be accounted for.
     start: Option<u64>,
-    /// It was followed before, so it may go on from an edge of then.
+    /// The sequence was tracked before and may continue from its old position.
     again: bool,
     /// The last number in order: fact or skipped.
     edge: u64,
     facts: BTreeSet<u64>,
     skipped: Vec<(u64, u64)>,
-    /// What was told of it before a `Resynced`, which may be about what is long past.
+    /// Ranges reported before a `Resynced`.
     earlier: Vec<(u64, u64)>,
 }
 
 impl Run {
-    /// What was told of it.
+    /// All reported ranges.
     fn spans(&self) -> impl Iterator<Item = (u64, u64)> {
         let facts = self.facts.iter().map(|seq| (*seq, *seq));
         facts.chain(self.skipped.iter().copied())
@@ -48,23 +50,23 @@ impl Run {
 pub struct Ledger {
     mode: Mode,
     sparse: bool,
-    /// A numbering first heard is followed from 1.
+    /// Whether a new sequence is expected to start at 1.
     at_one: bool,
     waiting: BTreeMap<u32, Taken>,
     next: u32,
     runs: BTreeMap<u64, Run>,
-    /// The greatest epoch heard.
+    /// The greatest epoch seen.
     greatest: u64,
     closed: BTreeSet<u64>,
-    /// (epoch, seq) of those that nothing had been said of, which nothing may say any more.
+    /// Closed (epoch, seq) pairs that must never be delivered or reported.
     passed: BTreeSet<(u64, u64)>,
     newest: Option<(u64, u64)>,
     restarted: Option<u64>,
-    /// Something was given up that was known.
+    /// The lane evicted a sequence's state.
     resynced: bool,
     pub restarts: u64,
     conflicts: u64,
-    /// Places were given up by command.
+    /// The script forced a skip.
     pub gave_up: bool,
     pub delivered: u64,
     pub skipped: u64,
@@ -93,12 +95,12 @@ impl Ledger {
         }
     }
 
-    /// The name the next fact travels under.
+    /// The id of the next fact.
     pub fn name(&self) -> u32 {
         self.next
     }
 
-    pub fn took(&mut self, fact: Taken) {
+    pub fn record_input(&mut self, fact: Taken) {
         if !fact.anycast {
             self.greatest = self.greatest.max(fact.epoch);
         }
@@ -110,9 +112,9 @@ impl Ledger {
         self.conflicts += 1;
     }
 
-    /// `fresh`: the place was not decided before, in no numbering of that epoch which is still to be told.
+    /// Records a dropped number. `fresh` means that no pending run of this epoch had decided it.
     pub fn closed(&mut self, epoch: u64, seq: u64, fresh: bool) {
-        // It may begin its epoch.
+        // A dropped number can start an epoch.
         self.greatest = self.greatest.max(epoch);
         self.closed.insert(seq);
         if fresh {
@@ -120,7 +122,7 @@ impl Ledger {
         }
     }
 
-    /// What the lane took and did not hand out.
+    /// Facts accepted but not yet delivered.
     pub fn waiting(&self) -> impl Iterator<Item = &Taken> {
         self.waiting.values()
     }
@@ -194,9 +196,9 @@ impl Ledger {
         }
     }
 
-    /// A numbering begins, or begins again.
+    /// Starts or restarts a sequence.
     fn begins(&mut self, epoch: u64, earlier: Vec<(u64, u64)>) {
-        // It may start at 1 again, where it had passed over closed places.
+        // A restart from 1 may revisit closed numbers.
         self.passed.retain(|passed| passed.0 != epoch);
         let again = self.runs.contains_key(&epoch);
         self.runs.insert(
@@ -224,7 +226,7 @@ impl Ledger {
         let closed = self.closed.clone();
         let run = self.run(epoch);
         run.facts.insert(seq);
-        // Under a greater epoch all is late; what goes beyond the edge is in order nevertheless.
+        // Facts of an older epoch are all late, but still ordered beyond the last position.
         let beyond = seq > run.edge && (run.start.is_some() || (!run.again && closed.is_empty()));
         if late && !(outdated && beyond) {
             return;
@@ -254,7 +256,7 @@ impl Ledger {
         let closed = closed.copied();
         let turned = self.resynced || self.runs.len() > 3;
         let run = self.run(epoch);
-        // What was closed is given up with the rest where numberings took turns.
+        // When epochs alternate, closed numbers can be skipped with the rest.
         assert!(
             closed.is_none() || turned,
             "{closed:?} was closed and is skipped"
@@ -285,7 +287,7 @@ impl Ledger {
         self.newest = Some((epoch, seq));
     }
 
-    /// Nothing waits any more and nothing is due.
+    /// Checks the final state, when no fact or timer is pending.
     pub fn settled(&self) {
         assert!(
             self.waiting.is_empty(),

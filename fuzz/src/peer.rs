@@ -1,4 +1,4 @@
-//! The other end of a link: it shakes hands as it must, takes what the machine writes apart into frames, and may keep the rules besides.
+//! A peer that completes the handshake, decodes the machine's frames and can answer them.
 
 use tidings::code::OutcomeCode;
 use tidings::crypto::Signer;
@@ -6,33 +6,33 @@ use tidings::link::{Link, LinkSettings, Step};
 use tidings::pump::{LinkIo, Machine};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{
-    Event, Frame, MAX_MAX_FRAME, Phase, Position, Published, Refused, ResumeOutcome, Role, Skipped,
-    Split, Subscribed, next_frame,
+    Event, Frame, FrameSplit, MAX_MAX_FRAME, Phase, Position, Published, Refused, ResumeOutcome,
+    Role, Skipped, Subscribed, next_frame,
 };
 use tidings::{Binding, Intake, LinkId, Now};
 
-/// Marks the names of streams: anycast events of an id, and answers to a publish.
+/// Tag bits that give anycast events and publish answers their own stream ids.
 pub const ONES: u64 = 1 << 61;
 const ANSWERS: u64 = 1 << 60;
 
 /// One link: the driver's half, and the peer.
 #[derive(Debug)]
-pub struct Wire {
+pub struct PeerLink {
     pub io: LinkIo,
-    /// Counts the connections of a play.
+    /// The connection's number within the run.
     pub connection: u32,
     pub peer: Box<Link>,
-    /// What the machine wrote after the handshake and is not a whole frame yet.
+    /// An incomplete frame from the machine.
     written: Vec<u8>,
     pub intake: Intake,
-    /// What the honest peer answers at the next wait, framed.
+    /// Frames that the honest peer sends at the next wait.
     pub replies: Vec<u8>,
-    /// It was fed whole frames only, and took them.
+    /// Whether all input so far was whole frames and was consumed.
     pub clean: bool,
 }
 
-impl Wire {
-    /// `is_station`: the peer is one, and was dialled. `at` names its key.
+impl PeerLink {
+    /// `is_station` gives the peer's role, and `at` selects its key.
     pub fn new(id: LinkId, connection: u32, at: usize, is_station: bool, now: Now) -> Self {
         let role = if is_station {
             Role::Station
@@ -59,7 +59,7 @@ impl Wire {
         }
     }
 
-    /// Takes all the machine has to write.
+    /// Drains the machine's output.
     pub fn take_written(&mut self, machine: &mut dyn Machine, now: Now) -> Vec<u8> {
         let mut bytes = Vec::new();
         while self.io.fill(machine) {
@@ -73,7 +73,7 @@ impl Wire {
         bytes
     }
 
-    /// Goes on with the handshake, and shows every frame that comes after it.
+    /// Advances the handshake and passes on every later frame.
     pub fn read_written(
         &mut self,
         now: Now,
@@ -82,7 +82,7 @@ impl Wire {
     ) {
         let written = core::mem::take(&mut self.written);
         let mut rest = &written[..];
-        while let Ok(Split::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
             if self.peer.is_up() {
                 let frame =
                     Frame::decode(body, Phase::Established).expect("a machine writes frames");
@@ -101,16 +101,16 @@ impl Wire {
     }
 }
 
-/// Under which name a frame of a station has its place in the order of one stream.
+/// The id of the ordered stream that a station's frame belongs to.
 pub fn stream_of(frame: &Frame<'_>) -> Option<u64> {
     match frame {
-        // Anycast goes before the rings.
+        // Anycast overtakes retained publications.
         Frame::Event(Event { id, offset: 0, .. }) => Some(id | ONES),
         Frame::Event(Event { id, .. })
         | Frame::Skipped(Skipped { id, .. })
         | Frame::Subscribed(Subscribed { id, .. })
         | Frame::Refused(Refused { id, .. }) => Some(*id),
-        // Ids of publishes are counted apart.
+        // Publish answers form separate streams.
         Frame::Published(Published { id, .. }) => Some(id | ANSWERS),
         _ => None,
     }
@@ -121,7 +121,7 @@ pub fn key_of(at: usize) -> u64 {
     1 + at as u64
 }
 
-/// What a peer that keeps the rules answers.
+/// Appends a well-behaved peer's reply.
 pub fn honest(frame: &Frame<'_>, is_station: bool, replies: &mut Vec<u8>) {
     let reply = match frame {
         Frame::Ping(nonce) => Frame::Pong(nonce),

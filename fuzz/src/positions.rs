@@ -1,14 +1,14 @@
-//! WIRE.md section 11 over trees: the lanes and stations of committed positions, or the first check that fails.
+//! A reference decoder for committed positions (WIRE.md section 11).
 
 use crate::cbor::{Tree, parse};
 use crate::topic;
 
-/// Publisher, topic, epoch, seq and what nobody was told of.
+/// Publisher, topic, epoch, seq and unreported ranges.
 pub type Lane = (Vec<u8>, String, i64, i64, Vec<(i64, i64)>);
 /// Station, mesh, run, offset and from.
 pub type Station = (Vec<u8>, Vec<u8>, Vec<u8>, i64, i64);
 
-/// What committed positions hold.
+/// Decoded positions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Committed {
     pub lanes: Vec<Lane>,
@@ -53,7 +53,7 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
     Ok(Committed { lanes, stations })
 }
 
-/// An array whose items each lie behind the one before.
+/// Decodes a strictly ascending array.
 fn rising<T, P: Ord>(
     tree: Tree,
     item: fn(Tree) -> Option<T>,
@@ -98,7 +98,7 @@ fn lane(tree: Tree) -> Option<Lane> {
     }
 }
 
-/// Firsts and lasts by turns: each above all before it, a first by more than one.
+/// Decodes alternating first and last numbers into ascending, non-adjacent ranges.
 fn untold(numbers: Vec<Tree>, seq: i64) -> Option<Vec<(i64, i64)>> {
     if numbers.len() % 2 == 1 || numbers.len() > 32 {
         return None;

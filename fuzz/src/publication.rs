@@ -1,11 +1,12 @@
-//! WIRE.md sections 5 and 6 over trees: what a publication says, or the first check that fails. Freshness and the signature apart.
+//! A reference decoder for publications (WIRE.md sections 5 and 6). It checks neither freshness nor
+//! signatures.
 
 use crate::cbor::{Tree, parse, parse_tbs};
 use crate::topic;
 
-/// What a publication says.
+/// A publication's decoded fields.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Said {
+pub struct Fields {
     pub key: Vec<u8>,
     pub tbs: Vec<u8>,
     pub signature: Vec<u8>,
@@ -27,7 +28,7 @@ pub fn read(
     object: &[u8],
     alg: &str,
     key_form: impl FnOnce(&[u8]) -> bool,
-) -> Result<Said, &'static str> {
+) -> Result<Fields, &'static str> {
     let [key, tbs, signature] = fields(
         &parse(object, false).map_err(|_| MALFORMED)?,
         ["key", "tbs", "signature"],
@@ -48,7 +49,7 @@ pub fn read(
     let Ok(Tree::Map(entries)) = parse_tbs(&tbs) else {
         return Err(MALFORMED);
     };
-    let mut said = Said {
+    let mut decoded = Fields {
         key,
         tbs,
         signature,
@@ -64,19 +65,19 @@ pub fn read(
         missing.retain(|one| *one != name);
         match (name.as_str(), value) {
             ("alg", Tree::Text(text)) => named = text,
-            ("one", Tree::Integer(1)) => said.one = true,
-            ("seq", Tree::Integer(seq @ 1..EXACT)) => said.seq = seq,
-            ("epoch", Tree::Integer(epoch @ 1..EXACT)) => said.epoch = Some(epoch),
-            ("realm", Tree::Bytes(realm)) if realm.len() == 32 => said.realm = realm,
+            ("one", Tree::Integer(1)) => decoded.one = true,
+            ("seq", Tree::Integer(seq @ 1..EXACT)) => decoded.seq = seq,
+            ("epoch", Tree::Integer(epoch @ 1..EXACT)) => decoded.epoch = Some(epoch),
+            ("realm", Tree::Bytes(realm)) if realm.len() == 32 => decoded.realm = realm,
             ("topic", Tree::Text(text)) if topic::fault(&text, false).is_none() => {
-                said.topic = text;
+                decoded.topic = text;
             }
-            ("ttl_ms", Tree::Integer(ttl @ 0..=3_600_000)) => said.ttl_ms = Some(ttl),
-            ("publisher", Tree::Bytes(id)) if id.len() == 32 => said.publisher = id,
-            ("published_at", Tree::Integer(at @ 0..EXACT)) => said.published_at = at,
+            ("ttl_ms", Tree::Integer(ttl @ 0..=3_600_000)) => decoded.ttl_ms = Some(ttl),
+            ("publisher", Tree::Bytes(id)) if id.len() == 32 => decoded.publisher = id,
+            ("published_at", Tree::Integer(at @ 0..EXACT)) => decoded.published_at = at,
             ("payload", _) => bodies += 1,
             ("sealed", value) if is_sealed(&value) => {
-                said.sealed = true;
+                decoded.sealed = true;
                 bodies += 1;
             }
             _ => return Err(MALFORMED),
@@ -86,7 +87,7 @@ pub fn read(
         return Err(MALFORMED);
     }
     if named == alg {
-        Ok(said)
+        Ok(decoded)
     } else {
         Err("alg_mismatch")
     }
@@ -94,7 +95,7 @@ pub fn read(
 
 const EXACT: i64 = 1 << 53;
 
-const EMPTY: Said = Said {
+const EMPTY: Fields = Fields {
     key: Vec::new(),
     tbs: Vec::new(),
     signature: Vec::new(),

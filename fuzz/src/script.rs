@@ -1,9 +1,9 @@
-//! Bytes into a script for a lane: three bytes of configuration, then steps of four bytes each.
+//! Decodes a lane script: three bytes of configuration, then four bytes per step.
 
 use tidings::inbound::lane::{LaneConfig, Mode, Offer};
 use tidings::{Duration, WallMs};
 
-/// Epochs of the scripts are greater; those a lane makes up are not.
+/// Script epochs lie above this value, and guessed epochs do not.
 pub const MADE_UP: u64 = 1 << 50;
 
 /// Wall ms at the script's start, and the µs its first epoch began.
@@ -21,7 +21,7 @@ pub struct Config {
     pub lane: LaneConfig,
     /// Slots of each of the two orders.
     pub slots: usize,
-    /// Hand everything out after each step.
+    /// Drain the lane after each step.
     pub eager: bool,
     pub at_one: bool,
 }
@@ -33,12 +33,12 @@ pub enum Step {
         epoch: u64,
         seq: u64,
     },
-    /// Offers it, and gives its place up where the lane is busy.
+    /// Offers a fact, and skips its number if the lane is busy.
     OfferOrGiveUp(Offer),
     ReplayProgress,
     ReplayEnd,
     Tick,
-    /// Goes to exactly what the lane says is due next.
+    /// Advances time to the lane's next deadline.
     TickDue,
     PollOne,
     Drain,

@@ -1,6 +1,6 @@
 //! WIRE.md section 7, segment by segment.
 
-/// Why a text is no topic (or no filter), if it is none.
+/// Returns the fault of an invalid topic or filter.
 pub fn fault(text: &str, filter: bool) -> Option<&'static str> {
     let segments: Vec<&str> = text.split('/').collect();
     let last = segments.len() - 1;
@@ -40,7 +40,7 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     !(wild_first && topic[0].starts_with('_')) && from(&filter, &topic)
 }
 
-/// Why a text is no name, if it is none: the reason and the segment it names.
+/// Returns the fault and segment of an invalid name.
 pub fn name_fault(text: &str) -> Option<(&'static str, Option<&'static str>)> {
     let segments: Vec<&str> = text.split('/').collect();
     let [realm, org, app, domain, last] = segments[..] else {

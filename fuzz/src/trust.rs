@@ -1,9 +1,9 @@
-//! What the answers of a script allow: whose facts may be delivered, what may be opened, and what a reader may miss for it.
+//! Models which publications a script's answers allow the client to deliver, decrypt or refuse.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::code::{SealPolicy, UnopenedReason};
-use tidings::keyring::Which;
+use tidings::keyring::KeySelector;
 use tidings::{Delivery, NodeId, Now, PublicationHash};
 
 use crate::accounts::{Reader, Sent};
@@ -12,39 +12,39 @@ use crate::keys::{self, Fault, Given, PREFIXES};
 /// How long a lookup may take, in µs.
 pub const LOOKUP_US: u64 = 5_000_000;
 
-/// From when to when, in µs of mono.
+/// A monotonic time range in µs.
 type Span = [u64; 2];
 
-/// What was answered about one publisher of one source.
+/// The answers about one publisher of one source.
 #[derive(Debug, Default)]
 struct Verdicts {
     admitted: Vec<Span>,
     refused: Vec<Span>,
 }
 
-/// A group as its node should know it.
+/// The expected state of a group.
 #[derive(Debug, Default)]
 struct Group {
     joined: bool,
     was_left: bool,
     policy: Option<SealPolicy>,
-    /// When facts in the clear were refused under it.
+    /// The times during which sealing was required.
     required: Vec<Span>,
     given: BTreeMap<u64, Given>,
-    /// Periods of which it was given another key than is sealed under.
+    /// Periods for which the client received a wrong key.
     wrong: BTreeSet<u64>,
-    /// Why keys were not given out: whoever is asked may say anything.
+    /// Every refusal reason that the distributor has given.
     denied: BTreeSet<UnopenedReason>,
 }
 
 #[derive(Debug, Default)]
 pub struct Trust {
-    /// By source, where members have no name.
+    /// Keyed by source and publisher. An empty source means the realm's members.
     verdicts: BTreeMap<(String, NodeId), Verdicts>,
     groups: [Group; PREFIXES.len()],
-    /// When each publication was handed to the machine, in µs, and whether it was read at once each time.
+    /// Each publication's arrival times in µs, and whether every copy was read immediately.
     arrived: BTreeMap<PublicationHash, (Vec<u64>, bool)>,
-    /// What came in the clear for the first time where it had to be sealed.
+    /// Publications that first arrived unsealed while sealing was required.
     banned: BTreeSet<PublicationHash>,
 }
 
@@ -55,7 +55,7 @@ fn clocks(now: Now) -> Given {
     }
 }
 
-/// Cuts what went on until now.
+/// Ends all open spans at `now`.
 fn end(spans: &mut [Span], now: u64) {
     for span in spans {
         span[1] = span[1].min(now);
@@ -75,7 +75,7 @@ impl Trust {
         }
     }
 
-    /// The group whose prefix says most of a topic.
+    /// The group with the longest prefix that covers `topic`.
     pub fn covering(&self, topic: &str) -> Option<usize> {
         let joined = (0..PREFIXES.len()).filter(|group| self.groups[*group].joined);
         let covering = joined.filter(|group| is_under(topic, *group));
@@ -103,7 +103,7 @@ impl Trust {
         self.banned.clear();
     }
 
-    /// The node took an answer that admits a publisher for so long.
+    /// Records an admission that lasts `millis`.
     pub fn admits(&mut self, of: &(String, NodeId), now: Now, millis: u64) {
         let (verdicts, now) = self.verdicts(of, now);
         verdicts.admitted.push([now, now + millis * 1000]);
@@ -114,7 +114,7 @@ impl Trust {
         verdicts.refused.push([now, now + millis * 1000]);
     }
 
-    /// Another verdict takes the place of those before.
+    /// Ends earlier verdicts before a new one is recorded.
     fn verdicts(&mut self, of: &(String, NodeId), now: Now) -> (&mut Verdicts, u64) {
         let (verdicts, now) = (
             self.verdicts.entry(of.clone()).or_default(),
@@ -125,11 +125,11 @@ impl Trust {
         (verdicts, now)
     }
 
-    /// The node took an answer about keys.
+    /// Records an accepted answer with keys.
     pub fn gives(
         &mut self,
         group: usize,
-        which: Which,
+        which: KeySelector,
         policy: SealPolicy,
         (period, following, fault): (u64, u64, Fault),
         now: Now,
@@ -153,12 +153,12 @@ impl Trust {
         }
     }
 
-    /// The node took an answer that gives no key.
+    /// Records a refusal of keys.
     pub fn denies(&mut self, group: usize, reason: UnopenedReason) {
         self.groups[group].denied.insert(reason);
     }
 
-    /// A fact was handed to its reader; `at_once`: as soon as that was decided.
+    /// Checks a delivered fact. `at_once` means that the driver drained it immediately.
     pub fn handed(&self, reader: &Reader, sent: &Sent, fact: &Delivery, now: Now, at_once: bool) {
         assert!(!self.banned.contains(&sent.hash), "it is in the clear");
         assert_eq!(fact.payload(), [sent.payload], "not what was said");
@@ -183,7 +183,7 @@ impl Trust {
         }
     }
 
-    /// Whether a verdict admitted the publisher of this when it came, or while it may have waited.
+    /// Whether the publisher was admitted on arrival or while the publication could wait.
     fn may_speak(&self, of: &(String, NodeId), hash: &PublicationHash) -> bool {
         let Some((times, at_once)) = self.arrived.get(hash) else {
             return true;
@@ -197,7 +197,7 @@ impl Trust {
         admitted.any(|span| times.iter().any(|at| meets(span, &[*at, at + longest])))
     }
 
-    /// A fact was told as not opened, for this reason.
+    /// Checks the reason of an `Unopened` notice.
     pub fn unopened(
         &self,
         reader: &Reader,
@@ -235,7 +235,8 @@ impl Trust {
         }
     }
 
-    /// Why a reader may miss what was first taken at that time: its source refused the publisher, or it had to be sealed.
+    /// Returns whether a refused publisher, and whether a missing seal, can explain a missing
+    /// publication.
     pub fn misses(&self, reader: &Reader, sent: &Sent, at: u64) -> [bool; 2] {
         let refused = reader.source.as_ref().is_some_and(|source| {
             let verdicts = self.verdicts.get(&(source.clone(), sent.publisher));
@@ -247,7 +248,7 @@ impl Trust {
         [refused, clear]
     }
 
-    /// A publication was sealed for a group at that time, by the wall.
+    /// Checks the key that the client used at wall time `at`.
     pub fn sealed(&self, group: usize, period: u64, at: u64) {
         let Group {
             given,

@@ -1,6 +1,6 @@
-//! Publications as the input wants them.
+//! Builds publications from fuzz input.
 
-use tidings::crypto::{Place, Signer};
+use tidings::crypto::{SealContext, Signer};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, Sealed};
 use tidings::{NodeId, PublicationHash, RealmId, WallMs};
@@ -8,9 +8,9 @@ use tidings::{NodeId, PublicationHash, RealmId, WallMs};
 use crate::accounts::Sent;
 use crate::keys;
 
-/// What a publication says, and whether its publisher said it.
+/// The description of an authentic or forged publication.
 #[derive(Clone, Copy, Debug)]
-pub struct Said {
+pub struct PublicationSpec {
     /// The seed of the publisher's key; 1 and the following are the peers' own.
     pub key: u64,
     pub topic: &'static str,
@@ -21,12 +21,12 @@ pub struct Said {
     /// Another payload under the same number.
     pub other: bool,
     pub forged: bool,
-    /// When its publisher says it did.
+    /// The claimed publication time.
     pub at: WallMs,
     pub seal: Option<Seal>,
 }
 
-/// Under which key a publication is sealed.
+/// How a publication is sealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seal {
     /// One of [`keys::PREFIXES`].
@@ -39,9 +39,9 @@ pub struct Seal {
 pub enum How {
     Scheme1,
     Scheme2,
-    /// A bit of it was changed before it was signed.
+    /// A ciphertext bit is flipped before signing.
     Tampered,
-    /// What it holds is no payload.
+    /// The plaintext is not a valid payload.
     Garbage,
 }
 
@@ -52,7 +52,7 @@ impl Seal {
     }
 
     /// The ciphertext with its tag, its nonce and the scheme.
-    fn seal(self, place: &Place<'_>, plain: &[u8]) -> (Vec<u8>, [u8; 12], u8) {
+    fn seal(self, place: &SealContext<'_>, plain: &[u8]) -> (Vec<u8>, [u8; 12], u8) {
         let mut ct = match self.how {
             How::Garbage => vec![0xff],
             _ => plain.to_vec(),
@@ -86,8 +86,8 @@ pub fn node(key: u64) -> NodeId {
     NodeId::of_key(FAKE_PROFILE.name(), &fake_signer(key).public_key())
 }
 
-impl Said {
-    /// The object, and what it is where its publisher did sign it.
+impl PublicationSpec {
+    /// Returns the object, plus its ledger entry if it is authentic.
     pub fn sign(&self) -> (Vec<u8>, Option<Sent>) {
         let signer = fake_signer(self.key);
         let epoch = (self.epoch > 0)

@@ -1,4 +1,4 @@
-//! What the other end of a hostile link says, and what time does meanwhile: bytes into steps.
+//! Decodes fuzz input into peer frames and clock changes.
 
 use tidings::code::{CloseReason, OutcomeCode, SkipReason, SubscribeRefusal};
 use tidings::sim::START;
@@ -8,22 +8,22 @@ use tidings::wire::{
 };
 use tidings::{NodeId, RunId};
 
-use crate::hostile::{LINKS, Play};
+use crate::draft::{How, PublicationSpec, Seal, realm};
+use crate::hostile::{Harness, LINKS};
 use crate::keys;
 use crate::peer::key_of;
-use crate::said::{How, Said, Seal, realm};
 
 pub const TOPICS: [&str; 4] = ["a/b", "a/c", "_system/x", "d"];
-/// Those of guarded scripts: two under one group, the second under a group of its own as well.
+/// Topics for scripts with groups. `a/b/x` lies under two nested groups.
 pub const GUARDED: [&str; 4] = ["a/b", "a/c", "a/b/x", "d"];
 const FILTERS: [&str; 6] = ["a/b", "a/*", "**", "a/b/**", "d", "bad//filter"];
 
-/// Publishers of guarded scripts sign with times so far apart.
+/// The granularity of publication times in scripts with groups.
 const SIGNED_EVERY_MS: i64 = 600_000;
 /// Waits in ms.
 const WAITS: [u64; 8] = [1, 20, 250, 1_000, 10_000, 31_000, 130_000, 1_000_000];
 
-/// One step takes a kind, three bytes, and as many bytes more as it says.
+/// A step is a kind byte, three argument bytes and optional raw data.
 pub fn steps(mut data: &[u8], mut step: impl FnMut(u8, [u8; 3], &[u8])) {
     for _ in 0..200 {
         let [kind, a, b, c, rest @ ..] = data else {
@@ -44,35 +44,35 @@ fn link(kind: u8) -> usize {
     usize::from(kind >> 4) % LINKS
 }
 
-/// What either kind of peer may say. `false`: not one of these.
-pub fn common(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8]) -> bool {
+/// Runs a step that applies to any peer. Returns `false` for other kinds.
+pub fn common(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8]) -> bool {
     let at = link(kind);
     match kind % 16 {
         0 => {
             let mut framed = (raw.len() as u32).to_be_bytes().to_vec();
             framed.extend_from_slice(raw);
-            play.feed(at, &framed);
+            harness.feed(at, &framed);
         }
         1 => {
-            play.feed(at, raw);
+            harness.feed(at, raw);
         }
         2 => {
             let steps = [0, 0, 0, 0, -600_000, 600_000, -5_000, 11_000];
-            play.wait(WAITS[usize::from(a % 8)], steps[usize::from(b % 8)]);
+            harness.wait(WAITS[usize::from(a % 8)], steps[usize::from(b % 8)]);
         }
-        3 if a < 16 => play.cut(at),
-        3 if a < 24 => play.close(at),
-        3 => play.connect(at),
-        4 => play.frame(at, &Frame::Ping(&[c; 16])),
-        5 if b < 8 => play.frame(
+        3 if a < 16 => harness.cut(at),
+        3 if a < 24 => harness.close(at),
+        3 => harness.connect(at),
+        4 => harness.frame(at, &Frame::Ping(&[c; 16])),
+        5 if b < 8 => harness.frame(
             at,
             &Frame::Goodbye(Goodbye {
                 detail: "",
                 reason: CloseReason::Draining,
             }),
         ),
-        5 => play.frame(at, &Frame::Pong(&[c; 16])),
-        6 => play.frame(
+        5 => harness.frame(at, &Frame::Pong(&[c; 16])),
+        6 => harness.frame(
             at,
             &Frame::Subscribe(Subscribe {
                 id: u64::from(a),
@@ -81,25 +81,25 @@ pub fn common(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8]) -> 
                 resume: (c & 1 == 1).then_some(position(c)),
             }),
         ),
-        7 => play.frame(at, &Frame::Unsubscribe(1 + u64::from(a % 8))),
-        8 => publish(play, at, [a, b, c]),
+        7 => harness.frame(at, &Frame::Unsubscribe(1 + u64::from(a % 8))),
+        8 => publish(harness, at, [a, b, c]),
         _ => return false,
     }
     true
 }
 
-/// What a station says.
-pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
+/// Sends a frame as a station.
+pub fn station(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
     let (at, id) = (link(kind), 1 + u64::from(a % 6));
     match kind % 16 {
         9 | 10 => {
-            let mut said = said(play, 10 + u64::from(b / 64), b, c);
+            let mut spec = spec(harness, 10 + u64::from(b / 64), b, c);
             let mut id = id;
-            if play.scene.guarded && kind % 16 == 10 {
-                said.seal = Some(seal(play, a / 5, said.other));
+            if harness.setup.guarded && kind % 16 == 10 {
+                spec.seal = Some(seal(harness, a / 5, spec.other));
                 id = 1 + u64::from(a % 5);
             }
-            let publication = play.publication(&said);
+            let publication = harness.publication(&spec);
             let via = if b & 16 == 0 { Via::Direct } else { Via::Mesh };
             let event = Event {
                 id,
@@ -107,9 +107,9 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
                 offset: u64::from(c),
                 publication: &publication,
             };
-            play.frame(at, &Frame::Event(event));
+            harness.frame(at, &Frame::Event(event));
         }
-        11 => play.frame(
+        11 => harness.frame(
             at,
             &Frame::Subscribed(Subscribed {
                 id,
@@ -117,7 +117,7 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
                 position: position(c),
             }),
         ),
-        12 => play.frame(
+        12 => harness.frame(
             at,
             &Frame::Refused(Refused {
                 id,
@@ -125,7 +125,7 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
                 reason: SubscribeRefusal::ALL[usize::from(c) % SubscribeRefusal::ALL.len()],
             }),
         ),
-        13 => play.frame(
+        13 => harness.frame(
             at,
             &Frame::Progress(Progress {
                 id,
@@ -137,7 +137,7 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
             let reason = SkipReason::ALL[usize::from(c) % SkipReason::ALL.len()];
             let peer = matches!(reason, SkipReason::PeerInterrupted).then(|| NodeId::new([9; 32]));
             let (to, count) = (u64::from(b), u64::from(a));
-            play.frame(
+            harness.frame(
                 at,
                 &Frame::Skipped(Skipped {
                     id,
@@ -152,7 +152,7 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
         _ => {
             let outcome = [OutcomeCode::Routed, OutcomeCode::NoSubscriber][usize::from(c % 2)];
             let subscribers = u64::from(outcome == OutcomeCode::Routed);
-            play.frame(
+            harness.frame(
                 at,
                 &Frame::Published(Published {
                     id,
@@ -166,15 +166,15 @@ pub fn station(play: &mut Play<'_>, kind: u8, [a, b, c]: [u8; 3]) {
     }
 }
 
-fn publish(play: &mut Play<'_>, at: usize, [a, b, c]: [u8; 3]) {
-    let said = said(play, if b & 64 == 0 { key_of(at) } else { 10 }, b, c);
-    let publication = play.publication(&said);
-    let route = if said.one == (b & 16 == 0) {
+fn publish(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) {
+    let spec = spec(harness, if b & 64 == 0 { key_of(at) } else { 10 }, b, c);
+    let publication = harness.publication(&spec);
+    let route = if spec.one == (b & 16 == 0) {
         Route::One
     } else {
         Route::All
     };
-    play.frame(
+    harness.frame(
         at,
         &Frame::Publish(Publish {
             id: u64::from(a),
@@ -184,16 +184,16 @@ fn publish(play: &mut Play<'_>, at: usize, [a, b, c]: [u8; 3]) {
     );
 }
 
-fn said(play: &Play<'_>, key: u64, b: u8, c: u8) -> Said {
-    let (topics, at) = if play.scene.guarded {
-        // The same for a while, so that there are copies.
-        let since = play.now().wall.since(START);
+fn spec(harness: &Harness<'_>, key: u64, b: u8, c: u8) -> PublicationSpec {
+    let (topics, at) = if harness.setup.guarded {
+        // Round the time, so that repeated steps produce duplicates.
+        let since = harness.now().wall.since(START);
         let step = since.rem_euclid(SIGNED_EVERY_MS).unsigned_abs();
-        (GUARDED, play.now().wall.saturating_sub(step))
+        (GUARDED, harness.now().wall.saturating_sub(step))
     } else {
         (TOPICS, START)
     };
-    Said {
+    PublicationSpec {
         key,
         topic: topics[usize::from(b % 4)],
         epoch: u64::from(c >> 6),
@@ -206,9 +206,9 @@ fn said(play: &Play<'_>, key: u64, b: u8, c: u8) -> Said {
     }
 }
 
-/// Which group's key, of when, and what is wrong with it.
-fn seal(play: &Play<'_>, which: u8, other: bool) -> Seal {
-    let current = keys::current(play.now().wall);
+/// Chooses the group, key period and defect.
+fn seal(harness: &Harness<'_>, which: u8, other: bool) -> Seal {
+    let current = keys::current(harness.now().wall);
     let how = match (which >= 24, other) {
         (false, _) => How::Scheme2,
         (true, false) => How::Scheme1,
