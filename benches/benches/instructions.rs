@@ -4,13 +4,13 @@
 
 use std::process::ExitCode;
 
-use tidings_benches::counts::{self, BODIES};
+use tidings_benches::counts::{self, WORKLOADS};
 use tidings_benches::{line, valgrind};
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().collect();
     if let Some(at) = words.iter().position(|word| word == "--count") {
-        let body = BODIES
+        let body = WORKLOADS
             .iter()
             .find(|body| words.get(at + 1).is_some_and(|name| body.name == name));
         body.expect("a body of that name").run();

@@ -1,7 +1,7 @@
-//! The long report, with a plot of every series: `cargo bench -p tidings-benches --bench report --profile dist [-- NAME]`.
+//! Plots every series: `cargo bench -p tidings-benches --bench report --profile dist [-- NAME]`.
 //!
-//! The samples are those of the table: all series of a group are measured in turn, round by round, and then handed to criterion one by one,
-//! so that its plots show the same noise for what is compared. Their times are the thread's CPU time.
+//! A group's series are sampled in interleaved rounds of thread CPU time and then replayed to
+//! criterion. Compared plots therefore share the same noise.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::cell::Cell;
@@ -13,7 +13,7 @@ use tidings_benches::goals::TIMED;
 
 /// Samples of each series.
 const SAMPLES: usize = 30;
-/// What criterion is told that one of its calls takes at least, while it finds out how many it needs.
+/// The minimum call time reported to criterion during warm-up.
 const CALL: Duration = Duration::from_micros(200);
 
 fn report(criterion: &mut Criterion) {
@@ -45,7 +45,7 @@ fn report(criterion: &mut Criterion) {
             });
         }
         plots.finish();
-        // What was measured was right as well.
+        // Run the group's correctness checks.
         let least = (0..group.series().len()).map(|at| {
             let samples = rounds.iter().map(|round| round[at]);
             samples.fold(f64::INFINITY, f64::min)

@@ -1,11 +1,8 @@
-//! Instruction counts: bodies to be run under valgrind, and the lines made of their counts.
+//! Workloads whose instructions valgrind counts.
 //!
-//! Decides: what is counted and what it is held against. Leaves to others: running valgrind (`valgrind`). Believes: no clock. Bounded by: the
-//! list of bodies.
-//!
-//! A body sets itself up and hands back what is counted. A node is brought to its steady state by publications that nobody signed and that
-//! it is told are verified: what is counted is the same, and signing under valgrind takes minutes. What a body made for itself is not let go of
-//! while it is counted.
+//! Each workload does its set-up first and returns the closure to count. Closures leak their data,
+//! so that drops are not counted. Warm-up uses unsigned publications, because signing under
+//! valgrind takes minutes.
 
 use std::fmt;
 use std::hint::black_box;
@@ -15,63 +12,70 @@ use tidings::crypto::{Profile, PublicKey, SecretKey, SignError, Signer};
 use tidings::wire::object::PUBLICATION_LABEL;
 use tidings::{PublicationHash, Verification};
 
+use crate::fixtures::{Facts, Key, Keys, after, key, key_hash, resigned, signed_parts, view};
+use crate::goals::attack::Attack;
 use crate::goals::publish;
 use crate::line::Line;
+use crate::lookups::{LOOKUPS, LookupOrder, held_keys, verdicts};
 use crate::reader::{Reader, Setup};
-use crate::rights::{LOOKUPS, Turns, held_keys, verdicts};
-use crate::world::{Facts, Key, Keys, after, key, key_hash, resigned, signed_parts, view};
 
-/// Events in one count that verifies or signs, and in one that does not.
+/// Events per workload, with and without Ed25519.
 const FEW: usize = 32;
 const MANY: usize = 256;
-/// Seconds between two reads, of which as many settle a node as make its memory end again.
+/// Seconds between reads. A longer interval reaches the steady state in fewer reads.
 const PACE: u64 = 4;
 
-/// What is counted.
+/// The closure to count.
 type Work = Box<dyn FnOnce()>;
 
-/// One count.
+/// One workload.
 #[derive(Clone, Copy)]
-pub struct Body {
-    /// What it is called on the command line.
+pub struct Workload {
+    /// The name for `--count`.
     pub name: &'static str,
-    /// Events in it.
+    /// The number of events it processes.
     pub events: usize,
     make: fn() -> Work,
 }
 
-impl fmt::Debug for Body {
+impl fmt::Debug for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
     }
 }
 
-impl Body {
+impl Workload {
     const fn new(name: &'static str, events: usize, make: fn() -> Work) -> Self {
         Self { name, events, make }
     }
 
-    /// Sets it up and does what is counted.
+    /// Runs the set-up and the counted closure.
     pub fn run(&self) {
         counted((self.make)());
     }
 }
 
-/// All there are.
-pub const BODIES: [Body; 13] = [
-    Body::new("new", FEW, || new_events(Verification::Here)),
-    Body::new("new-parts", FEW, new_parts),
-    Body::new("asked", MANY, || new_events(Verification::Asked)),
-    Body::new("asked-parts", MANY, asked_parts),
-    Body::new("copy", MANY, copies),
-    Body::new("hash", MANY, hashes),
-    Body::new("decode", MANY, decodes),
-    Body::new("publish", FEW, publishes),
-    Body::new("sign", FEW, signs),
-    Body::new("verdict", LOOKUPS, verdicts),
-    Body::new("key", LOOKUPS, || held_keys(Turns::One)),
-    Body::new("key-publishers", LOOKUPS, || held_keys(Turns::Publishers)),
-    Body::new("key-periods", LOOKUPS, || held_keys(Turns::Periods)),
+/// All workloads.
+pub const WORKLOADS: [Workload; 17] = [
+    Workload::new("new", FEW, || new_events(Verification::Here)),
+    Workload::new("new-parts", FEW, new_parts),
+    Workload::new("asked", MANY, || new_events(Verification::Asked)),
+    Workload::new("asked-parts", MANY, asked_parts),
+    Workload::new("copy", MANY, copies),
+    Workload::new("hash", MANY, hashes),
+    Workload::new("decode", MANY, decodes),
+    Workload::new("publish", FEW, publishes),
+    Workload::new("sign", FEW, signs),
+    Workload::new("verdict", LOOKUPS, verdicts),
+    Workload::new("key", LOOKUPS, || held_keys(LookupOrder::One)),
+    Workload::new("key-publishers", LOOKUPS, || {
+        held_keys(LookupOrder::Publishers)
+    }),
+    Workload::new("key-periods", LOOKUPS, || held_keys(LookupOrder::Periods)),
+    Workload::new("forged", FEW, forged),
+    Workload::new("forged-verify", FEW, forged_verifications),
+    Workload::new("unlisted", FEW, unlisted),
+    Workload::new("no-lookup", FEW, lookups_exhausted),
 ];
 
 /// The function whose calls are counted.
@@ -81,7 +85,7 @@ pub fn counted(work: Work) {
     black_box(());
 }
 
-/// A signer whose signatures are nobody's.
+/// A signer that produces cheap, invalid signatures.
 struct Unsigned([u8; 32]);
 
 impl Signer for Unsigned {
@@ -96,7 +100,7 @@ impl Signer for Unsigned {
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
         let mut signature = [0u8; 64];
         for part in parts {
-            // Numbers stand in the part's first half; what differs there differs here.
+            // Mix in every byte, so that different publications get different signatures.
             for (at, byte) in part.iter().enumerate() {
                 let mixed = signature[at % 61].rotate_left(3) ^ byte;
                 signature[at % 61] = mixed.wrapping_add(at as u8);
@@ -111,7 +115,7 @@ fn unsigned() -> Facts {
     Facts::from(keys.map(|key| Key::new(Arc::new(Unsigned(key)))).collect())
 }
 
-/// A node at its steady state, the next publications, and the second at which they come.
+/// Returns a warmed-up node, its next publications and their arrival second.
 fn settled(verification: Verification, count: usize) -> (Reader, Vec<Vec<u8>>, u64) {
     let mut reader = Reader::new(Setup {
         verification,
@@ -124,7 +128,7 @@ fn settled(verification: Verification, count: usize) -> (Reader, Vec<Vec<u8>>, u
     let second = match verification {
         Verification::Asked => reader.settle_every(PACE, &mut facts),
         _ => {
-            // Every key known, every lane begun.
+            // Cache every key and open every lane.
             let known = facts.many(after(0), 32);
             for mut read in reader.reads(&known) {
                 reader.read(after(0), &mut read);
@@ -161,12 +165,43 @@ fn new_events(verification: Verification) -> Work {
 fn copies() -> Work {
     let (mut reader, objects, mut second) = settled(Verification::Asked, MANY);
     for mut read in reader.reads(&objects) {
-        // As many end as come.
+        // Keep expiries in step with insertions.
         second += PACE;
         reader.read(after(second), &mut read);
     }
     let copies: Vec<_> = objects.iter().map(|object| resigned(object)).collect();
     reading(reader, &copies, second, 0)
+}
+
+fn forged() -> Work {
+    let mut attack = Attack::with_strangers(FEW);
+    let objects = attack.forged(FEW);
+    reading(attack.open, &objects, 0, 0)
+}
+
+fn forged_verifications() -> Work {
+    let objects = Attack::with_strangers(FEW).forged(FEW).leak();
+    let views: Vec<_> = objects.iter().map(|object| view(object)).collect();
+    let keys: Vec<_> = views
+        .iter()
+        .map(|view| PublicKey::decode(Profile::ED25519, view.key).expect("a valid key"))
+        .collect();
+    Box::new(move || {
+        for (view, key) in views.iter().zip(&keys) {
+            assert!(!view.verify(key));
+        }
+        std::mem::forget((views, keys));
+    })
+}
+
+fn unlisted() -> Work {
+    let attack = Attack::with_strangers(FEW);
+    reading(attack.closed, &attack.strangers, 0, 0)
+}
+
+fn lookups_exhausted() -> Work {
+    let attack = Attack::with_strangers(FEW);
+    reading(attack.spent, &attack.strangers, 0, 0)
 }
 
 fn new_parts() -> Work {
@@ -234,8 +269,8 @@ fn signs() -> Work {
     })
 }
 
-/// What the counts come to, each of one event, in the order of [`BODIES`].
-pub fn lines(counts: [f64; BODIES.len()]) -> Vec<Line> {
+/// Builds the table lines from per-event counts in the order of [`WORKLOADS`].
+pub fn lines(counts: [f64; WORKLOADS.len()]) -> Vec<Line> {
     let [
         new,
         parts,
@@ -250,13 +285,21 @@ pub fn lines(counts: [f64; BODIES.len()]) -> Vec<Line> {
         key,
         key_publishers,
         key_periods,
+        forged,
+        verify,
+        unlisted,
+        no_lookup,
     ] = counts;
-    let count =
-        |goal, what, count, wanted| Line::count(goal, what, (count, "instructions"), wanted);
+    let count = |goal, what, count, wanted| {
+        Line::count(goal, what, (count, "instructions"), wanted).with_instructions(count)
+    };
+    let ratio = |goal, what, counts: [f64; 2], wanted| {
+        Line::times(goal, what, counts, wanted).with_instructions(counts[0])
+    };
     vec![
-        Line::times(
+        ratio(
             1,
-            "I: new event, verified, beside its parts",
+            "I: new event, verified, vs its parts",
             [new, parts],
             1.03,
         ),
@@ -273,35 +316,44 @@ pub fn lines(counts: [f64; BODIES.len()]) -> Vec<Line> {
             400.0,
         ),
         count(5, "I: one strict decode", decode, 1500.0),
-        Line::times(
+        ratio(
             6,
-            "I: encode and sign, beside the signature",
+            "I: encode and sign, vs the signature",
             [publish, sign],
             1.03,
         ),
+        count(7, "I: key lookup, one publisher", key, 100.0),
+        count(7, "I: key lookup, 256 publishers", key_publishers, 100.0),
         count(
             7,
-            "I: a held key, of one publisher again and again",
-            key,
-            100.0,
-        ),
-        count(
-            7,
-            "I: a held key, of 256 publishers in turn",
-            key_publishers,
-            100.0,
-        ),
-        count(
-            7,
-            "I: a held key, of 256 publishers in turn, in two periods in turn",
+            "I: key lookup, 256 publishers, two periods",
             key_periods,
             100.0,
         ),
-        count(
+        Line::shown(
             19,
-            "I: a verdict that admits, of 256 publishers in turn",
-            verdict,
-            100.0,
+            "I: verdict lookup, 256 publishers",
+            format!("{verdict:.0} instructions"),
+        )
+        .with_instructions(verdict),
+        // The hash takes a larger share of instructions than of time, about 5 % on its own.
+        ratio(
+            19,
+            "I: forged fact, vs its hash and verification",
+            [forged, hash + verify],
+            1.05,
+        ),
+        ratio(
+            19,
+            "I: unlisted publisher, vs a verification",
+            [unlisted, verify],
+            0.1,
+        ),
+        ratio(
+            19,
+            "I: lookups exhausted, vs a verification",
+            [no_lookup, verify],
+            0.1,
         ),
     ]
 }

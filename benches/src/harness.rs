@@ -1,10 +1,7 @@
-//! Rounds and samples.
+//! Interleaved sampling of thread CPU time.
 //!
-//! Decides: how series are measured against each other. Leaves to others: what they do, and what their figures mean (`line.rs`). Believes:
-//! the thread's CPU clock. Bounded by: a number of rounds.
-//!
-//! Every series gives one sample per round, a few milliseconds long, and the rounds go over all of them, so that whatever slows the machine
-//! slows what is compared alike. A figure is the least of the samples: noise only adds.
+//! Each round takes one sample of a few milliseconds from every series, so load affects all series
+//! alike. The result is the minimum sample, because noise only adds time.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -15,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::line::Line;
 
-/// Samples of each series that say something.
+/// The default number of samples per series.
 pub const ROUNDS: usize = 25;
 
 /// The CPU time of this thread.
@@ -24,8 +21,8 @@ pub(crate) fn cpu() -> Duration {
     Duration::new(spent.tv_sec.unsigned_abs(), spent.tv_nsec as u32)
 }
 
-/// Does `work` on one core, the threads it starts included. Between two threads that hand bytes to each other nothing is then left to
-/// chance: who waits is woken when the other one waits. Where that cannot be had it says so, and goes on without.
+/// Runs `work` and its threads on one core, which makes wake-ups repeatable. Warns and continues if
+/// pinning fails.
 pub(crate) fn on_one_core<R>(work: impl FnOnce() -> R) -> R {
     let all = pin();
     if all.is_none() {
@@ -39,7 +36,7 @@ pub(crate) fn on_one_core<R>(work: impl FnOnce() -> R) -> R {
     result
 }
 
-/// Keeps this thread on the last of its cores; answers which it had.
+/// Pins this thread to its last core and returns the previous affinity.
 #[cfg(target_os = "linux")]
 fn pin() -> Option<CpuSet> {
     let all = sched_getaffinity(None).ok()?;
@@ -61,7 +58,7 @@ pub fn each(count: usize, work: impl FnOnce()) -> f64 {
     (cpu() - before).as_nanos() as f64 / count as f64
 }
 
-/// Series that share what they work on.
+/// Series that share their set-up.
 pub trait Group {
     /// Names of its series, for reports.
     fn series(&self) -> &'static [&'static str];
@@ -69,11 +66,11 @@ pub trait Group {
     /// One sample of each series, in their order: nanoseconds per event.
     fn round(&mut self) -> Vec<f64>;
 
-    /// Checks what was computed, and judges the least sample of each series.
+    /// Checks the results and builds table lines from each series' minimum.
     fn lines(&mut self, least: &[f64]) -> Vec<Line>;
 }
 
-/// All rounds over all groups; shows how far it is. Answers their lines.
+/// Samples all groups, showing progress, and returns their lines.
 pub fn measure(groups: &mut [Box<dyn Group>], rounds: usize) -> Vec<Line> {
     let mut least: Vec<Vec<f64>> = groups.iter().map(|_| Vec::new()).collect();
     for round in 0..rounds {

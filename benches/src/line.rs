@@ -1,10 +1,8 @@
-//! Lines of the table: what was measured, what was to be reached, and whether it was.
-//!
-//! Decides: verdicts, and how figures are written. Leaves to others: measuring. Believes: no clock. Bounded by: the goals there are.
+//! Lines of the benchmark table and their formatting.
 
 use std::io::{self, Write};
 
-/// How a goal stands.
+/// Whether a figure meets its goal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
@@ -12,7 +10,7 @@ pub enum Verdict {
     Pass,
     /// Not reached.
     FallsShort,
-    /// Nothing was to be reached: a figure to compare others with.
+    /// The figure has no goal.
     Shown,
 }
 
@@ -43,14 +41,14 @@ pub struct Line {
     pub goal: u8,
     /// What was measured.
     pub what: String,
-    /// What it came to.
+    /// The formatted result.
     pub figure: String,
-    /// What it was to come to.
+    /// The formatted goal.
     pub wanted: String,
-    /// Whether it did.
+    /// Whether the result meets the goal.
     pub verdict: Verdict,
-    /// The figure as a number, where it is a count that does not depend on the machine, so that a change may be refused for it.
-    pub gates: Option<f64>,
+    /// The instruction count to compare with `budget.txt`, if the line has one.
+    pub instructions: Option<f64>,
 }
 
 impl Line {
@@ -61,11 +59,11 @@ impl Line {
             figure,
             wanted,
             verdict: Verdict::of(reached),
-            gates: None,
+            instructions: None,
         }
     }
 
-    /// A time beside a limit that is a multiple of another time.
+    /// A time whose goal is a multiple of a baseline time.
     pub fn ratio(goal: u8, what: &str, [time, base]: [f64; 2], wanted: f64) -> Self {
         let ratio = time / base;
         let figure = format!("{} = {ratio:.3} x {}", nanos(time), nanos(base));
@@ -78,7 +76,7 @@ impl Line {
         )
     }
 
-    /// A count beside a limit that is a multiple of another count.
+    /// A count whose goal is a multiple of a baseline count.
     pub fn times(goal: u8, what: &str, [count, base]: [f64; 2], wanted: f64) -> Self {
         let ratio = count / base;
         let figure = format!("{} = {ratio:.3} x {}", number(count), number(base));
@@ -89,16 +87,15 @@ impl Line {
             format!("<= {wanted} x"),
             ratio <= wanted,
         )
-        .gating(ratio)
     }
 
-    /// A time beside a limit.
+    /// A time with an absolute goal.
     pub fn time(goal: u8, what: &str, time: f64, wanted: f64) -> Self {
         let wanted_text = format!("<= {}", nanos(wanted));
         Self::new(goal, what, nanos(time), wanted_text, time <= wanted)
     }
 
-    /// Events in a second beside what they must at least be, in millions, from the time of one.
+    /// A rate in millions per second, computed from nanoseconds per event.
     pub fn rate(goal: u8, what: &str, time: f64, wanted: f64) -> Self {
         let rate = 1000.0 / time;
         let figure = format!("{rate:.1} M/s, {time:.1} ns");
@@ -115,8 +112,7 @@ impl Line {
     pub fn allocations(goal: u8, what: &str, [allocations, events]: [u64; 2], wanted: u64) -> Self {
         let figure = format!("{:.3} each", allocations as f64 / events as f64);
         let reached = allocations <= wanted * events;
-        let each = allocations as f64 / events as f64;
-        Self::new(goal, what, figure, format!("<= {wanted}"), reached).gating(each)
+        Self::new(goal, what, figure, format!("<= {wanted}"), reached)
     }
 
     /// A count that must not be exceeded.
@@ -129,17 +125,16 @@ impl Line {
             format!("<= {}", number(wanted)),
             count <= wanted,
         )
-        .gating(count)
     }
 
-    /// A count that must at least be reached, of one run.
+    /// A count with a minimum.
     pub fn least(goal: u8, what: &str, (count, unit): (f64, &str), wanted: f64) -> Self {
         let figure = format!("{} {unit}", number(count));
         let wanted_text = format!(">= {}", number(wanted));
         Self::new(goal, what, figure, wanted_text, count >= wanted)
     }
 
-    /// A figure to compare others with.
+    /// A figure without a goal.
     pub fn shown(goal: u8, what: &str, figure: String) -> Self {
         let line = Self::new(goal, what, figure, String::new(), true);
         Self {
@@ -148,15 +143,16 @@ impl Line {
         }
     }
 
-    fn gating(mut self, value: f64) -> Self {
-        self.gates = Some(value);
+    /// Marks the line as an instruction count.
+    pub fn with_instructions(mut self, value: f64) -> Self {
+        self.instructions = Some(value);
         self
     }
 
-    /// One line of text that [`parse`](Self::parse) reads: how another process hands a line over.
+    /// Encodes the line for another process. See [`parse`](Self::parse).
     pub fn encode(&self) -> String {
-        let gates = self
-            .gates
+        let instructions = self
+            .instructions
             .map_or_else(String::new, |value| value.to_string());
         let verdict = self.verdict.text();
         let Self {
@@ -166,13 +162,13 @@ impl Line {
             wanted,
             ..
         } = self;
-        format!("{goal}\t{what}\t{figure}\t{wanted}\t{verdict}\t{gates}")
+        format!("{goal}\t{what}\t{figure}\t{wanted}\t{verdict}\t{instructions}")
     }
 
     /// Reads a line of text that [`encode`](Self::encode) wrote.
     pub fn parse(text: &str) -> Option<Self> {
         let fields: Vec<&str> = text.split('\t').collect();
-        let [goal, what, figure, wanted, verdict, gates] = fields[..] else {
+        let [goal, what, figure, wanted, verdict, instructions] = fields[..] else {
             return None;
         };
         let verdict = Verdict::ALL.into_iter().find(|one| one.text() == verdict)?;
@@ -182,12 +178,12 @@ impl Line {
             figure: figure.to_owned(),
             wanted: wanted.to_owned(),
             verdict,
-            gates: gates.parse().ok(),
+            instructions: instructions.parse().ok(),
         })
     }
 }
 
-/// A time in nanoseconds, in the unit it is read in.
+/// Formats nanoseconds in a readable unit.
 pub fn nanos(time: f64) -> String {
     match time {
         ..10.0 => format!("{time:.1} ns"),
@@ -211,7 +207,7 @@ fn number(count: f64) -> String {
     grouped
 }
 
-/// The table, by goal, and its summary. A closed pipe is the reader's choice.
+/// Prints the table and a summary. Write errors, such as a closed pipe, are ignored.
 pub fn print(lines: &mut [Line]) {
     lines.sort_by_key(|line| line.goal);
     let mut out = io::stdout().lock();
@@ -248,9 +244,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_survives_the_way_between_processes() {
+    fn a_line_round_trips() {
         for line in [
-            Line::ratio(8, "order, beside maps", [10.0, 40.0], 0.5),
+            Line::ratio(8, "order, vs maps", [10.0, 40.0], 0.5),
             Line::count(10, "bytes", (81.0, "B"), 80.0),
             Line::shown(8, "lanes", String::from("12 ns")),
         ] {

@@ -1,10 +1,11 @@
-//! The goals of tidings' speed, measured and judged: `cargo run -p tidings-benches --profile dist`.
+//! Prints the benchmark table: `cargo run -p tidings-benches --profile dist`.
 //!
-//! One line per goal: what was measured, what was to be reached, and whether it was. `benches/README.md` explains each.
+//! `benches/README.md` explains the goals. Most are diagnostics, and `budget.rs` defines those that
+//! `--gate` enforces.
 
 use std::process::ExitCode;
 
-use tidings_benches::counts::{self, BODIES};
+use tidings_benches::counts::{self, WORKLOADS};
 use tidings_benches::goals::{COUNTED, TIMED};
 use tidings_benches::harness::{ROUNDS, measure};
 use tidings_benches::line::{self, Line};
@@ -14,11 +15,13 @@ const USAGE: &str = "\
 usage: tidings-benches [--no-peers] [--no-instructions] [--quick] [--gate] [GOAL...]
 
   GOAL               only these goals, by number
-  --no-peers         leave out what needs benches/peers (goals 7 in part, and 13), which takes minutes to build
-  --no-instructions  leave out the instruction counts, which take a minute and need valgrind
-  --quick            3 rounds in place of 25: times say nothing then, counts are the same
-  --gate             fail when a count, of allocations, bytes or instructions, is beyond its goal or its line in budget.txt
-  --count NAME       run one body whose instructions are counted, and nothing else";
+  --no-peers         skip benches/peers (goal 13, parts of 7 and 11), which takes minutes to build
+  --no-instructions  skip the instruction counts, which take a minute and need valgrind
+  --quick            run 3 rounds instead of 25; times become unreliable, counts stay the same
+  --gate             fail on too many allocations (goal 18), too high an attack cost (goal 19),
+                     or an instruction count more than a quarter above budget.txt
+  --baseline         only count instructions, and write the counts to benches/budget.txt
+  --count NAME       only run one workload of the instruction counts";
 
 /// Goals that have instruction counts, and goals of the peers.
 const INSTRUCTIONS: &[u8] = &[1, 2, 3, 5, 6, 7, 19];
@@ -31,6 +34,7 @@ struct Options {
     no_instructions: bool,
     quick: bool,
     gate: bool,
+    baseline: bool,
     count: Option<String>,
 }
 
@@ -43,6 +47,7 @@ impl Options {
                 "--no-instructions" => options.no_instructions = true,
                 "--quick" => options.quick = true,
                 "--gate" => options.gate = true,
+                "--baseline" => options.baseline = true,
                 "--count" => options.count = Some(words.next()?),
                 goal => options.goals.push(goal.parse().ok()?),
             }
@@ -65,12 +70,15 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     if let Some(name) = &options.count {
-        let Some(body) = BODIES.iter().find(|body| body.name == name) else {
-            eprintln!("no such body; there are {BODIES:?}");
+        let Some(body) = WORKLOADS.iter().find(|body| body.name == name) else {
+            eprintln!("unknown workload; choose one of {WORKLOADS:?}");
             return ExitCode::from(2);
         };
         body.run();
         return ExitCode::SUCCESS;
+    }
+    if options.baseline {
+        return record_baseline(&options);
     }
     let mut missing = Vec::new();
     let mut lines = table(&options, &mut missing);
@@ -78,17 +86,34 @@ fn main() -> ExitCode {
     for missing in &missing {
         println!("{missing}");
     }
-    let wrong = budget::exceeded(&lines);
+    let mut wrong = budget::exceeded(&lines);
+    let counted = lines.iter().any(|line| line.instructions.is_some());
+    if options.wants(INSTRUCTIONS) && !options.no_instructions && !counted {
+        wrong.push("no instruction counts; check valgrind or pass --no-instructions".to_owned());
+    }
     if !options.gate || wrong.is_empty() {
         return ExitCode::SUCCESS;
     }
     for wrong in wrong {
-        println!("not allowed: {wrong}");
+        println!("gate failed: {wrong}");
     }
     ExitCode::FAILURE
 }
 
-/// All lines that are wanted, and what could not be had.
+fn record_baseline(options: &Options) -> ExitCode {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/budget.txt");
+    let written = instructions(options).and_then(|mut lines| {
+        line::print(&mut lines);
+        std::fs::write(path, budget::baseline(&lines)).map_err(|error| error.to_string())
+    });
+    if let Err(error) = written {
+        eprintln!("cannot update {path}: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Measures the selected goals. Adds a note to `missing` for each part that did not run.
 fn table(options: &Options, missing: &mut Vec<String>) -> Vec<Line> {
     let timed = TIMED.iter().filter(|timed| options.wants(timed.goals));
     let mut groups: Vec<_> = timed.map(|timed| (timed.group)()).collect();
@@ -106,10 +131,8 @@ fn table(options: &Options, missing: &mut Vec<String>) -> Vec<Line> {
     }
     if options.wants(PEERS) {
         match options.no_peers {
-            true => missing.push(
-                "left out, as asked for: goal 13, and goals 7 and 11 in part (benches/peers)"
-                    .to_owned(),
-            ),
+            true => missing
+                .push("skipped: goal 13, and goals 7 and 11 in part (benches/peers)".to_owned()),
             false => match peers::lines() {
                 Ok(found) => lines.extend(found),
                 Err(error) => missing.push(format!("no peers: {error}")),
@@ -122,10 +145,7 @@ fn table(options: &Options, missing: &mut Vec<String>) -> Vec<Line> {
 
 fn instructions(options: &Options) -> Result<Vec<Line>, String> {
     if options.no_instructions {
-        return Err(
-            "left out, as asked for: instruction counts (I) of goals 1, 2, 3, 5, 6, 7 and 19"
-                .to_owned(),
-        );
+        return Err("skipped: instruction counts (I) of goals 1, 2, 3, 5, 6, 7 and 19".to_owned());
     }
     if !valgrind::is_installed() {
         return Err(valgrind::MISSING.to_owned());

@@ -1,7 +1,6 @@
-//! The standard library's maps doing the same work: what goals 8 and 9 are measured beside.
+//! Baselines for goals 8 and 9, built on the standard library's maps.
 //!
-//! Decides: the same order and the same memory, as one would write them without our machines. Leaves to others: conflicts, late facts,
-//! notices, shares, other lives than one. Believes: mono. Bounded by: nothing.
+//! They omit limits, conflicts, late facts, notices, quotas and varying lifetimes.
 #![allow(
     clippy::disallowed_types,
     reason = "hash maps are what is measured against"
@@ -12,9 +11,9 @@ use std::time::Duration;
 
 use tidings::{Instant, NodeId, PublicationHash};
 
-use crate::goals::machines::{Ordering, TIMEOUT, Taken};
+use crate::goals::machines::{Delivered, Ordering, TIMEOUT};
 
-/// What is handed out.
+/// An output item.
 #[derive(Debug)]
 enum Out {
     Fact { seq: u64, item: u64 },
@@ -22,28 +21,28 @@ enum Out {
 }
 
 #[derive(Debug, Default)]
-struct Place {
+struct Publisher {
     edge: u64,
     held: BTreeMap<u64, (Instant, u64)>,
     ready: VecDeque<Out>,
     armed: Option<Instant>,
 }
 
-impl Place {
+impl Publisher {
     fn offer(&mut self, now: Instant, seq: u64, item: u64) {
         if seq == self.edge + 1 {
             self.edge = seq;
             self.ready.push_back(Out::Fact { seq, item });
             self.release();
         } else if seq > self.edge {
-            // As ours: the earliest arrival among what is held from this number on.
+            // As in the core, record the earliest arrival among this and all higher numbers.
             let above = self.held.range(seq..).next();
             let since = above.map_or(now, |(_, &(since, _))| since);
             self.held.insert(seq, (since, item));
         }
     }
 
-    /// What waits for nothing is ready.
+    /// Releases facts that are now in order.
     fn release(&mut self) {
         while let Some(first) = self.held.first_entry() {
             let seq = *first.key();
@@ -56,7 +55,7 @@ impl Place {
         }
     }
 
-    /// Gives up what was waited for long enough.
+    /// Skips gaps that have timed out.
     fn timeout(&mut self, now: Instant) {
         while self.due().is_some_and(|due| due <= now) {
             if let Some((&seq, _)) = self.held.first_key_value() {
@@ -72,7 +71,7 @@ impl Place {
         self.ready.pop_front()
     }
 
-    fn drain(&mut self, taken: &mut Taken) {
+    fn drain(&mut self, taken: &mut Delivered) {
         while let Some(out) = self.poll() {
             match out {
                 Out::Fact { seq, item } => {
@@ -87,32 +86,42 @@ impl Place {
         }
     }
 
-    /// When the gap at the head ends.
+    /// The deadline of the first gap.
     fn due(&self) -> Option<Instant> {
         let (_, (since, _)) = self.held.first_key_value()?;
         Some(since.saturating_add(TIMEOUT))
     }
 }
 
-/// Publishers in a hash map, what waits behind a gap in an ordered one.
+/// A hash map of publishers, each with a B-tree as its reorder buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Maps {
-    places: HashMap<[u8; 32], Place>,
+    publishers: HashMap<[u8; 32], Publisher>,
     deadlines: BTreeSet<(Instant, [u8; 32])>,
 }
 
 impl Ordering for Maps {
-    fn meet(&mut self, publisher: &NodeId) {
-        self.places.entry(*publisher.as_bytes()).or_default();
+    fn register(&mut self, publisher: &NodeId) {
+        self.publishers.entry(*publisher.as_bytes()).or_default();
     }
 
     #[inline]
-    fn offer(&mut self, now: Instant, publisher: &NodeId, seq: u64, item: u64, taken: &mut Taken) {
+    fn offer(
+        &mut self,
+        now: Instant,
+        publisher: &NodeId,
+        seq: u64,
+        item: u64,
+        taken: &mut Delivered,
+    ) {
         while self.deadlines.first().is_some_and(|(at, _)| *at <= now) {
             self.pass(now, taken);
         }
         let key = publisher.as_bytes();
-        let place = self.places.get_mut(key).expect("a publisher it has met");
+        let place = self
+            .publishers
+            .get_mut(key)
+            .expect("a publisher it has met");
         place.offer(now, seq, item);
         place.drain(taken);
         if let Some(at) = place.due()
@@ -127,12 +136,15 @@ impl Ordering for Maps {
 }
 
 impl Maps {
-    /// The earliest deadline: gives the gap up if it was waited for long enough.
-    fn pass(&mut self, now: Instant, taken: &mut Taken) {
+    /// Fires the earliest timer.
+    fn pass(&mut self, now: Instant, taken: &mut Delivered) {
         let Some((_, key)) = self.deadlines.pop_first() else {
             return;
         };
-        let place = self.places.get_mut(&key).expect("a publisher it has met");
+        let place = self
+            .publishers
+            .get_mut(&key)
+            .expect("a publisher it has met");
         place.armed = None;
         place.timeout(now);
         place.drain(taken);
@@ -143,7 +155,7 @@ impl Maps {
     }
 }
 
-/// Which publications were here before: a set, and a queue of what ends next. All live equally long.
+/// A dedup set with an expiry queue and a fixed lifetime.
 #[derive(Debug)]
 pub(crate) struct Seen {
     life: Duration,
@@ -152,7 +164,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Remembers each publication for so long.
+    /// Creates a set whose entries expire after `life`.
     pub(crate) fn new(life: Duration) -> Self {
         Self {
             life,
@@ -161,13 +173,13 @@ impl Seen {
         }
     }
 
-    /// Whether it was here before.
+    /// Whether `id` is a duplicate.
     #[inline]
     pub(crate) fn check(&self, id: &PublicationHash) -> bool {
         self.known.contains(id.as_bytes())
     }
 
-    /// Remembers one and forgets those whose life is over.
+    /// Inserts `id` and removes expired entries.
     #[inline]
     pub(crate) fn commit(&mut self, now: Instant, id: &PublicationHash) {
         while let Some((end, oldest)) = self.ends.front()
@@ -182,7 +194,7 @@ impl Seen {
         }
     }
 
-    /// How many it remembers.
+    /// The number of entries.
     pub(crate) fn len(&self) -> usize {
         self.known.len()
     }

@@ -1,7 +1,4 @@
-//! Builds the peers that need dependencies of their own, runs them, and takes their lines.
-//!
-//! Decides: where they are built. Leaves to others: what they measure (`benches/peers`). Believes: no clock. Bounded by: one build and one
-//! run.
+//! Builds and runs `benches/peers`, which has its own dependencies.
 
 use std::env;
 use std::io;
@@ -13,10 +10,10 @@ use crate::line::Line;
 /// Where this crate's sources are.
 const HERE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// Lines of the peers; their progress is shown as it comes.
+/// Runs the comparisons and returns their lines.
 ///
 /// # Errors
-/// When they cannot be built or run.
+/// The build or the run failed.
 pub fn lines() -> io::Result<Vec<Line>> {
     let target = target()?;
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -24,7 +21,7 @@ pub fn lines() -> io::Result<Vec<Line>> {
     let built = Command::new(cargo)
         .args(["build", "--locked", "--profile", "dist", "--target-dir"])
         .arg(&target)
-        // From here, so that the repository's settings hold for it as well.
+        // Build inside the repository, so that its cargo configuration applies.
         .current_dir(Path::new(HERE).join("peers"))
         .status()?;
     if !built.success() {
@@ -40,7 +37,7 @@ pub fn lines() -> io::Result<Vec<Line>> {
     Ok(said.lines().filter_map(Line::parse).collect())
 }
 
-/// Beside what this program itself was built in.
+/// A target directory next to this program's own.
 fn target() -> io::Result<PathBuf> {
     let program = env::current_exe()?;
     let target = program.parent().and_then(Path::parent);

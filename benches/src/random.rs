@@ -1,13 +1,11 @@
-//! Numbers that look random and are the same in every run.
-//!
-//! Decides: nothing. Leaves to others: what they are for. Believes: no clock. Bounded by: 64 bits of state.
+//! Repeatable pseudo-random numbers.
 
 /// SplitMix64.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// The sequence of a seed.
+    /// Creates a generator.
     pub(crate) const fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -22,7 +20,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// As many bytes.
+    /// The next `N` bytes.
     pub(crate) fn bytes<const N: usize>(&mut self) -> [u8; N] {
         let mut bytes = [0; N];
         for chunk in bytes.chunks_mut(8) {
@@ -31,7 +29,7 @@ impl Random {
         bytes
     }
 
-    /// In another order.
+    /// Shuffles `items`.
     pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, (self.next_u64() % (last as u64 + 1)) as usize);

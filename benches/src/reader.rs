@@ -1,7 +1,4 @@
-//! A node on one link in memory, handed what a station sends.
-//!
-//! Decides: how a link comes up, and that everything is taken after each read. Leaves to others: what is sent. Believes: clocks moved by
-//! hand. Bounded by: one link, one subscription.
+//! A client with one in-memory link and one subscription, drained after every read.
 
 use bytes::BytesMut;
 use tidings::pump::{LinkIo, Machine};
@@ -12,13 +9,13 @@ use tidings::{
     Turn, Verification,
 };
 
-use crate::world::{Facts, Key, Keys, after, after_millis, realm};
+use crate::fixtures::{Facts, Key, Keys, after, after_millis, realm};
 
 /// Publications in one read of a link.
 pub const PER_READ: usize = 32;
-/// The wire subscription of the first subscription on a link.
+/// The wire id of a link's first subscription.
 const WIRE_ID: u64 = 1;
-/// What is subscribed to.
+/// The subscription's filter.
 pub const FILTER: &str = "bench/acme/**";
 
 /// Event frames for the first subscription of a link, from an offset on.
@@ -33,16 +30,17 @@ pub fn events<T: AsRef<[u8]>>(offset: &mut u64, objects: &[T]) -> Vec<u8> {
     read
 }
 
-/// How a reader is made.
+/// A reader's configuration.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Whose signatures it takes.
+    /// The signature profile.
     pub keys: Keys,
-    /// Where they are checked. Asked ones are answered at once, with yes; who publishes is never answered.
+    /// Where signatures are checked. Delegated checks pass immediately, and publisher lookups get
+    /// no answer.
     pub verification: Verification,
-    /// Its bounds.
+    /// The client's limits.
     pub limits: ClientLimits,
-    /// Whom it hears.
+    /// The admitted publishers.
     pub sources: Sources,
 }
 
@@ -57,9 +55,9 @@ impl Default for Setup {
     }
 }
 
-/// What a reader was handed.
+/// Counts of delivered items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct Delivered {
     /// Facts.
     pub facts: usize,
     /// Notices.
@@ -69,17 +67,17 @@ pub struct Taken {
 /// A client with one subscription on one link that is up.
 #[derive(Debug)]
 pub struct Reader {
-    /// The machine.
+    /// The client under test.
     pub client: Client,
     io: LinkIo,
     subscription: SubscriptionId,
     offset: u64,
-    /// What it has taken since it began or settled.
-    pub taken: Taken,
+    /// Items delivered since the start or the warm-up.
+    pub taken: Delivered,
 }
 
 impl Reader {
-    /// Its link is up and its subscription accepted.
+    /// Connects a client and completes its subscription.
     pub fn new(setup: Setup) -> Self {
         let now = after(0);
         let (mut station, ends) = station(setup.keys.key(1));
@@ -109,21 +107,21 @@ impl Reader {
             io: ends.0,
             subscription,
             offset: 0,
-            taken: Taken::default(),
+            taken: Delivered::default(),
         };
         reader.drain(now);
-        reader.taken = Taken::default();
+        reader.taken = Delivered::default();
         reader
     }
 
-    /// Event frames as one read each brings them.
+    /// Encodes objects as event frames, grouped into reads.
     pub fn reads<T: AsRef<[u8]>>(&mut self, objects: &[T]) -> Vec<BytesMut> {
         let reads = objects.chunks(PER_READ);
         let reads = reads.map(|objects| events(&mut self.offset, objects));
         reads.map(|read| BytesMut::from(&read[..])).collect()
     }
 
-    /// One read, and everything there is to do and to take after it.
+    /// Feeds one read and drains all output.
     pub fn read(&mut self, now: Now, read: &mut BytesMut) {
         let intake = self.client.handle_input(now, self.io.link(), read);
         assert!(matches!(intake, Ok(Intake::Open)), "a link that stays up");
@@ -148,7 +146,7 @@ impl Reader {
         }
     }
 
-    /// Nothing comes until so many seconds after the start; what is due is done when it is.
+    /// Fires timers up to `until` seconds after the start.
     pub fn idle(&mut self, until: u64) {
         let end = after(until);
         while let Some(at) = self.client.poll_timeout().filter(|at| *at <= end.mono) {
@@ -158,12 +156,12 @@ impl Reader {
         }
     }
 
-    /// Fills its tables to where they stay: as many end as come, one read a second. Answers the next second.
+    /// Warms the tables up to their steady state at one read per second. Returns the next second.
     pub fn settle(&mut self, facts: &mut Facts) -> u64 {
         self.settle_every(1, facts)
     }
 
-    /// The same with so many seconds between two reads.
+    /// Like `settle`, with `pace` seconds between reads.
     pub fn settle_every(&mut self, pace: u64, facts: &mut Facts) -> u64 {
         const SECONDS: u64 = 340;
         let reads = SECONDS / pace;
@@ -174,12 +172,12 @@ impl Reader {
                 self.read(now, &mut read);
             }
         }
-        let all = Taken {
+        let all = Delivered {
             facts: reads as usize * PER_READ,
             notices: 0,
         };
         assert_eq!(self.taken, all);
-        self.taken = Taken::default();
+        self.taken = Delivered::default();
         reads * pace
     }
 }
@@ -203,7 +201,7 @@ fn station(key: Key) -> (Station, LinkIo) {
     (station, LinkIo::new(link))
 }
 
-/// Moves what one end has to write to the other end.
+/// Copies one end's output to the other end's input.
 pub fn carry(now: Now, from: (&mut LinkIo, &mut dyn Machine), to: (&mut LinkIo, &mut dyn Machine)) {
     while from.0.fill(from.1) {
         let mut slices: [&[u8]; 8] = [&[]; 8];

@@ -1,21 +1,18 @@
-//! Runs this program under valgrind and reads its instruction counts.
+//! Runs this program under valgrind, two workloads at a time, and reads the instruction counts.
 //!
-//! Decides: how a count is taken. Leaves to others: what is counted (`counts`). Believes: no clock. Bounded by: the bodies there are, two at
-//! a time.
-//!
-//! Counts repeat exactly. Valgrind's processor has no SHA extensions and no AVX-512: they are those of the portable code.
+//! Counts are repeatable. Valgrind emulates neither SHA extensions nor AVX-512.
 
 use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use crate::counts::{BODIES, Body};
+use crate::counts::{WORKLOADS, Workload};
 
-/// What is said when there is no valgrind.
-pub const MISSING: &str = "no instruction counts (I) of goals 1, 2, 3, 5, 6, 7 and 19: valgrind is not installed; benches/instructions does that";
+/// The message for a missing valgrind.
+pub const MISSING: &str = "no instruction counts: install valgrind, or run benches/instructions";
 
-/// Whether it is there.
+/// Whether valgrind can be run.
 pub fn is_installed() -> bool {
     let asked = Command::new("valgrind")
         .arg("--version")
@@ -25,14 +22,14 @@ pub fn is_installed() -> bool {
     asked.is_ok_and(|status| status.success())
 }
 
-/// The count of every body for one event, in the order of [`BODIES`].
+/// Returns instructions per event, in the order of [`WORKLOADS`].
 ///
 /// # Errors
-/// When valgrind cannot be run, or does not say what it counted.
-pub fn counts() -> io::Result<[f64; BODIES.len()]> {
+/// Valgrind failed or printed no count.
+pub fn counts() -> io::Result<[f64; WORKLOADS.len()]> {
     let program = std::env::current_exe()?;
-    let mut counts = [0.0; BODIES.len()];
-    for (bodies, counts) in BODIES.chunks(2).zip(counts.chunks_mut(2)) {
+    let mut counts = [0.0; WORKLOADS.len()];
+    for (bodies, counts) in WORKLOADS.chunks(2).zip(counts.chunks_mut(2)) {
         let found: Vec<io::Result<f64>> = thread::scope(|scope| {
             let running = bodies.iter().map(|body| {
                 let program = &program;
@@ -51,7 +48,7 @@ pub fn counts() -> io::Result<[f64; BODIES.len()]> {
     Ok(counts)
 }
 
-fn count(program: &Path, body: &Body) -> io::Result<f64> {
+fn count(program: &Path, body: &Workload) -> io::Result<f64> {
     let run = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
         .args(["--collect-atstart=no", "--toggle-collect=*counts::counted*"])

@@ -1,4 +1,4 @@
-//! Goal 7, its second half: the AEAD we ship with, beside ring's.
+//! Goal 7: the core's AEAD, compared with ring's.
 
 use std::hint::black_box;
 
@@ -11,7 +11,7 @@ const COUNT: usize = 4096;
 const LEN: usize = 256;
 const KEY: [u8; 32] = [7; 32];
 const NONCE: [u8; 12] = [9; 12];
-/// As long as what a sealed publication authenticates beside its payload.
+/// Associated data of a typical length.
 const AAD: [u8; 128] = [3; 128];
 
 pub struct Aead {
@@ -75,7 +75,7 @@ impl Group for Aead {
         let &[ours, theirs] = least else {
             unreachable!("one figure for each sample");
         };
-        let what = "bare ChaCha20-Poly1305 of 256 bytes, beside ring's";
+        let what = "bare ChaCha20-Poly1305 of 256 bytes, vs ring's";
         vec![Line::ratio(7, what, [ours, theirs], 2.0)]
     }
 }

@@ -1,4 +1,4 @@
-//! Beside goal 11: what async-broadcast takes for one body to 64 receivers, next to tokio's channel.
+//! Baselines for goal 11: async-broadcast and tokio's channel with 64 receivers.
 
 use std::hint::black_box;
 
@@ -8,7 +8,7 @@ use tidings_benches::harness::{Group, each};
 use tidings_benches::line::Line;
 
 pub struct Broadcast {
-    /// What comes together: one at a time, and under load.
+    /// A batch of one and a full batch.
     bodies: [Vec<Bytes>; 2],
 }
 
@@ -20,7 +20,7 @@ impl Broadcast {
     }
 }
 
-/// One body to 64 receivers, where so many come together.
+/// Returns nanoseconds per body for one batch size.
 fn async_broadcast(bodies: &[Bytes]) -> f64 {
     let (sender, first) = async_broadcast::broadcast(bodies.len());
     let mut receivers: Vec<_> = (1..MOST).map(|_| first.clone()).collect();

@@ -1,7 +1,7 @@
-//! Goal 13: a node of ours and one of iroh-gossip's protocol, both without I/O and without signatures, each handed the same payloads.
+//! Goal 13: a client compared with iroh-gossip's state machine, without I/O or real signatures.
 //!
-//! Ours runs on the simulation's keys, whose signatures cost one SHA-256. Theirs decodes postcard, and encodes what it sends in answer;
-//! its timers fire. Both live by a clock moved by hand, a second for every 32 events, and are past the time after which memory ends.
+//! The client's fake signatures cost one SHA-256. The gossip node decodes and encodes postcard and
+//! fires its timers. Both advance one second per 32 events and are measured at their steady state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,25 +13,25 @@ use iroh_gossip::proto::{
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tidings::code::ObjectFault;
+use tidings_benches::fixtures::{Facts, Keys, after, payload, resigned};
 use tidings_benches::harness::{Group, each};
 use tidings_benches::line::Line;
-use tidings_benches::reader::{PER_READ, Reader, Setup, Taken};
-use tidings_benches::world::{Facts, Keys, after, payload, resigned};
+use tidings_benches::reader::{Delivered, PER_READ, Reader, Setup};
 use tokio::time::Instant;
 
 const COUNT: usize = 2048;
-/// Seconds after which nothing more is kept than before: the longest memory of theirs is 90 s.
+/// Seconds until the steady state. iroh-gossip retains messages for up to 90 s.
 const SETTLED: usize = 120;
 
 type Id = [u8; 32];
 
-/// One of their nodes.
+/// An iroh-gossip node.
 struct Node {
     state: State<Id, StdRng>,
     now: Instant,
     timers: BTreeMap<(Instant, u64), Timer<Id>>,
     armed: u64,
-    /// Encoded, with whom it is for.
+    /// Encoded messages and their recipients.
     sent: VecDeque<(Id, Vec<u8>)>,
     received: usize,
     bytes: usize,
@@ -76,7 +76,7 @@ impl Node {
         self.handle(InEvent::RecvMessage(from, message));
     }
 
-    /// A second goes by.
+    /// Advances the clock by one second.
     fn tick(&mut self) {
         let end = self.now + Duration::from_secs(1);
         while let Some(entry) = self.timers.first_entry() {
@@ -91,15 +91,15 @@ impl Node {
     }
 }
 
-/// One node of theirs that publishes, and one that hears it.
-struct Theirs {
+/// An iroh-gossip publisher and receiver.
+struct GossipPair {
     from: Node,
     to: Node,
     topic: TopicId,
     made: u64,
 }
 
-impl Theirs {
+impl GossipPair {
     fn new() -> Self {
         let now = Instant::now();
         let topic = TopicId::from([7; 32]);
@@ -157,7 +157,7 @@ impl Theirs {
         }
     }
 
-    /// Copies; no time goes by, so that they stay known.
+    /// Feeds duplicates without advancing time, so that they stay cached.
     fn hear_again(&mut self, messages: &[Vec<u8>]) {
         for read in messages.chunks(PER_READ) {
             for message in read {
@@ -171,7 +171,7 @@ impl Theirs {
 pub struct Gossip {
     facts: Facts,
     ours: Reader,
-    theirs: Theirs,
+    theirs: GossipPair,
     second: u64,
     rounds: usize,
 }
@@ -187,7 +187,7 @@ impl Gossip {
         Self {
             facts,
             ours,
-            theirs: Theirs::new(),
+            theirs: GossipPair::new(),
             second,
             rounds: 0,
         }
@@ -231,7 +231,7 @@ impl Group for Gossip {
 
     fn lines(&mut self, least: &[f64]) -> Vec<Line> {
         let facts = self.rounds * COUNT;
-        assert_eq!(self.ours.taken, Taken { facts, notices: 0 });
+        assert_eq!(self.ours.taken, Delivered { facts, notices: 0 });
         let duplicates = self.ours.client.status().faults.of(ObjectFault::Duplicate);
         assert_eq!(duplicates, 2 * facts as u64);
         let all = facts + SETTLED * PER_READ;
@@ -245,19 +245,14 @@ impl Group for Gossip {
         let beside = |what, ours, theirs, wanted| Line::ratio(13, what, [ours, theirs], wanted);
         vec![
             beside(
-                "new event, signatures off, beside iroh-gossip",
+                "new event, signatures off, vs iroh-gossip",
                 new,
                 theirs,
                 0.6,
             ),
+            beside("duplicate by hash, vs iroh-gossip's", by_hash, copy, 0.95),
             beside(
-                "duplicate by hash, beside iroh-gossip's",
-                by_hash,
-                copy,
-                0.95,
-            ),
-            beside(
-                "duplicate by signature, beside iroh-gossip's",
+                "duplicate by signature, vs iroh-gossip's",
                 by_signature,
                 copy,
                 0.1,

@@ -1,4 +1,5 @@
-//! Lines of the speed table that need a peer with dependencies of its own; `tidings-benches` builds this, runs it and takes its lines.
+//! Comparisons with other libraries. `tidings-benches` builds and runs this program and reads its
+//! lines.
 
 mod aead;
 mod broadcast;

@@ -6,14 +6,14 @@ use tidings::code::ObjectFault;
 use tidings::crypto::Signer;
 use tidings::wire::{Body, Draft};
 
+use crate::fixtures::{Facts, Keys, TOPIC, after, key, payload, realm, resigned};
 use crate::line::Line;
 use crate::reader::{PER_READ, Reader, Setup};
-use crate::world::{Facts, Keys, TOPIC, after, key, payload, realm, resigned};
 
 /// Events counted for each line.
 const COUNT: usize = 1024;
 
-/// What reading these takes, counted over all of them.
+/// Returns the allocations and the number of events read.
 fn count(reader: &mut Reader, second: u64, objects: &[Vec<u8>]) -> [u64; 2] {
     let mut reads = reader.reads(objects);
     let AllocationInfo { count_total, .. } = measure(|| {

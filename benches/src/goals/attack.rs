@@ -1,4 +1,4 @@
-//! Goal 19: what an attacker costs, beside one verification.
+//! Goal 19: the cost of hostile publications, relative to one verification.
 
 use std::hint::black_box;
 
@@ -7,28 +7,27 @@ use tidings::crypto::{Profile, PublicKey};
 use tidings::wire::object::PUBLICATION_LABEL;
 use tidings::{FaultCounts, Sources};
 
+use crate::fixtures::{Facts, Keys, after, key, signed_as, view};
 use crate::harness::{Group, each};
 use crate::line::Line;
-use crate::reader::{Reader, Setup, Taken};
-use crate::world::{Facts, Keys, after, key, signed_as, view};
+use crate::reader::{Delivered, Reader, Setup};
 
 /// Forged facts of one sample.
 const FORGED: usize = 128;
 /// Facts of unknown publishers in one sample, each with a key of its own.
 const UNKNOWN: usize = 1024;
 
-/// See the module's text.
 #[derive(Debug)]
 pub(crate) struct Attack {
-    /// Hears everybody.
-    open: Reader,
-    /// Hears the 16 publishers of `facts` alone.
-    closed: Reader,
-    /// Hears members, and has no lookup left for whom it does not know.
-    spent: Reader,
+    /// Admits every publisher.
+    pub(crate) open: Reader,
+    /// Admits only the 16 publishers of `facts`.
+    pub(crate) closed: Reader,
+    /// Admits members, and has exhausted its lookup budget.
+    pub(crate) spent: Reader,
     facts: Facts,
-    /// Facts whose publishers nobody named, their signatures whole.
-    strangers: Vec<Vec<u8>>,
+    /// Validly signed publications from unlisted publishers.
+    pub(crate) strangers: Vec<Vec<u8>>,
     /// The same on a topic nobody subscribed to.
     unmatched: Vec<Vec<u8>>,
     rounds: usize,
@@ -36,9 +35,14 @@ pub(crate) struct Attack {
 
 impl Attack {
     pub(crate) fn new() -> Self {
+        Self::with_strangers(UNKNOWN)
+    }
+
+    /// Prepares `count` publications of unknown publishers.
+    pub(crate) fn with_strangers(count: usize) -> Self {
         let publishers = || (100..116).map(key);
         let sources = Sources::Nodes(publishers().map(|key| key.node_id()).collect());
-        let strangers = || Facts::from((5000..5000 + UNKNOWN as u64).map(key).collect());
+        let strangers = || Facts::from((5000..5000 + count as u64).map(key).collect());
         let mut attack = Self {
             open: Reader::new(Setup::default()),
             closed: Reader::new(Setup {
@@ -50,10 +54,10 @@ impl Attack {
                 ..Setup::default()
             }),
             facts: Facts::new(Keys::Real),
-            strangers: strangers().many(after(0), UNKNOWN),
+            strangers: strangers().many(after(0), count),
             unmatched: strangers()
                 .on("other/acme/app/readings/taken_v1")
-                .many(after(0), UNKNOWN),
+                .many(after(0), count),
             rounds: 0,
         };
         // Every publisher is known before the attack.
@@ -76,8 +80,8 @@ impl Attack {
     }
 
     /// New facts of known publishers, each under the signature of its publisher's next fact.
-    fn forged(&mut self) -> Vec<Vec<u8>> {
-        let facts = self.facts.many(after(0), FORGED + 16);
+    pub(crate) fn forged(&mut self, count: usize) -> Vec<Vec<u8>> {
+        let facts = self.facts.many(after(0), count + 16);
         let forged = facts.iter().zip(&facts[16..]);
         forged
             .map(|(fact, next)| signed_as(fact, view(next).signature))
@@ -92,7 +96,7 @@ impl Group for Attack {
 
     fn round(&mut self) -> Vec<f64> {
         self.rounds += 1;
-        let forged = self.forged();
+        let forged = self.forged(FORGED);
         let views: Vec<_> = forged.iter().map(|object| view(object)).collect();
         let keys = views
             .iter()
@@ -117,7 +121,7 @@ impl Group for Attack {
         let &[verify, forged, refused, spent, unmatched] = least else {
             unreachable!("one figure for each sample");
         };
-        let one_each = Taken {
+        let one_each = Delivered {
             facts: 16,
             notices: 0,
         };
@@ -140,25 +144,25 @@ impl Group for Attack {
         vec![
             Line::ratio(
                 19,
-                "forged fact, beside its verification",
+                "forged fact, vs its verification",
                 [forged, verify],
                 1.05,
             ),
             Line::ratio(
                 19,
-                "fact of an unknown publisher no source admits, beside a verification",
+                "unlisted publisher, vs a verification",
                 [refused, verify],
                 0.1,
             ),
             Line::ratio(
                 19,
-                "fact of an unknown publisher, no lookup left, beside a verification",
+                "unknown publisher, lookups exhausted, vs a verification",
                 [spent, verify],
                 0.1,
             ),
             Line::ratio(
                 19,
-                "fact of an unknown publisher on a topic nobody asked for",
+                "unknown publisher, unmatched topic",
                 [unmatched, verify],
                 0.1,
             ),

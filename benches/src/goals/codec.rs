@@ -1,4 +1,4 @@
-//! Goal 5: reading and writing a publication under the strict rule, beside minicbor, which checks less.
+//! Goal 5: decoding and encoding a publication, compared with minicbor, which validates less.
 
 use std::hint::black_box;
 
@@ -10,13 +10,13 @@ use tidings::wire::cbor::SliceSink;
 use tidings::wire::{Body, Draft};
 use tidings::{NodeId, PublicationHash, RealmId};
 
+use crate::fixtures::{TOPIC, after, key, payload, realm, view};
 use crate::harness::{Group, each};
 use crate::line::Line;
-use crate::world::{TOPIC, after, key, payload, realm, view};
 
 const COUNT: usize = 4096;
 
-/// The object as minicbor's derive reads it: numbers for keys, which is less work than our names.
+/// The object for minicbor's derive. Its integer keys are cheaper than the wire's text keys.
 #[derive(Decode, Encode)]
 #[cbor(map)]
 struct Outer<'a> {
@@ -91,7 +91,7 @@ impl Codec {
         }
     }
 
-    /// The same fields under numbers.
+    /// Encodes the same fields with integer keys.
     fn derived(&self, key: &[u8; 32], signature: &[u8; 64]) -> Vec<u8> {
         let draft = self.draft();
         let tbs = minicbor::to_vec(Inner {
@@ -199,17 +199,12 @@ impl Group for Codec {
         vec![
             Line::ratio(
                 5,
-                "strict decode, beside minicbor's derive",
+                "strict decode, vs minicbor's derive",
                 [decode, derive],
                 1.6,
             ),
-            Line::ratio(5, "strict decode, beside the hash", [decode, hash], 0.12),
-            Line::ratio(
-                5,
-                "encode, beside minicbor's encoder",
-                [encode, minicbor],
-                1.3,
-            ),
+            Line::ratio(5, "strict decode, vs the hash", [decode, hash], 0.12),
+            Line::ratio(5, "encode, vs minicbor's encoder", [encode, minicbor], 1.3),
         ]
     }
 }

@@ -1,7 +1,7 @@
-//! What a second core gives: facts a second through a tokio node, signatures checked in its loop or by a thread beside it.
+//! Throughput of a tokio node, with and without a verification thread.
 #![allow(
     clippy::disallowed_types,
-    reason = "a rate over several threads is taken by the wall"
+    reason = "throughput across threads needs elapsed time"
 )]
 
 use std::io::{self, Read, Write};
@@ -14,25 +14,25 @@ use tidings::pump::{LinkIo, Machine};
 use tidings::{Binding, Instant, Intake, Item, LinkEvent, Now, Sources, Subscribe, WallMs};
 use tidings_tokio::Node;
 
+use crate::fixtures::{Facts, Key, Keys, key, realm};
 use crate::line::Line;
 use crate::reader::{FILTER, events, plain_station};
-use crate::world::{Facts, Key, Keys, key, realm};
 
 /// Facts of one run.
 const COUNT: usize = 10_000;
 /// Runs of each kind, in turn; the fastest counts.
 const RUNS: usize = 3;
-/// An epoch this much later than now is followed from its first number.
+/// An epoch this far in the future makes the subscriber expect number 1 first.
 pub(super) const AHEAD_US: u64 = 600_000_000;
 
-/// The host's wall, and a monotonic clock that begins: what the end of a driver's link is told.
+/// The host's wall clock, with the monotonic clock at its origin.
 pub(super) fn now() -> Now {
     let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let wall = wall.expect("after 1970").as_millis() as u64;
     Now::new(Instant::ORIGIN, WallMs::new(wall))
 }
 
-/// Facts a second, in thousands.
+/// Returns thousands of facts per second.
 fn rate(threads: usize) -> f64 {
     let now = now();
     let mut facts = Facts::new(Keys::Real).since(now.wall.as_millis() * 1000 + AHEAD_US);
@@ -49,7 +49,7 @@ fn rate(threads: usize) -> f64 {
     rate
 }
 
-/// A station's end of one link: the handshake and the subscription, then every frame as fast as it is taken.
+/// Accepts one subscriber and sends it `frames` at full speed.
 fn serve(listener: &TcpListener, key: Key, now: Now, frames: &[u8]) -> io::Result<()> {
     let mut stream = accept(listener, key, now)?;
     stream.write_all(frames)?;
@@ -58,7 +58,7 @@ fn serve(listener: &TcpListener, key: Key, now: Now, frames: &[u8]) -> io::Resul
     Ok(())
 }
 
-/// A station's end of the next connection: until a node has subscribed, and was told so.
+/// Acts as a station until a node's subscription is accepted.
 pub(super) fn accept(listener: &TcpListener, key: Key, now: Now) -> io::Result<TcpStream> {
     let (mut stream, _) = listener.accept()?;
     let mut station = plain_station(key);
@@ -80,7 +80,7 @@ pub(super) fn accept(listener: &TcpListener, key: Key, now: Now) -> io::Result<T
     Ok(stream)
 }
 
-/// All a machine has to say on a link.
+/// Writes a link's pending output.
 pub(super) fn write(
     io: &mut LinkIo,
     machine: &mut impl Machine,
@@ -97,7 +97,7 @@ pub(super) fn write(
     Ok(())
 }
 
-/// The node's end, its loop on this thread.
+/// Runs the node's loop on this thread.
 fn receive(station: &str, threads: usize) -> f64 {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -111,7 +111,7 @@ fn receive(station: &str, threads: usize) -> f64 {
             .expect("it starts");
         let request = Subscribe::new(realm(), FILTER, Sources::Open).queue_capacity(2 * COUNT);
         let mut facts = node.subscribe(request).expect("room");
-        // Not from the first fact: by the time a reader sees it, the loop may have verified many more.
+        // Start before the first fact, because the loop verifies ahead of the reader.
         let began = Wall::now();
         for n in 0..COUNT {
             let item = facts.next().await.expect("it goes on");
@@ -123,7 +123,7 @@ fn receive(station: &str, threads: usize) -> f64 {
     })
 }
 
-/// Both kinds, in turn.
+/// Measures both configurations alternately.
 pub(crate) fn lines() -> Vec<Line> {
     let mut best = [0.0; 2];
     for _ in 0..RUNS {
@@ -134,7 +134,7 @@ pub(crate) fn lines() -> Vec<Line> {
     let [one, two] = best;
     vec![Line::shown(
         2,
-        "tokio node over TCP, verified in its loop and by one thread beside it",
+        "tokio node over TCP, without and with a verification thread",
         format!("{one:.1} and {two:.1} k/s = {:.2} x", two / one),
     )]
 }

@@ -1,4 +1,4 @@
-//! Goal 9: remembering publications, beside a hash set and a queue.
+//! Goal 9: deduplication, compared with a hash set and a queue.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::random::Random;
 
 /// How long each publication is remembered.
 pub(crate) const LIFE: Duration = Duration::from_secs(600);
-/// The wall when the clocks started.
+/// The initial wall time.
 const START: WallMs = WallMs::new(1_790_000_000_000);
-/// Whose publications they are, in turn.
+/// The number of publishers, used round-robin.
 const PUBLISHERS: u64 = 1024;
 /// Publications of one sample.
 const COUNT: usize = 65_536;
-/// Those looked up again: the last ones.
+/// The number of recent publications that are looked up again.
 const HOT: usize = 256;
 
-/// A publication as a memory sees it, and when: clocks are read by a driver.
+/// A publication's identity and arrival time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Known {
     at: Now,
@@ -30,25 +30,25 @@ pub(crate) struct Known {
     signature: SignatureKey,
 }
 
-/// Publications without end, and a memory that has seen them so far.
+/// A dedup table and a generator of publications for it.
 #[derive(Debug)]
 pub(crate) struct Memory {
-    /// The machine.
+    /// The table under test.
     pub(crate) dedup: HeapDedup,
     random: Random,
     made: u64,
-    /// Between two publications.
+    /// The interval between publications.
     pace: Duration,
     mono: Instant,
 }
 
 impl Memory {
-    /// Remembers about `live` publications at a time, each for [`LIFE`], once it has seen as many.
+    /// Paces publications so that about `live` are within their [`LIFE`] at any time.
     pub(crate) fn new(live: usize) -> Self {
         Self::with_capacity(live, live + live / 4)
     }
 
-    /// The same with this bound.
+    /// Like `new`, with an explicit capacity.
     pub(crate) fn with_capacity(live: usize, capacity: usize) -> Self {
         let rng = &mut Seed::new([9; 32]).fork("dedup");
         Self {
@@ -60,7 +60,7 @@ impl Memory {
         }
     }
 
-    /// The next ones.
+    /// Generates the next publications.
     pub(crate) fn next(&mut self, count: usize) -> Vec<Known> {
         let mut next = || {
             let publisher = (self.made % PUBLISHERS).to_le_bytes();
@@ -83,7 +83,7 @@ impl Memory {
         Now::new(self.mono, START.saturating_add(millis))
     }
 
-    /// Remembers each at its time, for `life`.
+    /// Inserts each publication at its arrival time.
     #[inline]
     pub(crate) fn commit(&mut self, known: &[Known], life: Duration) {
         let life = life.as_millis() as u64;
@@ -99,7 +99,7 @@ impl Memory {
         }
     }
 
-    /// Lets so much time go by.
+    /// Advances the clock.
     pub(crate) fn sleep(&mut self, time: Duration) {
         self.mono = self.mono.saturating_add(time);
     }
@@ -119,7 +119,7 @@ struct Case {
 }
 
 impl Case {
-    /// Seen as many as it remembers, and a tenth more.
+    /// Fills both tables to their steady state, plus a tenth.
     fn new(live: usize) -> Self {
         let mut case = Self {
             live,
@@ -133,7 +133,7 @@ impl Case {
         case
     }
 
-    /// New ones by both ways: one comes, one ends.
+    /// Times one insertion and one expiry in both tables.
     fn insert(&mut self) -> [f64; 2] {
         let known = self.ours.next(COUNT);
         let ours = each(COUNT, || self.ours.commit(&known, LIFE));
@@ -146,7 +146,7 @@ impl Case {
         [ours, maps]
     }
 
-    /// Copies of the last ones by both ways, in any order.
+    /// Times lookups of recent publications in both tables, in random order.
     fn hit(&mut self) -> [f64; 2] {
         let random = &mut self.ours.random;
         let asked: Vec<PublicationHash> = (0..COUNT)
@@ -175,13 +175,13 @@ impl Case {
     }
 }
 
-/// See the module's text.
-pub(crate) struct Memories {
+/// Dedup tables of several sizes.
+pub(crate) struct DedupTables {
     cases: [Case; 2],
 }
 
-impl Memories {
-    /// At their steady state.
+impl DedupTables {
+    /// Fills the tables to their steady state.
     pub(crate) fn new() -> Self {
         Self {
             cases: [100_000, 1_000_000].map(Case::new),
@@ -189,13 +189,13 @@ impl Memories {
     }
 }
 
-impl Default for Memories {
+impl Default for DedupTables {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Group for Memories {
+impl Group for DedupTables {
     fn series(&self) -> &'static [&'static str] {
         &[
             "commit 1e5",
@@ -224,19 +224,19 @@ impl Group for Memories {
             let &[commit, maps_commit, hit, maps_hit] = figures else {
                 unreachable!("four series each");
             };
-            let inserted = format!("dedup, insert and expire, beside hash set and queue, {size}");
+            let inserted = format!("dedup, insert and expire, vs hash set and queue, {size}");
             lines.push(Line::ratio(9, &inserted, [commit, maps_commit], wanted));
-            let found = format!("dedup, a copy of the last 256, beside a hash set, {size}");
+            let found = format!("dedup, a copy of the last 256, vs a hash set, {size}");
             lines.push(Line::ratio(9, &found, [hit, maps_hit], 0.7));
         }
         lines
     }
 }
 
-/// Entries one call may let go: what a commit does of itself, and twice the lists that are overdue.
+/// The most entries one commit may expire: its own share plus twice the overdue lists.
 const MOST_PER_COMMIT: f64 = 1028.0;
 
-/// What one call lets go when all that is remembered ended long ago.
+/// Measures the work per call when every entry expired long ago.
 pub(crate) fn bounded() -> Vec<Line> {
     let mut memory = Memory::new(100_000);
     let known = memory.next(100_000);
@@ -245,7 +245,6 @@ pub(crate) fn bounded() -> Vec<Line> {
     let before = memory.dedup.len();
     let mut slowest = 0.0;
     let mut most = 0;
-    // As many calls as it takes.
     while memory.dedup.len() > 1000 {
         let known = memory.next(1);
         let before = memory.dedup.len();
@@ -255,7 +254,7 @@ pub(crate) fn bounded() -> Vec<Line> {
     }
     assert_eq!(before, known.len());
     assert!(memory.sweep(1) <= 1, "the caller's budget");
-    let what = "dedup, most entries one commit lets go when 100,000 have ended";
+    let what = "dedup, most entries removed by one commit after 100,000 expire";
     vec![
         Line::count(9, what, (most as f64, "entries"), MOST_PER_COMMIT),
         Line::shown(9, "... the slowest of those commits", nanos(slowest)),

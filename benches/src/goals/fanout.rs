@@ -1,7 +1,7 @@
-//! Goal 11: publications to many links inside a station, beside handing clones of their bytes around.
+//! Goal 11: a station's fan-out, compared with cloning `Bytes` into queues.
 //!
-//! In two shapes: one at a time, each followed by everything that is handed out; and under load, 32 in one read, after which every link is polled
-//! until nothing follows. The other sides have the same shapes: 32 pushed to each queue, then popped from each.
+//! Publications arrive singly or, under load, 32 per read. All links are drained after each read.
+//! The baselines use the same batch sizes.
 
 use std::collections::VecDeque;
 use std::hint::black_box;
@@ -17,36 +17,37 @@ use tidings::{
 };
 use tokio::sync::broadcast;
 
+use crate::fixtures::{Facts, Keys, TOPIC, after, after_millis, realm};
 use crate::harness::{Group, each};
 use crate::line::{Line, nanos};
 use crate::reader::{PER_READ, carry, plain_station};
-use crate::world::{Facts, Keys, TOPIC, after, after_millis, realm};
 
 /// Publications of one sample.
 pub const COUNT: usize = 1024;
-/// Publications that come together: one at a time, and under load.
+/// The batch sizes.
 pub const TOGETHER: [usize; 2] = [1, PER_READ];
-/// Links that subscribe, in the cases measured.
+/// The subscriber counts.
 const LINKS: [usize; 4] = [0, 1, 8, 64];
-/// So many different ids, half of them of two bytes.
-const MOTLEY: usize = 48;
-/// The most of them.
+/// The number of distinct subscription ids. Half of them encode in two bytes.
+const DISTINCT_IDS: usize = 48;
+/// The largest subscriber count.
 pub const MOST: usize = 64;
 
-/// A station with one publisher and so many subscribers, all of them level.
+/// A station with one publisher and several subscribers that keep up.
 #[derive(Debug)]
-struct Hall {
+struct FanOutStation {
     station: Station,
     publisher: LinkId,
     facts: Facts,
     id: u64,
     out: Vec<u8>,
-    /// Bytes handed out for subscribers.
+    /// Bytes sent to subscribers.
     delivered: u64,
 }
 
-impl Hall {
-    /// Each link subscribes to some other topics first, of which nothing comes, so that the ids of what is measured differ.
+impl FanOutStation {
+    /// Each link first subscribes to `others` idle topics, which varies the measured subscription's
+    /// id.
     fn new(links: usize, others: impl Fn(usize) -> usize) -> Self {
         let mut station = plain_station(Keys::Fake.key(1));
         let publisher = join(&mut station, 2, &[]);
@@ -65,7 +66,7 @@ impl Hall {
         }
     }
 
-    /// Publish frames, so many to a read.
+    /// Builds reads of `together` publish frames each.
     fn reads(&mut self, together: usize) -> Vec<BytesMut> {
         let objects = self.facts.many(after(0), COUNT);
         let reads = objects.chunks(together).map(|objects| {
@@ -80,7 +81,7 @@ impl Hall {
         reads.collect()
     }
 
-    /// Nanoseconds for each of so many publications that come together.
+    /// Returns nanoseconds per publication.
     fn sample(&mut self, together: usize) -> f64 {
         let mut reads = self.reads(together);
         each(COUNT, || {
@@ -90,7 +91,7 @@ impl Hall {
         })
     }
 
-    /// What a read brings in, and out to everybody.
+    /// Feeds one read and drains every link.
     fn publish(&mut self, read: &mut BytesMut) {
         let now = after_millis(self.id / 1000);
         let intake = self.station.handle_input(now, self.publisher, read);
@@ -115,7 +116,7 @@ impl Hall {
     }
 }
 
-/// Brings a link up, and its subscriptions.
+/// Connects a node and subscribes it to `topics`.
 fn join(station: &mut Station, n: u64, topics: &[String]) -> LinkId {
     let now = after(0);
     let config = ClientConfig::new(Keys::Fake.key(n))
@@ -151,12 +152,12 @@ fn join(station: &mut Station, n: u64, topics: &[String]) -> LinkId {
     link
 }
 
-/// See the module's text.
+/// The stations and baselines under test.
 #[derive(Debug)]
 pub(crate) struct FanOut {
-    halls: Vec<Hall>,
+    halls: Vec<FanOutStation>,
     /// 64 links whose subscriptions have ids of one byte and of two, in turn.
-    motley: Hall,
+    mixed_ids: FanOutStation,
     queues: Vec<VecDeque<Bytes>>,
     rounds: u64,
 }
@@ -164,14 +165,14 @@ pub(crate) struct FanOut {
 impl FanOut {
     pub(crate) fn new() -> Self {
         Self {
-            halls: LINKS.map(|links| Hall::new(links, |_| 0)).into(),
-            motley: Hall::new(MOST, |n| n % MOTLEY),
+            halls: LINKS.map(|links| FanOutStation::new(links, |_| 0)).into(),
+            mixed_ids: FanOutStation::new(MOST, |n| n % DISTINCT_IDS),
             queues: vec![VecDeque::new(); MOST],
             rounds: 0,
         }
     }
 
-    /// Clones of bodies that come together, through a queue for each link.
+    /// Times cloning a batch through one queue per link.
     fn clones(&mut self, bodies: &[Bytes]) -> f64 {
         each(COUNT * MOST, || {
             for _ in 0..COUNT / bodies.len() {
@@ -188,13 +189,13 @@ impl FanOut {
     }
 }
 
-/// So many bodies.
+/// Builds `count` bodies.
 pub fn bodies(count: usize) -> Vec<Bytes> {
     let body = |n| Bytes::from(vec![n as u8; 256]);
     (0..count).map(body).collect()
 }
 
-/// Nanoseconds for one body to 64 receivers by tokio's channel, where so many come together.
+/// Returns nanoseconds per body for a batch through tokio's broadcast channel to 64 receivers.
 pub fn tokio_broadcast(bodies: &[Bytes]) -> f64 {
     let (sender, first) = broadcast::channel(PER_READ);
     let mut receivers = vec![first];
@@ -244,19 +245,19 @@ impl Group for FanOut {
             let bodies = bodies(together);
             samples.extend([self.clones(&bodies), tokio_broadcast(&bodies)]);
         }
-        samples.push(self.motley.sample(PER_READ));
+        samples.push(self.mixed_ids.sample(PER_READ));
         samples
     }
 
     fn lines(&mut self, least: &[f64]) -> Vec<Line> {
         self.check();
         let (alone, load) = least.split_at(least.len() / 2);
-        let [load @ .., motley] = load else {
+        let [load @ .., mixed_ids] = load else {
             unreachable!("one figure for each sample");
         };
         let mut lines = times(alone, "one at a time", false);
         lines.extend(times(load, "under load", true));
-        let more = (motley - load[0]) / MOST as f64;
+        let more = (mixed_ids - load[0]) / MOST as f64;
         lines.push(Line::shown(
             11,
             "... each link of 64 whose subscriptions' ids differ",
@@ -267,7 +268,7 @@ impl Group for FanOut {
     }
 }
 
-/// The lines of one shape. Only under load are its ratios judged.
+/// The lines for one batch size. Ratios have goals only under load.
 fn times(least: &[f64], shape: &str, judged: bool) -> Vec<Line> {
     let &[none, one, eight, all, clone, tokio] = least else {
         unreachable!("one figure for each sample");
@@ -284,13 +285,9 @@ fn times(least: &[f64], shape: &str, judged: bool) -> Vec<Line> {
             each_more,
             50.0,
         ),
+        ratio("... vs Bytes clone, push and pop", [each_more, clone], 1.5),
         ratio(
-            "... beside Bytes clone, push and pop",
-            [each_more, clone],
-            1.5,
-        ),
-        ratio(
-            "... 64 links more than none, beside tokio broadcast to 64",
+            "... 64 links more than none, vs tokio broadcast to 64",
             [all - none, tokio],
             0.95,
         ),
@@ -303,7 +300,7 @@ fn times(least: &[f64], shape: &str, judged: bool) -> Vec<Line> {
 }
 
 impl FanOut {
-    /// Nothing but events went to subscribers, each of them whole.
+    /// Checks that subscribers received exactly the events.
     fn check(&mut self) {
         let object = self.halls[0].facts.next(after(0)).len() as u64;
         for (hall, links) in self.halls.iter().zip(LINKS) {
@@ -332,7 +329,7 @@ impl FanOut {
                     counted.count_total
                 })
                 .collect();
-            // From the second link on there is something to share.
+            // Sharing starts with the second link.
             let more = counts[3].saturating_sub(counts[2]);
             let links = (COUNT * (LINKS[3] - LINKS[2])) as u64;
             let what = format!("station, allocations for each further link, {shape}");

@@ -1,35 +1,32 @@
-//! What puts facts in order: our machines behind an index of publishers, as the client keeps them.
-//!
-//! Decides: how a machine is offered a fact and drained. Leaves to others: which facts (`order`). Believes: mono. Bounded by: the publishers
-//! it is told of.
+//! The core's ordering types behind a publisher index, as the client uses them.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use tidings::collections::{HashIndex, TableKey};
 use tidings::inbound::lane::{self, Lane, LaneConfig, LaneItem, Offer};
-use tidings::inbound::order::{Admit, Order, OrderConfig, Release, Slot};
-use tidings::table::{Numbers, TableKey};
+use tidings::inbound::order::{OfferResult, Order, OrderConfig, OrderSlot, Release};
 use tidings::{Instant, NodeId, Now, Seed, WallMs};
 
-/// How long a missing number is waited for.
+/// The gap timeout.
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(250);
-/// The epoch of all facts: one that began long before, as a node that joins later hears it.
+/// An epoch far in the past, as a late joiner sees it.
 const EPOCH: u64 = 1_780_000_000_000_000;
 
-/// What was handed out.
+/// Totals of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Taken {
+pub(crate) struct Delivered {
     /// Facts.
     pub(crate) facts: u64,
-    /// Of their items, so that what came out can be told from what did not.
+    /// A checksum of the delivered items.
     pub(crate) sum: u64,
-    /// Ranges given up.
+    /// Skipped ranges.
     pub(crate) skipped: u64,
 }
 
-impl Taken {
-    /// One fact more.
+impl Delivered {
+    /// Records a fact.
     #[inline]
     pub(crate) fn fact(&mut self, item: u64) {
         self.facts += 1;
@@ -37,34 +34,41 @@ impl Taken {
     }
 }
 
-/// What puts facts in order by publisher.
+/// Orders facts per publisher.
 pub(crate) trait Ordering: fmt::Debug {
-    /// A publisher there is.
-    fn meet(&mut self, publisher: &NodeId);
+    /// Registers a publisher.
+    fn register(&mut self, publisher: &NodeId);
 
-    /// One fact, everything that is due, and everything that can be handed out after it.
-    fn offer(&mut self, now: Instant, publisher: &NodeId, seq: u64, item: u64, taken: &mut Taken);
+    /// Offers a fact, fires due timers and drains the output.
+    fn offer(
+        &mut self,
+        now: Instant,
+        publisher: &NodeId,
+        seq: u64,
+        item: u64,
+        taken: &mut Delivered,
+    );
 }
 
-/// One publisher's machine.
+/// One publisher's ordering state.
 pub(crate) trait Machine: fmt::Debug {
-    /// One that waits for number 1.
+    /// Creates a state that expects number 1.
     fn new() -> Self;
 
-    /// A fact, and what can be handed out after it.
-    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Taken);
+    /// Offers a fact and drains the output.
+    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Delivered);
 
-    /// Acts on what is due.
-    fn timeout(&mut self, now: Instant, taken: &mut Taken);
+    /// Fires due timers.
+    fn timeout(&mut self, now: Instant, taken: &mut Delivered);
 
-    /// When something is due.
+    /// Returns the next deadline.
     fn due(&self) -> Option<Instant>;
 }
 
 /// The order of one epoch.
-pub(crate) type PlainOrder = Order<u64, Vec<Option<Slot<u64>>>>;
-/// What the client has for each publisher and topic.
-pub(crate) type PlainLane = Lane<u64, Vec<Option<lane::Slot<u64>>>>;
+pub(crate) type PlainOrder = Order<u64, Vec<Option<OrderSlot<u64>>>>;
+/// The client's state per publisher and topic.
+pub(crate) type PlainLane = Lane<u64, Vec<Option<lane::OrderSlot<u64>>>>;
 
 impl Machine for PlainOrder {
     fn new() -> Self {
@@ -74,15 +78,15 @@ impl Machine for PlainOrder {
     }
 
     #[inline]
-    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Taken) {
+    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Delivered) {
         let admit = self.offer(now, seq, false, item);
-        assert!(matches!(admit, Admit::Taken), "a new fact, and room");
+        assert!(matches!(admit, OfferResult::Taken), "a new fact, and room");
         while let Some(release) = self.poll() {
             note(release, taken);
         }
     }
 
-    fn timeout(&mut self, now: Instant, taken: &mut Taken) {
+    fn timeout(&mut self, now: Instant, taken: &mut Delivered) {
         self.handle_timeout(now);
         while let Some(release) = self.poll() {
             note(release, taken);
@@ -96,7 +100,7 @@ impl Machine for PlainOrder {
 }
 
 #[inline]
-fn note(release: Release<u64>, taken: &mut Taken) {
+fn note(release: Release<u64>, taken: &mut Delivered) {
     match release {
         Release::Fact { item, .. } => taken.fact(item),
         _ => taken.skipped += 1,
@@ -112,7 +116,7 @@ impl Machine for PlainLane {
     }
 
     #[inline]
-    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Taken) {
+    fn offer(&mut self, now: Instant, seq: u64, item: u64, taken: &mut Delivered) {
         let offer = Offer {
             epoch: EPOCH,
             seq,
@@ -122,13 +126,13 @@ impl Machine for PlainLane {
             copy_possible: false,
         };
         let admit = self.offer(at(now), offer, item);
-        assert!(matches!(admit, Admit::Taken), "a new fact, and room");
+        assert!(matches!(admit, OfferResult::Taken), "a new fact, and room");
         while let Some(item) = self.poll() {
             note_lane(&item, taken);
         }
     }
 
-    fn timeout(&mut self, now: Instant, taken: &mut Taken) {
+    fn timeout(&mut self, now: Instant, taken: &mut Delivered) {
         self.handle_timeout(at(now));
         while let Some(item) = self.poll() {
             note_lane(&item, taken);
@@ -146,43 +150,43 @@ fn at(mono: Instant) -> Now {
 }
 
 #[inline]
-fn note_lane(item: &LaneItem<u64>, taken: &mut Taken) {
+fn note_lane(item: &LaneItem<u64>, taken: &mut Delivered) {
     match item {
         LaneItem::Fact { item, .. } => taken.fact(*item),
         _ => taken.skipped += 1,
     }
 }
 
-/// What a fact in order touches of a machine is one line.
+/// Laid out so that an in-order fact touches one cache line.
 #[derive(Debug)]
 #[repr(C, align(64))]
-struct Place<M> {
+struct PublisherEntry<M> {
     machine: M,
     armed: Option<Instant>,
     publisher: NodeId,
 }
 
-/// Machines by publisher, and their deadlines in an index, as the client keeps its lanes.
+/// Ordering states by publisher, with an index of their deadlines.
 #[derive(Debug)]
-pub(crate) struct Places<M> {
-    index: Numbers,
-    places: Vec<Place<M>>,
+pub(crate) struct PublisherTable<M> {
+    index: HashIndex,
+    places: Vec<PublisherEntry<M>>,
     deadlines: BTreeSet<(Instant, u32)>,
 }
 
-impl<M: Machine> Places<M> {
-    /// None yet.
+impl<M: Machine> PublisherTable<M> {
+    /// Creates an empty table.
     pub(crate) fn new() -> Self {
         Self {
-            index: Numbers::new(1 << 20, &mut Seed::new([8; 32]).fork("order")),
+            index: HashIndex::new(1 << 20, &mut Seed::new([8; 32]).fork("order")),
             places: Vec::new(),
             deadlines: BTreeSet::new(),
         }
     }
 
-    /// The earliest deadline.
+    /// Fires the earliest timer.
     #[inline(never)]
-    fn pass(&mut self, now: Instant, taken: &mut Taken) {
+    fn pass(&mut self, now: Instant, taken: &mut Delivered) {
         let Some((_, at)) = self.deadlines.pop_first() else {
             return;
         };
@@ -193,7 +197,7 @@ impl<M: Machine> Places<M> {
         self.arm(at, due);
     }
 
-    /// A deadline that moved back stays where it is and is looked at early.
+    /// A postponed deadline keeps its index entry and fires early.
     #[inline]
     fn arm(&mut self, at: u32, due: Option<Instant>) {
         if let Some(due) = due {
@@ -212,16 +216,16 @@ impl<M: Machine> Places<M> {
     }
 }
 
-impl<M: Machine> Default for Places<M> {
+impl<M: Machine> Default for PublisherTable<M> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<M: Machine> Ordering for Places<M> {
-    fn meet(&mut self, publisher: &NodeId) {
+impl<M: Machine> Ordering for PublisherTable<M> {
+    fn register(&mut self, publisher: &NodeId) {
         let number = self.places.len() as u32;
-        self.places.push(Place {
+        self.places.push(PublisherEntry {
             machine: M::new(),
             publisher: *publisher,
             armed: None,
@@ -233,7 +237,14 @@ impl<M: Machine> Ordering for Places<M> {
     }
 
     #[inline]
-    fn offer(&mut self, now: Instant, publisher: &NodeId, seq: u64, item: u64, taken: &mut Taken) {
+    fn offer(
+        &mut self,
+        now: Instant,
+        publisher: &NodeId,
+        seq: u64,
+        item: u64,
+        taken: &mut Delivered,
+    ) {
         while self.deadlines.first().is_some_and(|(at, _)| *at <= now) {
             self.pass(now, taken);
         }

@@ -1,16 +1,16 @@
-//! Goal 10: memory, counted where it is allocated.
+//! Goal 10: memory use, counted at the allocator.
 
 use allocation_counter::measure;
 use tidings::ClientLimits;
 
 use super::dedup::{LIFE, Memory};
-use super::machines::{Machine, PlainLane, Taken};
+use super::machines::{Delivered, Machine, PlainLane};
+use crate::fixtures::{Facts, after, key};
 use crate::line::Line;
 use crate::random::Random;
 use crate::reader::{Reader, Setup};
-use crate::world::{Facts, after, key};
 
-/// All of the goal.
+/// Measures all memory goals.
 pub(crate) fn lines() -> Vec<Line> {
     let mut lines = entries();
     lines.extend(idle_publishers());
@@ -18,7 +18,7 @@ pub(crate) fn lines() -> Vec<Line> {
     lines
 }
 
-/// Bytes of a memory of publications: full, and while as many come as end.
+/// The size of a dedup table, when full and under churn.
 fn entries() -> Vec<Line> {
     let mut lines = Vec::new();
     for (live, size) in [(100_000, "100,000"), (1 << 20, "1,048,576")] {
@@ -33,7 +33,7 @@ fn entries() -> Vec<Line> {
     let (live, mut random) = (100_000, Random::new(10));
     let mut memory = Memory::new(live);
     let mut bytes = 0;
-    // Lives of every length up to twice the mean.
+    // Lifetimes vary up to twice the mean.
     let mut churn = |memory: &mut Memory| {
         let known = memory.next(live / 4);
         let info = measure(|| {
@@ -50,14 +50,14 @@ fn entries() -> Vec<Line> {
     let warm = (0..12).map(|_| churn(&mut memory)).max().unwrap_or(0);
     let most = (0..40).map(|_| churn(&mut memory)).max().unwrap_or(0);
     let growth = (most - warm).max(0) as f64 * 100.0 / warm as f64;
-    let what = "... growth of 100,000 entries with lives of every length, ten times over";
+    let what = "... growth of 100,000 entries with mixed lifetimes, after ten turnovers";
     lines.push(Line::count(10, what, (growth, "%"), 1.0));
     lines
 }
 
 const PUBLISHERS: usize = 10_000;
 
-/// Bytes of a client that heard many publishers once each.
+/// The size of a client after one publication from each of many publishers.
 fn idle_publishers() -> Vec<Line> {
     let mut limits = ClientLimits::default();
     (limits.lanes, limits.resting_lanes) = (2 * PUBLISHERS, 2 * PUBLISHERS);
@@ -75,18 +75,18 @@ fn idle_publishers() -> Vec<Line> {
         }
     });
     assert_eq!(reader.taken.facts, PUBLISHERS);
-    // Whatever was read into: the buffers are the driver's.
+    // Read buffers belong to the driver.
     let mut bytes = heard.bytes_current;
     let of_each = |bytes: i64| (bytes as f64 / PUBLISHERS as f64, "B");
     let mut lines = vec![Line::shown(
         10,
-        "client, bytes for each publisher just heard, memory of its fact included",
+        "client, bytes per active publisher, including its dedup entry",
         format!("{:.0} B", of_each(bytes).0),
     )];
     for (until, what) in [
         (
             9 * 60,
-            "client, bytes for each publisher idle for 9 minutes, all in",
+            "client, bytes for each publisher idle for 9 minutes, in total",
         ),
         (12 * 60, "... idle for 12 minutes"),
     ] {
@@ -98,7 +98,7 @@ fn idle_publishers() -> Vec<Line> {
 
 /// Allocations of a lane whose facts come in order.
 fn in_order() -> Line {
-    let mut taken = Taken::default();
+    let mut taken = Delivered::default();
     let mut lane: PlainLane = Machine::new();
     let allocated = measure(|| {
         for seq in 1..=1000 {

@@ -1,34 +1,34 @@
-//! Goal 8: facts put back in their publishers' order, each publisher looked up by its id, deadlines included.
+//! Goal 8: ordering per publisher, including the publisher lookup and timers.
 
 use std::time::Duration;
 
 use tidings::{Instant, NodeId};
 
-use super::machines::{Ordering, Places, PlainLane, PlainOrder, Taken};
+use super::machines::{Delivered, Ordering, PlainLane, PlainOrder, PublisherTable};
 use crate::harness::{Group, each};
 use crate::line::{Line, nanos};
 use crate::maps::Maps;
 use crate::random::Random;
 
-/// Facts come in any order within so many numbers of one publisher.
+/// The shuffle window, in sequence numbers.
 const WINDOW: usize = 64;
-/// One way of arriving, and those who put it in order.
+/// One arrival pattern and the implementations under test.
 struct Case {
     publishers: Vec<NodeId>,
     random: Random,
-    /// Facts come in any order within a window, else in order.
+    /// Whether facts are shuffled within the window.
     shuffled: bool,
     /// Numbers each publisher has used up.
     used: u64,
     now: Instant,
     ways: Vec<Way>,
-    /// What every way must have handed out.
-    all: Taken,
+    /// The output expected of every implementation.
+    all: Delivered,
 }
 
 struct Way {
     ordering: Box<dyn Ordering>,
-    taken: Taken,
+    taken: Delivered,
 }
 
 impl Case {
@@ -39,9 +39,9 @@ impl Case {
             .collect();
         let ways = orderings.into_iter().map(|mut ordering| {
             for publisher in &publishers {
-                ordering.meet(publisher);
+                ordering.register(publisher);
             }
-            let taken = Taken::default();
+            let taken = Delivered::default();
             Way { ordering, taken }
         });
         let ways = ways.collect();
@@ -52,11 +52,11 @@ impl Case {
             used: 0,
             now: Instant::ORIGIN,
             ways,
-            all: Taken::default(),
+            all: Delivered::default(),
         }
     }
 
-    /// Facts of every publisher in turn, so many of each.
+    /// Generates `of_each` facts per publisher, round-robin.
     fn facts(&mut self, of_each: usize) -> Vec<(NodeId, u64, u64)> {
         let mut turn: Vec<usize> = (0..self.publishers.len()).collect();
         self.random.shuffle(&mut turn);
@@ -115,16 +115,16 @@ impl Case {
 /// Facts in one sample.
 const FACTS: usize = 65_536;
 
-/// See the module's text.
+/// All ordering cases.
 pub(crate) struct InOrder {
     cases: Vec<Case>,
 }
 
 impl InOrder {
-    /// Publishers met, nothing heard.
+    /// Registers the publishers of each case.
     pub(crate) fn new() -> Self {
-        let order = || -> Box<dyn Ordering> { Box::new(Places::<PlainOrder>::new()) };
-        let lanes = || -> Box<dyn Ordering> { Box::new(Places::<PlainLane>::new()) };
+        let order = || -> Box<dyn Ordering> { Box::new(PublisherTable::<PlainOrder>::new()) };
+        let lanes = || -> Box<dyn Ordering> { Box::new(PublisherTable::<PlainLane>::new()) };
         let maps = || -> Box<dyn Ordering> { Box::new(Maps::default()) };
         let case = |publishers, shuffled| {
             let ways = vec![order(), maps(), lanes()];
@@ -147,7 +147,7 @@ impl Default for InOrder {
     }
 }
 
-/// The cases, with what is wanted in millions per second.
+/// The cases and their goals, in millions per second.
 const CASES: [(&str, Option<f64>); 5] = [
     ("in order, 1 publisher", Some(30.0)),
     ("in order, 1,000 publishers", Some(30.0)),
@@ -195,7 +195,7 @@ impl Group for InOrder {
                 }
                 None => lines.push(Line::shown(8, &format!("order, {name}"), nanos(order))),
             }
-            let beside = format!("... beside hash map and B-tree, {name}");
+            let beside = format!("... vs hash map and B-tree, {name}");
             lines.push(Line::ratio(8, &beside, [order, maps], 0.5));
             let whole = format!("... whole lanes, {name}");
             lines.push(Line::shown(8, &whole, nanos(lanes)));

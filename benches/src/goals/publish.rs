@@ -1,13 +1,13 @@
-//! Goal 6: writing and signing a publication, beside the signature alone.
+//! Goal 6: encoding and signing a publication, compared with the signature alone.
 
 use std::hint::black_box;
 
 use tidings::crypto::{Profile, Signer};
 use tidings::wire::{Body, Draft};
 
+use crate::fixtures::{Key, TOPIC, after, key, key_hash, payload, realm, signed_parts, view};
 use crate::harness::{Group, each};
 use crate::line::Line;
-use crate::world::{Key, TOPIC, after, key, key_hash, payload, realm, signed_parts, view};
 
 const COUNT: usize = 256;
 
@@ -31,7 +31,7 @@ impl Publish {
         }
     }
 
-    /// Writes and signs so many publications, one after the other.
+    /// Encodes and signs `count` publications.
     pub(crate) fn sign_next(&mut self, count: usize) {
         let mut draft = Draft {
             realm: realm(),
@@ -79,7 +79,7 @@ impl Group for Publish {
         assert!(opened.is_ok_and(|(publication, _)| publication.seq == self.seq));
         vec![Line::ratio(
             6,
-            "encode and sign, beside the signature",
+            "encode and sign, vs the signature",
             [publish, sign],
             1.03,
         )]

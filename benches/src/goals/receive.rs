@@ -1,4 +1,5 @@
-//! Goals 1 to 4: an event on its way in through `Client::handle_input`, beside the parts it cannot do without.
+//! Goals 1 to 4: `Client::handle_input` per event, compared with decoding, hashing and verification
+//! alone.
 
 use std::hint::black_box;
 
@@ -8,14 +9,14 @@ use tidings::crypto::{Profile, PublicKey};
 use tidings::wire::object::PUBLICATION_LABEL;
 use tidings::{PublicationHash, Verification};
 
+use crate::fixtures::{Facts, Keys, after, resigned, signed_parts, view};
 use crate::harness::{Group, each};
 use crate::line::Line;
-use crate::reader::{PER_READ, Reader, Setup, Taken};
-use crate::world::{Facts, Keys, after, resigned, signed_parts, view};
+use crate::reader::{Delivered, PER_READ, Reader, Setup};
 
-/// New events of one sample, where each is verified.
+/// New events per sample with verification.
 const VERIFIED: usize = 128;
-/// New events of one sample, where they are not.
+/// New events per sample without verification.
 const UNVERIFIED: usize = 2048;
 /// Copies of one sample.
 const COPIES: usize = 2048;
@@ -27,7 +28,7 @@ pub(crate) struct Receive {
     rounds: usize,
 }
 
-/// An event apart, for what is measured by itself.
+/// An event's parts, for the baselines.
 struct Parts {
     object: Vec<u8>,
     key: PublicKey,
@@ -107,7 +108,7 @@ impl Group for Receive {
         let parts: Vec<Parts> = objects.iter().map(|object| Parts::of(object)).collect();
 
         let whole = Self::new_events(&mut self.here.1, second, &objects);
-        // The parts of one event one after the other, as they come in the whole: what one leaves in the caches, the next one meets.
+        // Run the steps per event, so that cache effects match the real path.
         let verified = each(VERIFIED, || {
             for part in &parts {
                 let view = view(black_box(&part.object));
@@ -172,7 +173,7 @@ impl Group for Receive {
         else {
             unreachable!("one figure for each sample");
         };
-        let facts = |count| Taken {
+        let facts = |count| Delivered {
             facts: count * self.rounds,
             notices: 0,
         };
@@ -191,31 +192,26 @@ impl Group for Receive {
         vec![
             Line::ratio(
                 1,
-                "new event, verified, beside its parts",
+                "new event, verified, vs its parts",
                 [whole, verified],
                 1.10,
             ),
             Line::ratio(
                 1,
-                "... beside its parts with verify_strict",
+                "... vs its parts with verify_strict",
                 [whole, strictly],
                 0.92,
             ),
             Line::ratio(
                 2,
-                "new event, verified elsewhere, beside hash and decode",
+                "new event, verified elsewhere, vs hash and decode",
                 [asked, read],
                 1.15,
             ),
-            Line::ratio(
-                3,
-                "duplicate by hash, beside the hash",
-                [by_hash, hash],
-                1.10,
-            ),
+            Line::ratio(3, "duplicate by hash, vs the hash", [by_hash, hash], 1.10),
             Line::ratio(
                 4,
-                "duplicate by signature, beside the hash",
+                "duplicate by signature, vs the hash",
                 [by_signature, hash],
                 0.10,
             ),

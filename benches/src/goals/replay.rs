@@ -1,8 +1,7 @@
-//! Goal 11: what a station's ring hands to a reader that comes back, beside the same facts delivered as they come.
+//! Goal 11: replay to a resuming subscriber, compared with live delivery.
 //!
-//! Both are measured at both ends, from the station's ring to the subscriber's hands: the station writes, the client reads, verifies, orders and
-//! hands out. The station's own admission of the facts is outside the clock in both. Keys are the simulation's, so that verification does not
-//! hide the rest.
+//! Both cover the station's output and the client's whole receive path, but not the station's
+//! input. Fake signatures keep verification from dominating.
 
 use std::time::Duration;
 
@@ -13,18 +12,18 @@ use tidings::{
     Seed, Sources, Station, StationRef, Subscribe, SubscriptionId, Turn,
 };
 
+use crate::fixtures::{Keys, TOPIC, after, payload, realm};
 use crate::harness::{Group, cpu};
 use crate::line::Line;
 use crate::reader::{FILTER, PER_READ, plain_station};
-use crate::world::{Keys, TOPIC, after, payload, realm};
 
-/// All a topic's ring holds.
+/// The capacity of a topic's ring.
 const RING: usize = 10_000;
-/// Seconds from one sample to the next: what came in one has expired in the next.
+/// Seconds between samples, enough for the previous sample to expire.
 const APART: u64 = 1_000;
-/// Seconds a reader is away that finds all it missed.
+/// The length of an outage, in seconds.
 const AWAY: u64 = 10;
-/// How much more a replay may cost.
+/// The goal for replay cost relative to live delivery.
 const WANTED: f64 = 1.1;
 
 /// A station and a reader that leaves and comes back.
@@ -64,7 +63,7 @@ impl Replay {
             recovered: 0,
             others: 0,
         };
-        replay.come();
+        replay.reconnect();
         replay
     }
 
@@ -80,7 +79,7 @@ impl Replay {
         gone.expect("its link");
     }
 
-    /// So much later, what is due is done; the reader is away.
+    /// Advances time while the subscriber is disconnected.
     fn pass(&mut self, seconds: u64) {
         let end = after(self.now.mono.as_micros() / 1_000_000 + seconds);
         self.now = end;
@@ -88,8 +87,8 @@ impl Replay {
         while self.client.handle_timeout(end) == Turn::More {}
     }
 
-    /// Both ends of a link, and what they have to say to each other.
-    fn come(&mut self) {
+    /// Reconnects the subscriber.
+    fn reconnect(&mut self) {
         let dials = std::iter::from_fn(|| self.client.poll_action())
             .filter(|action| matches!(action, Action::Dial { .. }));
         assert_eq!(dials.count(), 1, "its time has come");
@@ -111,7 +110,7 @@ impl Replay {
         }
     }
 
-    /// Moves everything between the two, a write at a time, and takes what comes out; by the clock.
+    /// Transfers all output, one write at a time, and times both ends.
     fn carry(&mut self) {
         let Some([here, there]) = &mut self.ends else {
             return;
@@ -160,12 +159,12 @@ impl Replay {
         }
     }
 
-    /// What was spent on each fact, at the station and in all.
+    /// Returns the time per fact at the station and in total.
     fn sample(&mut self, deliver: impl FnOnce(&mut Self)) -> [f64; 2] {
         self.leave();
         self.pass(APART);
-        self.come();
-        // One more, which is held as a first one is, and before which the pause is told.
+        self.reconnect();
+        // An extra publication absorbs the initial ordering delay and the outage notice.
         self.publish(1);
         self.carry();
         self.pass(1);
@@ -195,13 +194,13 @@ impl Replay {
             replay.publish(RING);
             replay.pass(AWAY);
             replay.spent = [Duration::ZERO; 2];
-            replay.come();
+            replay.reconnect();
             assert_eq!(replay.recovered, RING as u64, "all of the ring");
         })
     }
 }
 
-/// What one end has gathered, onto the other's input.
+/// Appends one end's pending output to the other's input.
 fn push(from: &LinkIo, to: &mut LinkIo) -> usize {
     let mut slices: [&[u8]; 64] = [&[]; 64];
     let count = from.chunks(&mut slices);
@@ -230,7 +229,7 @@ impl Group for Replay {
         vec![
             Line::ratio(
                 11,
-                "a full ring replayed, station and reader, beside the same facts live",
+                "a full ring replayed, station and reader, vs the same facts live",
                 [least[3], least[1]],
                 WANTED,
             ),

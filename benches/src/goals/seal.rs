@@ -1,4 +1,4 @@
-//! Goals 6 and 7: sealing and opening beside the bare AEAD, and publishing sealed beside what it cannot do without.
+//! Goals 6 and 7: sealing, opening and sealed publishing, compared with the bare primitives.
 
 use std::hint::black_box;
 
@@ -9,17 +9,17 @@ use tidings::wire::cbor::SliceSink;
 use tidings::wire::{Body, Draft, Publication};
 use tidings::{NodeId, PublicationHash, Seed};
 
+use crate::fixtures::{Key, TOPIC, after, key, key_hash, payload, realm, signed_parts, view};
 use crate::harness::{Group, each};
 use crate::line::Line;
-use crate::world::{Key, TOPIC, after, key, key_hash, payload, realm, signed_parts, view};
 
-/// Seals of one sample, and sealed publications of one.
+/// Operations per sample.
 const SEALS: usize = 2048;
 const PUBLISHED: usize = 128;
 const KIB: usize = 1024;
 const TAG: usize = 16;
 
-/// See the module's text.
+/// The keys and buffers under test.
 pub(crate) struct Sealing {
     signer: Key,
     hash: [u8; 48],
@@ -67,7 +67,7 @@ impl Sealing {
         buffer[..written].to_vec()
     }
 
-    /// Ours and the bare AEAD, sealing and opening.
+    /// Times sealing and opening, in the core and with the bare AEAD.
     fn seals(&self) -> [f64; 4] {
         let draft = self.draft();
         let place = draft.place(*self.period.id());
@@ -121,7 +121,7 @@ impl Sealing {
         [seal, bare_seal, open, bare_open]
     }
 
-    /// A sealed publication, and its signature, its hash and the AEAD one after the other.
+    /// Times a sealed publication, and its signature, hash and AEAD alone.
     fn published(&mut self) -> [f64; 2] {
         let mut out = std::mem::take(&mut self.last);
         let mut draft = self.draft();
@@ -183,27 +183,17 @@ impl Group for Sealing {
         vec![
             Line::ratio(
                 6,
-                "encode, seal and sign, beside signature, hash and AEAD",
+                "encode, seal and sign, vs signature, hash and AEAD",
                 [whole, parts],
                 1.05,
             ),
-            Line::ratio(
-                7,
-                "seal 1 KiB, beside the bare AEAD",
-                [seal, bare_seal],
-                1.1,
-            ),
-            Line::ratio(
-                7,
-                "open 1 KiB, beside the bare AEAD",
-                [open, bare_open],
-                1.1,
-            ),
+            Line::ratio(7, "seal 1 KiB, vs the bare AEAD", [seal, bare_seal], 1.1),
+            Line::ratio(7, "open 1 KiB, vs the bare AEAD", [open, bare_open], 1.1),
         ]
     }
 }
 
-/// HKDF calls of a cache of subkeys, and its bytes.
+/// Counts the subkey cache's HKDF calls and bytes.
 pub(crate) fn kept() -> Vec<Line> {
     const PUBLISHERS: u8 = 20;
     let periods = [*b"period 1", *b"period 2", *b"period 3"];

@@ -1,7 +1,5 @@
-//! The least a frame costs on a loopback TCP connection: one end writes 16 at a time, the other finds where each ends.
-//!
-//! Decides: the loops drivers are held against, one for each library. Leaves to others: what is in the frames. Believes: no clock.
-//! Bounded by: the frames it is given.
+//! Baseline loops over loopback TCP. One end writes 16 frames at a time, and the other only finds
+//! frame boundaries.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -11,10 +9,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Frames in one write.
 pub(super) const PER_WRITE: usize = 16;
-/// Room of one read, as the drivers have it.
+/// The read buffer size, equal to the drivers'.
 const READ: usize = 64 * 1024;
 
-/// Who reads or writes.
+/// The I/O library of a loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Library {
     Std,
@@ -22,11 +20,11 @@ pub(super) enum Library {
     Mio,
 }
 
-/// Whole frames, one behind the other.
+/// Concatenated frames.
 #[derive(Debug)]
 pub(super) struct Frames {
     pub(super) bytes: Vec<u8>,
-    /// Where each write begins and, last, where the last one ends.
+    /// The start offset of each write, followed by the total length.
     writes: Vec<usize>,
     pub(super) count: usize,
 }
@@ -51,7 +49,7 @@ impl Frames {
         }
     }
 
-    /// What goes into each write.
+    /// The bytes of each write.
     fn chunks(&self) -> impl Iterator<Item = &[u8]> {
         self.writes
             .windows(2)
@@ -67,10 +65,10 @@ pub(super) struct Finder {
 }
 
 impl Finder {
-    /// Hands each whole frame's length, and where in `read` it ends, to `each`.
+    /// Calls `each` with every complete frame's length and end offset in `read`.
     pub(super) fn find(&mut self, read: &[u8], mut each: impl FnMut(usize, usize)) {
         let mut at = 0;
-        // What began earlier is made whole with as much of this read as it takes.
+        // Complete the frame from the previous read.
         while !self.begun.is_empty() && at < read.len() {
             let whole = length(&self.begun).unwrap_or(4);
             let take = (whole - self.begun.len()).min(read.len() - at);
@@ -89,13 +87,13 @@ impl Finder {
     }
 }
 
-/// A frame's whole length, as its first four bytes say.
+/// A frame's length including its prefix.
 fn length(bytes: &[u8]) -> Option<usize> {
     let head: [u8; 4] = bytes.get(..4)?.try_into().ok()?;
     Some(4 + u32::from_be_bytes(head) as usize)
 }
 
-/// Writes all of them.
+/// Writes all frames.
 pub(super) fn write(library: Library, mut stream: TcpStream, frames: &Frames) -> io::Result<()> {
     match library {
         Library::Std => frames
@@ -129,7 +127,7 @@ pub(super) fn write(library: Library, mut stream: TcpStream, frames: &Frames) ->
     }
 }
 
-/// Reads until `each` says that was all.
+/// Reads until `each` reports completion.
 pub(super) fn read(
     library: Library,
     mut stream: TcpStream,

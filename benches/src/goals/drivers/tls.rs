@@ -1,7 +1,5 @@
-//! What TLS costs: a whole handshake, and each frame, sealed and opened, in CPU time of one thread without sockets.
-//!
-//! Decides: what is done at which side. Leaves to others: the transport. Believes: the thread's CPU clock. Bounded by: a fixed number of
-//! handshakes, of which the mean counts, and of frames, the least of 25 samples.
+//! CPU time of TLS without sockets: the mean per handshake, and the minimum of 25 samples per
+//! frame.
 
 use std::time::Duration;
 
@@ -13,7 +11,7 @@ use super::raw::PER_WRITE;
 use crate::harness::{ROUNDS, cpu, each};
 
 const HANDSHAKES: u32 = 200;
-/// In one sample.
+/// Frames per sample.
 const FRAMES: usize = 4_000;
 
 /// What one connection and one frame cost.
@@ -21,13 +19,13 @@ const FRAMES: usize = 4_000;
 pub(super) struct Cost {
     /// A handshake at the dialler and at the station.
     pub(super) handshake: [Duration; 2],
-    /// Its bytes, both ways.
+    /// Handshake bytes in both directions.
     pub(super) bytes: usize,
-    /// Nanoseconds for a frame that goes alone, and for one of so many.
+    /// Nanoseconds per frame, written singly and in batches.
     pub(super) frame: [f64; 2],
 }
 
-/// Hands everything one side has to say to the other; answers how many bytes that was.
+/// Transfers pending output and returns its length.
 fn carry(from: &mut Session, to: &mut Session, into: &mut BytesMut) -> usize {
     let mut bytes = Vec::new();
     while from.wants_write() {
@@ -37,17 +35,17 @@ fn carry(from: &mut Session, to: &mut Session, into: &mut BytesMut) -> usize {
     bytes.len()
 }
 
-/// Two ends that know each other, what it cost either, and the bytes between them.
+/// Completes a handshake. Returns both sessions, their CPU times and the bytes exchanged.
 fn pair(node: &Tls, station: &Tls) -> (Session, Session, [Duration; 2], usize) {
     let mut none = BytesMut::new();
     let mut before = cpu();
     let mut dials = node.dial(station.id()).expect("a good key");
-    // Making the sides is the dialler's: it makes the first key share.
+    // Charge the set-up to the dialler, which generates the first key share.
     let mut spent = [cpu() - before, Duration::ZERO];
     let mut answers = station.answer().expect("a good key");
     let mut bytes = 0;
     while answers.channel().is_none() {
-        // What one side makes and the other reads: sealing is little beside what reading sets off.
+        // Charge each transfer to the reader, which does most of the work.
         before = cpu();
         bytes += carry(&mut dials, &mut answers, &mut none);
         let between = cpu();
@@ -58,7 +56,7 @@ fn pair(node: &Tls, station: &Tls) -> (Session, Session, [Duration; 2], usize) {
     (dials, answers, spent, bytes)
 }
 
-/// Measures it with frames of this length.
+/// Measures frames of `length` bytes.
 pub(super) fn cost(length: usize) -> Cost {
     let key = |part| NodeKey::new(SecretKey::from_seed([part; 32]));
     let tls = |part| Tls::new(&key(part)).expect("a good key");

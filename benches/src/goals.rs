@@ -1,6 +1,4 @@
-//! The goals, by what they measure.
-//!
-//! Decides: which goals there are, and what shows each. Leaves to others: the rounds. Believes: no clock. Bounded by: the two lists.
+//! The lists of timed and counted benchmarks.
 
 pub(crate) mod allocations;
 pub(crate) mod attack;
@@ -27,7 +25,7 @@ pub struct Timed {
     pub name: &'static str,
     /// The goals.
     pub goals: &'static [u8],
-    /// Sets it up.
+    /// Builds the group.
     pub group: fn() -> Box<dyn Group>,
 }
 
@@ -36,11 +34,11 @@ pub struct Timed {
 pub struct Counted {
     /// The goals.
     pub goals: &'static [u8],
-    /// Counts.
+    /// Runs the measurement.
     pub lines: fn() -> Vec<Line>,
 }
 
-/// All that is timed.
+/// All timed benchmarks.
 pub const TIMED: &[Timed] = &[
     Timed {
         name: "receive",
@@ -70,7 +68,7 @@ pub const TIMED: &[Timed] = &[
     Timed {
         name: "dedup",
         goals: &[9],
-        group: || Box::new(dedup::Memories::new()),
+        group: || Box::new(dedup::DedupTables::new()),
     },
     Timed {
         name: "fan-out",
@@ -89,7 +87,7 @@ pub const TIMED: &[Timed] = &[
     },
 ];
 
-/// All that is counted.
+/// All benchmarks without rounds.
 pub const COUNTED: &[Counted] = &[
     Counted {
         goals: &[2],

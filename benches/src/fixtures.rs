@@ -1,7 +1,4 @@
-//! Keys, clocks, and signed publications for machines to receive.
-//!
-//! Decides: what a publication of the benches looks like. Leaves to others: who receives it. Believes: clocks moved by hand. Bounded by:
-//! what is asked for.
+//! Keys, clocks and signed publications for the benchmarks.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,23 +8,23 @@ use tidings::sim::fake_signer;
 use tidings::wire::{Body, Draft, Publication};
 use tidings::{Instant, NodeId, Now, RealmId, WallMs};
 
-/// What the benches publish on.
+/// The default topic.
 pub const TOPIC: &str = "bench/acme/app/readings/taken_v1";
-/// The wall when the clocks start.
+/// The initial wall time.
 pub const START: WallMs = WallMs::new(1_790_000_000_000);
-/// Publishers the events come from in turn.
+/// The default number of publishers.
 const PUBLISHERS: u64 = 16;
 
-/// Where they publish it.
+/// The realm of all publications.
 pub fn realm() -> RealmId {
     RealmId::of_name("bench")
 }
 
-/// Whose signatures.
+/// The signature profile.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Keys {
-    /// The simulation's, which cost one SHA-256.
+    /// Fake signatures, which cost one SHA-256.
     Fake,
     /// Ed25519.
     #[default]
@@ -39,7 +36,7 @@ pub enum Keys {
 pub struct Key(Arc<dyn Signer + Sync>);
 
 impl Keys {
-    /// The key of a number.
+    /// Derives key number `n`.
     pub fn key(self, n: u64) -> Key {
         match self {
             Self::Fake => Key(Arc::new(fake_signer(n))),
@@ -53,12 +50,12 @@ impl Keys {
 }
 
 impl Key {
-    /// Any signer.
+    /// Wraps a signer.
     pub fn new(signer: Arc<dyn Signer + Sync>) -> Self {
         Self(signer)
     }
 
-    /// Whose it is.
+    /// The signer's node id.
     pub fn node_id(&self) -> NodeId {
         NodeId::of_key(self.profile().name(), &self.public_key())
     }
@@ -84,7 +81,7 @@ impl fmt::Debug for Key {
     }
 }
 
-/// The real key of a number.
+/// Derives Ed25519 key number `n`.
 pub fn key(n: u64) -> Key {
     Keys::Real.key(n)
 }
@@ -96,12 +93,12 @@ pub fn payload(fill: u8) -> [u8; 256] {
     payload
 }
 
-/// Both clocks after so many seconds.
+/// Both clocks, `seconds` after the start.
 pub fn after(seconds: u64) -> Now {
     after_millis(seconds * 1000)
 }
 
-/// Both clocks after so many milliseconds.
+/// Both clocks, `millis` after the start.
 pub fn after_millis(millis: u64) -> Now {
     Now::new(Instant::from_millis(millis), START.saturating_add(millis))
 }
@@ -131,21 +128,21 @@ impl Facts {
         }
     }
 
-    /// On another topic.
+    /// Sets the topic.
     #[must_use]
     pub fn on(mut self, topic: &'static str) -> Self {
         self.topic = topic;
         self
     }
 
-    /// Numbered since then, in wall microseconds.
+    /// Sets the epoch, in Unix microseconds.
     #[must_use]
     pub fn since(mut self, epoch: u64) -> Self {
         self.epoch = epoch;
         self
     }
 
-    /// The next one.
+    /// Signs the next publication.
     pub fn next(&mut self, now: Now) -> Vec<u8> {
         let turn = self.made / self.keys.len() as u64;
         let signer = &self.keys[self.made as usize % self.keys.len()];
@@ -167,13 +164,13 @@ impl Facts {
         object
     }
 
-    /// The next ones.
+    /// Signs the next `count` publications.
     pub fn many(&mut self, now: Now, count: usize) -> Vec<Vec<u8>> {
         (0..count).map(|_| self.next(now)).collect()
     }
 }
 
-/// The same publication under a signature nobody made: another object with the same hash.
+/// Replaces the signature with an invalid one. The publication's hash stays the same.
 pub fn resigned(object: &[u8]) -> Vec<u8> {
     signed_as(object, &[0x55; 64])
 }
@@ -191,13 +188,13 @@ pub fn view(object: &[u8]) -> Publication<'_> {
     Publication::parse(object, Profile::ED25519).expect("its own object")
 }
 
-/// What a signer signs for a publication, in parts.
+/// The parts that a publication's signature covers.
 pub fn signed_parts<'a>(hash: &'a [u8; 48], tbs: &'a [u8]) -> [&'a [u8]; 4] {
     let label = tidings::wire::object::PUBLICATION_LABEL;
     [label.as_bytes(), &[0], hash, tbs]
 }
 
-/// SHA-384 of a signer's key, as its signatures bind to.
+/// SHA-384 of a signer's public key.
 pub fn key_hash(signer: &Key) -> [u8; 48] {
     use sha2::Digest;
     sha2::Sha384::digest(signer.public_key()).into()

@@ -1,23 +1,23 @@
-//! What is counted of the two look-ups that stand between a fact and its reader: whether its publisher may speak, and the key that opens it.
-//!
-//! Decides: how the two machines are filled, and who is looked up in turn. Leaves to others: counting (`counts`). Believes: no clock, time
-//! stands still. Bounded by: [`LOOKUPS`] of each.
+//! Workloads for the two cache lookups per publication: the publisher's verdict and the decryption
+//! key.
 
 use std::hint::black_box;
 
 use tidings::code::SealPolicy;
+use tidings::collections::TableKey;
 use tidings::crypto::SubkeySlot;
-use tidings::inbound::sources::{Judgement, Slot, SourceAnswer, SourceLimits, Sources, Window};
-use tidings::keyring::{HeapKeyring, KeyPeriod, Lookup, PeriodSlot, PullSlot, Which};
-use tidings::table::TableKey;
+use tidings::inbound::verdicts::{
+    Decision, LookupRateLimit, SourceAnswer, SourceLimits, VerdictCache, VerdictSlot,
+};
+use tidings::keyring::{HeapKeyring, KeyLookup, KeyPeriod, KeySelector, PeriodSlot, RequestSlot};
 use tidings::{NodeId, Now, Seed, WallMs};
 
-use crate::world::after;
+use crate::fixtures::after;
 
-/// Look-ups in one count.
+/// Lookups per workload.
 pub(crate) const LOOKUPS: usize = 4096;
 
-/// Publishers that are known.
+/// The number of cached publishers.
 const PUBLISHERS: usize = 256;
 
 fn publishers() -> Vec<NodeId> {
@@ -32,7 +32,7 @@ fn publishers() -> Vec<NodeId> {
     ids.collect()
 }
 
-/// What a node finds a verdict by: publisher, and half a hash of realm and source.
+/// A verdict's key: the publisher, and half a hash of realm and source.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Key {
     publisher: NodeId,
@@ -47,14 +47,14 @@ impl TableKey for Key {
     }
 }
 
-/// Verdicts that admit, each publisher's in turn.
+/// Looks up admitted publishers round-robin.
 pub(crate) fn verdicts() -> Box<dyn FnOnce()> {
     let now = after(0);
     let limits = SourceLimits::default();
-    let mut sources: Sources<Key, Vec<Slot<Key>>> =
-        Sources::growing(limits, &mut Seed::new([42; 32]).fork("sources"))
+    let mut sources: VerdictCache<Key, Vec<VerdictSlot<Key>>> =
+        VerdictCache::growing(limits, &mut Seed::new([42; 32]).fork("sources"))
             .expect("the defaults are good");
-    let mut window = Window::new(vec![None; 4]);
+    let mut window = LookupRateLimit::new(vec![None; 4]);
     let keys = publishers().into_iter();
     let keys: Vec<Key> = keys
         .map(|publisher| Key {
@@ -63,7 +63,7 @@ pub(crate) fn verdicts() -> Box<dyn FnOnce()> {
         })
         .collect();
     for key in &keys {
-        let Judgement::Ask(lookup) = sources.judge(now, key, |_| true) else {
+        let Decision::Ask(lookup) = sources.judge(now, key, |_| true) else {
             unreachable!("nobody knows it");
         };
         let until = WallMs::new(u64::MAX);
@@ -75,33 +75,33 @@ pub(crate) fn verdicts() -> Box<dyn FnOnce()> {
                 let judged = sources.judge(now, black_box(key), |known| {
                     window.take(now.mono, &limits, known, 1u8)
                 });
-                assert!(matches!(judged, Judgement::Admit(None)));
+                assert!(matches!(judged, Decision::Admit(None)));
             }
         }
         std::mem::forget((sources, keys));
     })
 }
 
-/// Who comes after whom.
+/// The order of lookups.
 #[derive(Clone, Copy)]
-pub(crate) enum Turns {
+pub(crate) enum LookupOrder {
     /// One publisher, in one period.
     One,
     /// Each publisher in turn, in one period.
     Publishers,
-    /// The same, every other fact of each in the period before.
+    /// Each publisher in turn, alternating between two periods.
     Periods,
 }
 
-/// A member's keys: those of two periods of the four it holds are in use.
-pub(crate) fn held_keys(turns: Turns) -> Box<dyn FnOnce()> {
+/// Looks up keys in a keyring that holds four periods.
+pub(crate) fn held_keys(turns: LookupOrder) -> Box<dyn FnOnce()> {
     const ROTATION: u64 = 900_000;
     let now = after(0);
     let mut slots = Vec::new();
     slots.resize_with(1024, SubkeySlot::default);
     let mut periods = Vec::new();
     periods.resize_with(96, PeriodSlot::default);
-    let pulls = vec![PullSlot::EMPTY; 8];
+    let pulls = vec![RequestSlot::EMPTY; 8];
     let rng = Seed::new([43; 32]).fork("keyring");
     let mut keyring = HeapKeyring::new(periods, pulls, slots, rng);
     let period = |n: u64| {
@@ -111,35 +111,35 @@ pub(crate) fn held_keys(turns: Turns) -> Box<dyn FnOnce()> {
     };
     let publishers = publishers();
     keyring.join(now);
-    give(&mut keyring, now, Which::Current, period(0));
+    give(&mut keyring, now, KeySelector::Current, period(0));
     for n in [3, 2, 1] {
         let id = [n as u8 + 1; 8];
         keyring.want(now, &id, &publishers[0]);
-        give(&mut keyring, now, Which::One(id), period(n));
+        give(&mut keyring, now, KeySelector::One(id), period(n));
     }
     let facts = (0..LOOKUPS).map(|n| match turns {
-        Turns::One => (0, 1),
-        Turns::Publishers => (n % PUBLISHERS, 1),
-        Turns::Periods => (n / 2 % PUBLISHERS, 1 + n as u8 % 2),
+        LookupOrder::One => (0, 1),
+        LookupOrder::Publishers => (n % PUBLISHERS, 1),
+        LookupOrder::Periods => (n / 2 % PUBLISHERS, 1 + n as u8 % 2),
     });
     let facts: Vec<(NodeId, [u8; 8])> = facts.map(|(at, id)| (publishers[at], [id; 8])).collect();
-    // All are derived.
+    // Derive all subkeys beforehand.
     for (publisher, id) in &facts {
         assert!(matches!(
             keyring.lookup(now, id, publisher),
-            Lookup::Held { .. }
+            KeyLookup::Held { .. }
         ));
     }
     Box::new(move || {
         for (publisher, id) in &facts {
             let found = keyring.lookup(now, black_box(id), black_box(publisher));
-            assert!(matches!(black_box(found), Lookup::Held { .. }));
+            assert!(matches!(black_box(found), KeyLookup::Held { .. }));
         }
         std::mem::forget((keyring, facts));
     })
 }
 
-fn give(keyring: &mut HeapKeyring, now: Now, which: Which, period: KeyPeriod) {
+fn give(keyring: &mut HeapKeyring, now: Now, which: KeySelector, period: KeyPeriod) {
     while keyring.poll_ask().is_some() {}
     let given = keyring.handle_keys(now, which, SealPolicy::Required, &[period]);
     given.expect("as it was asked");

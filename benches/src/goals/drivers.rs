@@ -1,13 +1,11 @@
-//! What the drivers cost: a frame through a tokio and a mio driver, beside a bare loop of the same library over the same sockets.
+//! The cost per frame of the tokio and mio drivers, compared with bare loops (`raw.rs`).
 //!
-//! Decides: what carries a frame and what counts as its cost: the CPU time of the whole process, both ends and the kernel's share, on one
-//! core. Leaves to others: the bare loops (`raw.rs`). Believes: the process's CPU clock. Bounded by: a fixed number of frames and rounds.
+//! Cost is the CPU time of the whole process, including both ends and the kernel. Both ends share
+//! one core, because a wake-up costs as much as ten frames. On two cores, wake-ups make results
+//! vary by a factor of 2.5.
 //!
-//! Both ends have the same core, so that how often a reader is woken, of which a wake-up costs as much as ten frames, is not for chance to
-//! decide: on two cores the bare loop alone took from 303 to 754 ns a frame.
-//!
-//! So that the machines do not hide the drivers, a node is sent copies, which its machine knows by their signature (goal 4), and a
-//! station replays its ring, which is encoded and verified before the clock starts. The other end is the bare loop of std each time.
+//! To keep cryptography out of the figures, a node receives duplicates and a station replays
+//! retained publications. The other end is always a bare `std` loop.
 
 mod raw;
 mod tls;
@@ -26,19 +24,19 @@ use tidings::{
 };
 
 use super::cores::{AHEAD_US, accept, now, write};
+use crate::fixtures::{Facts, Keys, TOPIC, key, payload, realm};
 use crate::harness::{ROUNDS, on_one_core};
 use crate::line::Line;
 use crate::reader::{FILTER, events};
-use crate::world::{Facts, Keys, TOPIC, key, payload, realm};
 use raw::{Finder, Frames, Library, PER_WRITE};
 
-/// Copies a node is sent in one sample.
+/// Duplicates sent to a node per sample.
 const COPIES: usize = 20_000;
-/// Facts in the ring a station replays in one sample: all a ring holds.
+/// Publications replayed per sample: a full ring.
 const RING: usize = 10_000;
-/// Samples of each series, in turn; the least counts. Each is as long as a busy machine lets a thread run, so some are broken off.
+/// Samples per series. A busy machine preempts some of them, so the minimum counts.
 const SAMPLES: usize = 2 * ROUNDS;
-/// How much a driver may cost more than the bare loop, and the frames it must put into a write.
+/// The goals: cost relative to the bare loop, and frames per write.
 const WANTED: f64 = 1.3;
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -96,8 +94,8 @@ fn copies() -> [Frames; 3] {
     ]
 }
 
-/// A copy through a node, whose `run` waits for the two facts around them at the station of that address and answers in how many reads;
-/// and how many there were in each.
+/// Returns a node's time per duplicate and its frames per read. `run` connects, waits for both
+/// facts and returns its number of reads.
 fn receives(frames: &[Frames; 3], run: impl FnOnce(&str) -> u64) -> [f64; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it listens");
@@ -164,7 +162,7 @@ fn block_on<R>(work: impl Future<Output = R>) -> R {
     runtime.expect("a runtime").block_on(work)
 }
 
-/// A reader whose station goes away and comes back, by hand: a client until it has asked for what it missed, then a bare loop.
+/// A subscriber that reconnects as a client and then reads the replay with a bare loop.
 struct Returning {
     client: Client,
     subscription: SubscriptionId,
@@ -191,7 +189,7 @@ impl Returning {
         }
     }
 
-    /// Its link ends.
+    /// Drops the link.
     fn leave(&mut self) {
         if let Some((io, stream)) = self.link.take() {
             stream.shutdown(Shutdown::Both).ok();
@@ -201,8 +199,8 @@ impl Returning {
         }
     }
 
-    /// Dials when its time has come, and handshakes until `done`.
-    fn come(&mut self, done: impl Fn(&Self, usize) -> bool) {
+    /// Dials after the backoff and exchanges frames until `done`.
+    fn reconnect(&mut self, done: impl Fn(&Self, usize) -> bool) {
         loop {
             let turn = self.client.handle_timeout(self.now);
             assert_eq!(turn, tidings::Turn::Done);
@@ -245,13 +243,14 @@ impl Returning {
         status.is_some_and(|status| status.carriers == 1)
     }
 
-    /// The nanoseconds of each frame of what it missed, read bare.
+    /// Returns nanoseconds per replayed frame.
     fn catches_up(&mut self, frame: usize) -> f64 {
         self.leave();
-        // The station may answer before this side looks, so the handshake, some 20 ns of each frame, is in it.
+        // Include the handshake (about 20 ns per frame), because the replay can start right after
+        // it.
         let before = cpu();
-        // The answer to its `connect` is the last it reads as a client: with that its subscription went out.
-        self.come(|this, _| {
+        // The client sends its subscription on `hello`, and reads nothing after that.
+        self.reconnect(|this, _| {
             this.client
                 .status()
                 .links
@@ -262,7 +261,7 @@ impl Returning {
         let stream = stream.try_clone().expect("one more descriptor");
         let (mut finder, mut found) = (Finder::default(), 0);
         let count = |read: &[u8]| {
-            // What is short is no event.
+            // Shorter frames are not events.
             finder.find(read, |length, _| found += usize::from(length >= frame));
             found == RING
         };
@@ -272,7 +271,7 @@ impl Returning {
     }
 }
 
-/// A station of one driver with a full ring, and a reader that comes back for it again and again.
+/// A station with a full ring, and a subscriber that resumes repeatedly.
 struct Replay<S> {
     station: S,
     reader: Returning,
@@ -289,7 +288,7 @@ impl<S> Replay<S> {
         io: fn(&S) -> tidings_tokio::IoCounters,
     ) -> Self {
         let mut reader = Returning::new(id, &at);
-        reader.come(|this, _| this.is_carried());
+        reader.reconnect(|this, _| this.is_carried());
         reader.leave();
         for n in 0..RING {
             let payload = payload(n as u8).to_vec();
@@ -312,7 +311,7 @@ impl<S> Replay<S> {
     }
 }
 
-/// All of it.
+/// Measures all driver goals.
 pub(crate) fn lines() -> Vec<Line> {
     on_one_core(pinned)
 }
@@ -401,25 +400,25 @@ fn pinned() -> Vec<Line> {
             crate::line::nanos(std),
         ),
         ratio(
-            "tokio node reads copies, beside a bare tokio loop",
+            "tokio node reads copies, vs a bare tokio loop",
             node_tokio,
             read_tokio,
         ),
         reads(per_read[0]),
         ratio(
-            "tokio station replays its ring, beside a bare tokio loop",
+            "tokio station replays its ring, vs a bare tokio loop",
             of_tokio.least,
             write_tokio,
         ),
         writes("... frames in each of its writes", of_tokio.per_write),
         ratio(
-            "mio node reads copies, beside a bare mio loop",
+            "mio node reads copies, vs a bare mio loop",
             node_mio,
             read_mio,
         ),
         reads(per_read[1]),
         ratio(
-            "mio station replays its ring, beside a bare mio loop",
+            "mio station replays its ring, vs a bare mio loop",
             of_mio.least,
             write_mio,
         ),
