@@ -1,7 +1,4 @@
-//! What cases are made of.
-//!
-//! Decides: keys, topics and patience of the suite. Leaves to others: the cases. Believes: the
-//! host's monotonic clock. Bounded by: [`PATIENCE`] for anything waited for.
+//! Keys, topics, timeouts and helpers for the cases.
 
 use std::time::{Duration, Instant};
 
@@ -12,22 +9,22 @@ use tidings_common::{Resolver, StationSettings};
 
 use crate::Driver;
 
-/// How long anything that must happen may take, on a busy machine.
+/// The timeout for an expected event, generous enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(20);
-/// How long nothing must happen before it is believed that nothing does.
+/// How long a case waits to conclude that nothing arrives.
 pub(crate) const QUIET: Duration = Duration::from_millis(400);
 
-/// A key of its own for each part of a case.
+/// The fixed key of participant number `part`.
 pub fn key(part: u8) -> SecretKey {
     SecretKey::from_seed([part; 32])
 }
 
-/// The node of that key.
+/// The node id of [`key`].
 pub fn id(part: u8) -> NodeId {
     key(part).node_id()
 }
 
-/// Where all of it happens.
+/// The realm of all cases.
 pub fn realm() -> RealmId {
     RealmId::of_name("suite")
 }
@@ -43,26 +40,26 @@ pub(crate) fn host(address: &str) -> String {
     host.expect("an address has a host").to_owned()
 }
 
-/// A numbered fact.
+/// Builds a publication whose payload is `number`.
 ///
 /// # Panics
-/// Never: a number is a payload.
+/// If the number exceeds `i64::MAX`.
 pub fn numbered(topic: &str, number: u64) -> Publish {
     Publish::new(realm(), topic, &number).expect("a number is a payload")
 }
 
-/// What a numbered fact says.
+/// Decodes the payload of [`numbered`].
 ///
 /// # Panics
-/// When it says something else.
+/// If the payload is not a number.
 pub fn number(fact: &Delivery) -> u64 {
     fact.decode().expect("the payload is a number")
 }
 
-/// Tries until it holds, or [`PATIENCE`] is over.
+/// Polls `holds` until it returns true.
 ///
 /// # Panics
-/// When it does not hold in time.
+/// After [`PATIENCE`].
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
@@ -71,7 +68,7 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A driver with its stations and nodes, for shorter cases.
+/// Shortcuts for using a driver in a case.
 pub(crate) struct Kit<'a, D: Driver> {
     pub(crate) driver: &'a D,
 }
@@ -81,14 +78,14 @@ impl<'a, D: Driver> Kit<'a, D> {
         Self { driver }
     }
 
-    /// Those of a station at `HOST:PORT`.
+    /// Settings for a station at `HOST:PORT`.
     pub(crate) fn settings_at(&self, part: u8, at: &str) -> StationSettings {
         let scheme = if D::SECURE { "tls" } else { "tcp" };
         let settings = StationSettings::new(key(part)).listen(&format!("{scheme}://{at}"));
         settings.expect("a good address")
     }
 
-    /// Those of a station on a free port.
+    /// Settings for a station on a free port.
     pub(crate) fn settings(&self, part: u8) -> StationSettings {
         self.settings_at(part, "127.0.0.1:0")
     }
@@ -106,7 +103,7 @@ impl<'a, D: Driver> Kit<'a, D> {
         self.connected(node, stations.len())
     }
 
-    /// The same with somebody who answers its questions.
+    /// A connected node with a resolver.
     pub(crate) fn answered_node(
         &self,
         part: u8,
@@ -134,7 +131,7 @@ impl<'a, D: Driver> Kit<'a, D> {
         node
     }
 
-    /// A subscription that so many stations carry.
+    /// Subscribes and waits for the given number of stations to accept.
     pub(crate) fn subscribe(
         &self,
         node: &D::Node,
@@ -155,7 +152,7 @@ impl<'a, D: Driver> Kit<'a, D> {
             .expect("the publication is taken")
     }
 
-    /// Publishes and demands that somebody hears it.
+    /// Publishes and asserts that the outcome is `Routed`.
     pub(crate) fn routed(&self, node: &D::Node, request: Publish) {
         let outcome = self.publish(node, request);
         assert!(
@@ -195,7 +192,7 @@ impl<'a, D: Driver> Kit<'a, D> {
         }
     }
 
-    /// Demands that nothing comes for a while.
+    /// Asserts that nothing arrives for [`QUIET`].
     pub(crate) fn quiet(&self, subscription: &mut D::Subscription) {
         let item = self.driver.next(subscription, QUIET);
         assert!(item.is_none(), "nothing, not {item:?}");

@@ -1,21 +1,20 @@
-//! The black-box suite every driver passes.
+//! Black-box tests for tidings drivers. Each case finishes within a minute.
 //!
-//! Decides: what an application sees, whatever the driver. Leaves to others: the inside of drivers,
-//! which their own tests look at. Believes: the wall clock of the host, through generous timeouts.
-//! Bounded by: each case ends by itself within a minute.
-//!
-//! A driver implements [`Driver`] in a test and writes `tidings_suite::suite!(ItsDriver);`: each
-//! case becomes a test of its own.
+//! Implement [`Driver`] in a test file and call `tidings_suite::suite!(YourDriver);`. Each case
+//! becomes a separate test.
 
-mod anything;
+mod any_key;
 mod cases;
+mod deprecated;
 mod kit;
 mod peer;
-mod wire;
+mod transport;
 
-/// What tests of drivers are made of, their own as well.
+/// Helpers that a driver's own tests can use.
 pub mod help {
-    pub use crate::anything::Anything;
+    pub use crate::any_key::AnyKey;
+    #[doc(hidden)]
+    pub use crate::deprecated::Anything;
     pub use crate::kit::{PATIENCE, id, key, number, numbered, open, realm, until};
 }
 
@@ -29,21 +28,21 @@ use tidings_tls::TlsFaults;
 
 pub use cases::*;
 
-/// What a station's handle tells.
+/// A snapshot of a station's status.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// Of the machine.
+    /// The core's status.
     pub status: StationStatus,
-    /// Of its sockets.
+    /// Socket counters.
     pub io: IoCounters,
-    /// Of its doors.
+    /// The connection limiter's counts.
     pub doors: ConnectionCounts,
-    /// Of what came to no secure channel.
+    /// Failed TLS handshakes.
     pub tls_faults: TlsFaults,
 }
 
 impl Seen {
-    /// One of the machine's counters.
+    /// Looks up a core counter by name.
     pub(crate) fn counted(&self, name: &str) -> u64 {
         let mut counters = self.status.counters.iter();
         let found = counters.find(|(known, _)| *known == name);
@@ -51,9 +50,9 @@ impl Seen {
     }
 }
 
-/// What a driver shows the suite. Every method blocks, for a bounded time.
+/// A blocking adapter for the driver under test. Every method must return in bounded time.
 ///
-/// Dropping a subscription must unsubscribe. Dropping a node or a station may close it in the
+/// Dropping a subscription must unsubscribe. Dropping a node or station may close it in the
 /// background.
 pub trait Driver: Sized + 'static {
     /// A running station.
@@ -62,43 +61,43 @@ pub trait Driver: Sized + 'static {
     type Node;
     /// A subscription of a node.
     type Subscription;
-    /// Why something did not start. Its text is for people.
+    /// A start-up error with a readable message.
     type Error: Debug + ToString;
 
-    /// Whether the links of its stations and nodes are secure.
+    /// Whether links use TLS.
     const SECURE: bool;
 
-    /// A driver of its own for one case.
+    /// Creates a driver for one case.
     fn new() -> Self;
 
     /// Starts a station.
     ///
     /// # Errors
-    /// When it cannot.
+    /// The settings are invalid or the address is unavailable.
     fn start_station(&self, settings: StationSettings) -> Result<Self::Station, Self::Error>;
 
-    /// What is seen of a station from outside.
+    /// Returns the station's status.
     fn seen(&self, station: &Self::Station) -> Seen;
 
-    /// Its address, as `start_node` takes it.
+    /// Returns the station's address in the form that `start_node` accepts.
     fn station_address(&self, station: &Self::Station) -> String;
 
     /// Drops the station's sockets without a goodbye, its listener too, before it returns.
     fn kill_station(&self, station: Self::Station);
 
-    /// Closes a station: goodbyes first.
+    /// Closes a station gracefully.
     fn close_station(&self, station: Self::Station);
 
-    /// Starts a node that dials these stations, with every other setting at its default.
+    /// Starts a node with default settings.
     ///
     /// # Errors
-    /// When it cannot.
+    /// The driver cannot start the node.
     fn start_node(&self, key: SecretKey, stations: &[String]) -> Result<Self::Node, Self::Error>;
 
-    /// The same with a node that probes its links so often.
+    /// Starts a node with a custom probe interval.
     ///
     /// # Errors
-    /// When it cannot.
+    /// The driver cannot start the node.
     fn start_probing_node(
         &self,
         key: SecretKey,
@@ -106,10 +105,10 @@ pub trait Driver: Sized + 'static {
         every: Duration,
     ) -> Result<Self::Node, Self::Error>;
 
-    /// The same with a node whose questions are answered.
+    /// Starts a node with a resolver.
     ///
     /// # Errors
-    /// When it cannot.
+    /// The driver cannot start the node.
     fn start_answered_node(
         &self,
         key: SecretKey,
@@ -120,29 +119,29 @@ pub trait Driver: Sized + 'static {
     /// Joins a sealed group.
     ///
     /// # Errors
-    /// As the core refuses.
+    /// Returns the core's refusal.
     fn join_group(&self, node: &Self::Node, group: Group) -> Result<GroupId, Refusal>;
 
-    /// Waits until so many links are up. False when they are not in time.
+    /// Waits until `stations` links are up. Returns false on timeout.
     fn connected(&self, node: &Self::Node, stations: usize, within: Duration) -> bool;
 
-    /// Why the attempt to reach a node's first station came to nothing, the last time.
+    /// Returns the reason of the last failed attempt to reach the node's first station.
     fn failure(&self, node: &Self::Node) -> Option<&'static str>;
 
-    /// Closes a node: goodbyes first, streams end.
+    /// Closes a node gracefully and ends its subscriptions.
     fn close_node(&self, node: Self::Node);
 
     /// Subscribes.
     ///
     /// # Errors
-    /// As the core refuses.
+    /// Returns the core's refusal.
     fn subscribe(
         &self,
         node: &Self::Node,
         request: Subscribe,
     ) -> Result<Self::Subscription, Refusal>;
 
-    /// Waits until so many stations accepted it. False when they have not in time.
+    /// Waits until enough stations have accepted the subscription. Returns false on timeout.
     fn carried(
         &self,
         subscription: &mut Self::Subscription,
@@ -150,19 +149,19 @@ pub trait Driver: Sized + 'static {
         within: Duration,
     ) -> bool;
 
-    /// The next item; `None` when none came in time or the stream has ended.
+    /// Returns the next item, or `None` on timeout or at the end of the stream.
     fn next(&self, subscription: &mut Self::Subscription, within: Duration) -> Option<Item>;
 
-    /// Publishes and waits for nothing.
+    /// Publishes without waiting.
     ///
     /// # Errors
-    /// As the core refuses.
+    /// Returns the core's refusal.
     fn send(&self, node: &Self::Node, request: Publish) -> Result<(), Refusal>;
 
-    /// Publishes and waits for the outcome, and for room first where there is none.
+    /// Waits for room in the publish window, publishes and waits for the outcome.
     ///
     /// # Errors
-    /// As the core refuses.
+    /// Returns the core's refusal.
     fn publish(&self, node: &Self::Node, request: Publish) -> Result<Outcome, Refusal>;
 }
 
@@ -174,7 +173,7 @@ macro_rules! suite {
     };
 }
 
-/// The one list of cases. `$then` is another arm of this macro.
+/// Passes the list of cases to the macro arm named by `$then`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __each_case {
@@ -238,15 +237,15 @@ macro_rules! __each_case {
     };
 }
 
-/// A case: its name, and what it does to a driver.
+/// A case's name and function.
 pub type Case<D> = (&'static str, fn(&D));
 
-/// Every case, for drivers that run them in another way than through [`suite!`].
+/// Returns all cases, for test runners that do not use [`suite!`].
 pub fn cases<D: Driver>() -> &'static [Case<D>] {
     __each_case! { list D }
 }
 
-/// Runs every case, each with a driver of its own, and names each first.
+/// Prints and runs each case with a fresh driver.
 pub fn run<D: Driver>() {
     for (name, case) in cases::<D>() {
         println!("{name}");

@@ -1,7 +1,4 @@
-//! One end of a link made by hand, for what no driver would do.
-//!
-//! Decides: nothing. Leaves to others: what it says and when. Believes: a clock that stands still. Bounded by: the kit's patience for
-//! each read.
+//! A scripted peer for behaviour that no real driver shows.
 
 use std::net::TcpStream;
 
@@ -12,11 +9,11 @@ use tidings::{LinkError, Now, RunId, WallMs};
 
 use crate::Driver;
 use crate::kit::{self, PATIENCE};
-use crate::wire::Wire;
+use crate::transport::Transport;
 
-/// One end of a link, on a socket of its own. It does what it is told and nothing more.
+/// One end of a link, with a blocking socket and a frozen clock.
 pub(crate) struct Peer {
-    pub(crate) wire: Wire,
+    pub(crate) wire: Transport,
     link: Link,
     key: SecretKey,
 }
@@ -26,7 +23,7 @@ impl Peer {
         Self::of_two_keys::<D>(stream, role, key, key)
     }
 
-    /// One that shows a key of its own to the channel, where there is one.
+    /// Creates a peer that uses a separate key for TLS.
     pub(crate) fn of_two_keys<D: Driver>(
         stream: TcpStream,
         role: Role,
@@ -37,8 +34,8 @@ impl Peer {
             .set_read_timeout(Some(PATIENCE))
             .expect("a timeout can be set");
         let (wire, binding) = match D::SECURE {
-            true => Wire::secure(stream, role, channel),
-            false => (Wire::plain(stream), Binding::Local),
+            true => Transport::secure(stream, role, channel),
+            false => (Transport::plain(stream), Binding::Local),
         };
         let key = kit::key(key);
         let settings = LinkSettings {
@@ -73,11 +70,11 @@ impl Peer {
     }
 
     pub(crate) fn shake_hands(&mut self) {
-        self.try_hands().expect("an honest handshake");
+        self.try_handshake().expect("an honest handshake");
     }
 
-    /// What the handshake comes to; `HandshakeTimeout` where the other side ends it without a word.
-    pub(crate) fn try_hands(&mut self) -> Result<(), LinkError> {
+    /// Runs the handshake. Returns `HandshakeTimeout` if the other side closes without a refusal.
+    pub(crate) fn try_handshake(&mut self) -> Result<(), LinkError> {
         self.say();
         while !self.link.is_up() {
             let Some(body) = self.read() else {
@@ -92,7 +89,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Accepts the one subscription that comes.
+    /// Accepts the next subscription.
     pub(crate) fn accept_subscription(&mut self) {
         loop {
             let body = self.read().expect("a subscription");

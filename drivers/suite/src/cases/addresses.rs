@@ -1,12 +1,9 @@
-//! Addresses that cannot be used, and what is said then.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what
-//! comes out. Bounded by: the kit's patience.
+//! Errors for unusable addresses.
 
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, id, key, until};
 
-/// Each bad address is refused with words, before anything runs.
+/// An invalid address fails at start-up with a message.
 pub fn a_bad_address_is_refused<D: Driver>(driver: &D) {
     let bad = [
         "127.0.0.1",
@@ -31,7 +28,7 @@ pub fn a_bad_address_is_refused<D: Driver>(driver: &D) {
     }
 }
 
-/// One station is one, however often it is named: publications would pass for handed to two.
+/// A duplicate station is refused, because it would count twice towards replication.
 pub fn a_station_named_twice_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -49,7 +46,7 @@ pub fn a_station_named_twice_is_refused<D: Driver>(driver: &D) {
     }
 }
 
-/// A name is looked up at each dial: one that means nothing yet is told, and does not keep a node from what is there.
+/// A failed DNS lookup is reported and retried. Other stations stay reachable.
 pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -61,7 +58,7 @@ pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     until("it is told", || {
         driver.failure(&node) == Some("unknown_host")
     });
-    // By name, through the same way.
+    // A name that resolves connects.
     let address = driver.station_address(&station);
     let port = address.rsplit(':').next().expect("a port");
     let named = format!("{scheme}://{}@localhost:{port}", id(1));
@@ -69,7 +66,7 @@ pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     assert!(driver.connected(&node, 1, PATIENCE));
 }
 
-/// The second station on a port is refused with the port's address.
+/// The error for an occupied port names the address.
 pub fn a_station_port_in_use_is_said<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);

@@ -1,7 +1,4 @@
-//! Attacks on a handshake that go over sockets. With their transcripts they stand in `core/tests/attacks` and `drivers/tls/tests`.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes over the socket. Bounded by: the
-//! kit's patience.
+//! Handshake attacks over sockets. See also `core/tests/attacks` and `drivers/tls/tests`.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
@@ -13,26 +10,27 @@ use tidings::wire::{Frame, HANDSHAKE_CAP, Hello, Phase, Role};
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, id, key, until};
 use crate::peer::Peer;
-use crate::wire::Wire;
+use crate::transport::Transport;
 
-/// The one who sits in the middle, with a key of its own.
+/// The key number of the on-path attacker.
 const MIDDLE: u8 = 5;
 
-fn say(wire: &mut Wire, body: &[u8]) {
+fn say(wire: &mut Transport, body: &[u8]) {
     let length = (body.len() as u32).to_be_bytes();
     wire.write(&[&length, body].concat());
 }
 
-fn open<D: Driver>(stream: TcpStream, role: Role) -> Wire {
+fn open<D: Driver>(stream: TcpStream, role: Role) -> Transport {
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     match D::SECURE {
-        true => Wire::secure(stream, role, MIDDLE).0,
-        false => Wire::plain(stream),
+        true => Transport::secure(stream, role, MIDDLE).0,
+        false => Transport::plain(stream),
     }
 }
 
-/// A node that dials the one in the middle, and that one's connection to the station behind it.
-fn middle<D: Driver>(driver: &D, station: &D::Station) -> (D::Node, Wire, Wire) {
+/// Returns a node that dials the attacker, and the attacker's connections to the node and the
+/// station.
+fn middle<D: Driver>(driver: &D, station: &D::Station) -> (D::Node, Transport, Transport) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let at = listener.local_addr().expect("it has an address");
     let address = match D::SECURE {
@@ -53,7 +51,7 @@ fn middle<D: Driver>(driver: &D, station: &D::Station) -> (D::Node, Wire, Wire) 
 /// the node ends it: it named another
 /// ```
 ///
-/// Without a channel nobody was named: whoever is in the middle is a wire.
+/// Over plain TCP the node pins no station id, so the attacker is only a proxy.
 pub fn a_handshake_passed_on_by_another_station_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -77,7 +75,7 @@ pub fn a_handshake_passed_on_by_another_station_is_refused<D: Driver>(driver: &D
 /// station > middle: hello not_accepted
 /// ```
 ///
-/// With a channel the station knows that it is not the node's; without one the proof names another station.
+/// Over TLS the channel binding differs. Over plain TCP the proof names another station.
 pub fn a_proof_for_another_station_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -111,7 +109,7 @@ fn refused(body: &[u8]) {
     );
 }
 
-/// A station that was told its own address, or two processes with one key.
+/// A station refuses a peer that uses the station's own key.
 pub fn a_node_with_the_key_of_its_station_gets_no_link<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);

@@ -1,7 +1,4 @@
-//! Connections that come to no link, and what is said of them on each side.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes out of a driver. Bounded by: the
-//! kit's patience.
+//! How each side reports a failed connection.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,17 +7,17 @@ use std::time::{Duration, Instant};
 use tidings_common::StationSettings;
 use tidings_tls::TlsFault;
 
-use super::doors::ends;
+use super::connection_limits::ends;
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, id, key, numbered, open, until};
 
-/// Waits until the node says why it does not come through.
+/// Waits until the node reports `reason`.
 pub(crate) fn fails<D: Driver>(driver: &D, node: &D::Node, reason: &str) {
     until("the attempt fails", || driver.failure(node).is_some());
     assert_eq!(driver.failure(node), Some(reason));
 }
 
-/// A station with another key than the one that was named is not taken, and hears no more than that.
+/// A node rejects a station whose key differs from the pinned id.
 pub fn a_wrong_pin_ends_the_attempt_and_says_so<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -29,7 +26,7 @@ pub fn a_wrong_pin_ends_the_attempt_and_says_so<D: Driver>(driver: &D) {
     let wrong = format!("{scheme}://{}@{at}", id(9));
     let node = driver.start_node(key(2), &[wrong]).expect("a node starts");
     if !D::SECURE {
-        // The handshake of the link finds it.
+        // The link handshake detects the mismatch.
         assert!(!driver.connected(&node, 1, Duration::from_millis(500)));
         return;
     }
@@ -39,7 +36,7 @@ pub fn a_wrong_pin_ends_the_attempt_and_says_so<D: Driver>(driver: &D) {
     assert!(driver.seen(&station).status.links.is_empty());
 }
 
-/// Nobody listens there.
+/// A refused connection is reported.
 pub fn nobody_there_is_said<D: Driver>(driver: &D) {
     let gone = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let at = gone.local_addr().expect("it has an address");
@@ -51,7 +48,8 @@ pub fn nobody_there_is_said<D: Driver>(driver: &D) {
     fails(driver, &node, "connection_refused");
 }
 
-/// Where one side speaks TLS and the other does not, both say so; a connection that only comes and goes is no handshake either.
+/// Both sides report a mix of TLS and plain TCP. A connection that closes immediately also fails
+/// its handshake.
 pub fn what_speaks_no_tls_is_said_on_both_sides<D: Driver>(driver: &D) {
     if !D::SECURE {
         return;
@@ -80,7 +78,7 @@ pub fn what_speaks_no_tls_is_said_on_both_sides<D: Driver>(driver: &D) {
     until("it is counted", || counts(TlsFault::Io));
 }
 
-/// Connections that are silent, or stop in the middle of a handshake, are in nobody's way.
+/// Stalled handshakes delay neither other peers nor shutdown.
 pub fn handshakes_that_never_end_hold_up_neither_others_nor_the_end<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -98,7 +96,7 @@ pub fn handshakes_that_never_end_hold_up_neither_others_nor_the_end<D: Driver>(d
     }
     let since = Instant::now();
     driver.close_station(station);
-    // It does not wait for handshakes, which have 10 s.
+    // Shutdown does not wait for the 10 s handshake timeout.
     assert!(since.elapsed() < Duration::from_secs(8));
     for stream in &silent {
         assert!(ends(stream, PATIENCE), "each is closed");

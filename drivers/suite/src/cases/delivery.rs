@@ -1,14 +1,11 @@
-//! What arrives, in which order, and what its publisher is told.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what
-//! comes out. Bounded by: the kit's patience.
+//! Delivery, ordering and publish outcomes.
 
 use tidings::{Mode, Notice, Outcome, Publish, Refusal, Sources, Subscribe};
 
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, id, key, number, numbered, open, realm, until};
 
-/// One publication, one delivery, with all that belongs to it.
+/// A publication is delivered once with its metadata.
 pub fn one_fact_arrives<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -26,7 +23,7 @@ pub fn one_fact_arrives<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// Two copies of everything come in, one of each comes out, in order.
+/// Publications that arrive over two stations are delivered once and in order.
 pub fn facts_come_in_order_and_once_over_two_stations<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let (one, two) = (kit.station(1), kit.station(2));
@@ -40,7 +37,7 @@ pub fn facts_come_in_order_and_once_over_two_stations<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// `as_arrives`: each once.
+/// `as_arrives` delivers each publication once.
 pub fn as_arrives_delivers_each_once<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let (one, two) = (kit.station(1), kit.station(2));
@@ -56,7 +53,7 @@ pub fn as_arrives_delivers_each_once<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// `latest_only`: numbers rise, and the last one comes.
+/// `latest_only` delivers increasing numbers, including the last.
 pub fn latest_only_never_goes_back<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let (one, two) = (kit.station(1), kit.station(2));
@@ -75,7 +72,7 @@ pub fn latest_only_never_goes_back<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// Streams of one node are independent and whole.
+/// Two subscriptions of one node each receive everything.
 pub fn two_subscriptions_on_one_topic_hear_the_same<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -91,7 +88,7 @@ pub fn two_subscriptions_on_one_topic_hear_the_same<D: Driver>(driver: &D) {
     kit.quiet(&mut two);
 }
 
-/// A filter hears what it matches and nothing else.
+/// A filter receives exactly the matching topics.
 pub fn a_filter_hears_every_topic_it_matches<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -125,7 +122,7 @@ pub fn a_filter_hears_every_topic_it_matches<D: Driver>(driver: &D) {
     kit.quiet(&mut rest);
 }
 
-/// After the drop nobody is subscribed, and others still are.
+/// Dropping a subscription unsubscribes it and leaves others intact.
 pub fn dropping_a_subscription_ends_its_delivery<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -139,13 +136,13 @@ pub fn dropping_a_subscription_ends_its_delivery<D: Driver>(driver: &D) {
     });
     kit.routed(&writer, numbered("drop/not", 2));
     kit.numbers(&mut kept, 2, 3);
-    // The topic can be subscribed to again, and starts with what comes then.
+    // A new subscription to the topic starts with live publications.
     let mut again = kit.subscribe(&reader, open("drop/this"), 1);
     kit.routed(&writer, numbered("drop/this", 7));
     kit.numbers(&mut again, 7, 8);
 }
 
-/// Every stream of a closed node ends with a notice that says so, after what it held.
+/// Closing a node ends each stream with a notice, after its queued items.
 pub fn closing_ends_every_stream<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -162,7 +159,7 @@ pub fn closing_ends_every_stream<D: Driver>(driver: &D) {
     });
 }
 
-/// The publisher learns whether anybody listens.
+/// The outcome says whether the topic has a subscriber.
 pub fn outcomes_tell_routed_from_no_subscriber<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -176,7 +173,7 @@ pub fn outcomes_tell_routed_from_no_subscriber<D: Driver>(driver: &D) {
     assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
 }
 
-/// Nobody to hand it to is an answer, not a wait.
+/// Publishing without a connected station fails instead of blocking.
 pub fn publishing_without_a_station_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -191,7 +188,7 @@ pub fn publishing_without_a_station_is_refused<D: Driver>(driver: &D) {
     );
 }
 
-/// `Sources::Nodes` admits whom it names, and nobody else.
+/// `Sources::Nodes` admits only the listed publishers.
 pub fn a_publisher_outside_the_sources_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -207,7 +204,7 @@ pub fn a_publisher_outside_the_sources_is_refused<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// More than fits into one read or one write.
+/// A publication larger than one read or write arrives intact.
 pub fn a_fact_of_256_kib_arrives_whole<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);

@@ -1,6 +1,4 @@
-//! Sealed groups, and who is asked for their keys.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes out. Bounded by: the kit's patience.
+//! Sealed groups and key resolvers.
 
 use std::time::Duration;
 
@@ -14,7 +12,7 @@ use crate::kit::{Kit, number, numbered, open, realm};
 const PREFIX: &str = "suite/acme";
 const TOPIC: &str = "suite/acme/orders";
 
-/// A table that knows the group's secret.
+/// A resolver that has the group's secret.
 fn secret() -> StaticResolver {
     let keys = SharedKeys::new(realm(), PREFIX, SealPolicy::Required, 60_000, &[9; 32]);
     StaticResolver::new().group(keys.expect("a good group"))
@@ -25,7 +23,7 @@ fn join<D: Driver>(driver: &D, node: &D::Node) -> GroupId {
     joined.expect("the group is joined")
 }
 
-/// Knows it, and answers after a while from a thread of its own.
+/// A resolver that answers from another thread after a delay.
 struct Slow(StaticResolver);
 
 impl Resolver for Slow {
@@ -38,7 +36,7 @@ impl Resolver for Slow {
     }
 }
 
-/// Sealed for a group, a fact is opened by its members, and told to others as one they cannot read.
+/// Members decrypt a sealed publication. Other subscribers get an `Unopened` notice.
 pub fn a_sealed_fact_is_opened_by_members_and_told_to_others<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -60,12 +58,12 @@ pub fn a_sealed_fact_is_opened_by_members_and_told_to_others<D: Driver>(driver: 
             other => panic!("an unopened fact, not {other:?}"),
         }
     }
-    // Never in the clear by mistake.
+    // An unsealed publication under the group's prefix is refused.
     let refused = driver.publish(&writer, numbered(TOPIC, 3));
     assert_eq!(refused, Err(Refusal::GroupHeld { group }));
 }
 
-/// Keys may come later and from another thread: a publication waits for them, and so does a fact.
+/// Publishing and delivery wait for keys that arrive late.
 pub fn keys_that_come_late_are_waited_for<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -82,7 +80,7 @@ pub fn keys_that_come_late_are_waited_for<D: Driver>(driver: &D) {
     kit.numbers(&mut facts, 0, 3);
 }
 
-/// Where nobody answers, nothing is sealed, and nothing is published instead.
+/// Without keys, publishing fails and never falls back to plaintext.
 pub fn without_keys_nothing_is_published<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);

@@ -1,7 +1,4 @@
-//! What one party does to the others: nothing.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what
-//! comes out. Bounded by: the kit's patience.
+//! A misbehaving reader or peer does not affect others.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -12,8 +9,7 @@ use super::stations::rest;
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, numbered, open};
 
-/// A stream that nobody reads lags by itself; its neighbours in the same node and elsewhere hear
-/// everything.
+/// An unread subscription lags, while others on any node receive everything.
 pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -27,7 +23,7 @@ pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: 
         kit.numbers(&mut busy, n, n + 1);
     }
     kit.numbers(&mut elsewhere, 0, 500);
-    // What the lazy one did not read is counted to the last fact.
+    // The notices count every fact that the idle reader missed.
     let (heard, notices) = rest(&kit, &mut lazy);
     let missed: u64 = notices
         .iter()
@@ -43,7 +39,7 @@ pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: 
     );
 }
 
-/// What a port scanner sends ends its own connection.
+/// Garbage input ends only the sender's connection.
 pub fn a_connection_of_garbage_ends_only_its_own_link<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -63,7 +59,7 @@ pub fn a_connection_of_garbage_ends_only_its_own_link<D: Driver>(driver: &D) {
             .set_read_timeout(Some(PATIENCE))
             .expect("a timeout can be set");
         scanner.write_all(bytes).expect("written");
-        // The station answers what it likes, and ends the connection.
+        // The station may reply before it closes the connection.
         let mut answer = Vec::new();
         if let Err(error) = scanner.read_to_end(&mut answer) {
             assert_eq!(
@@ -75,7 +71,7 @@ pub fn a_connection_of_garbage_ends_only_its_own_link<D: Driver>(driver: &D) {
         assert!(answer.len() < 4096);
         kit.routed(&writer, numbered("port/scan", n as u64));
     }
-    // One that says nothing at all does not hold anybody up either.
+    // A silent connection blocks nobody either.
     let _silent = TcpStream::connect(&at).expect("the station accepts");
     kit.routed(&writer, numbered("port/scan", 5));
     kit.numbers(&mut facts, 0, 6);

@@ -1,7 +1,4 @@
-//! Whose key it is.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes over the socket. Bounded by: the
-//! kit's patience.
+//! The TLS key and the link key must match.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
@@ -14,16 +11,16 @@ use crate::Driver;
 use crate::kit::{Kit, host, id, key, until};
 use crate::peer::Peer;
 
-/// A side that proves one key to the channel and another in the handshake is taken by neither a station nor a node, though it holds both.
+/// Stations and nodes refuse a peer that uses different keys for TLS and the link handshake.
 pub fn a_second_key_in_the_handshake_is_refused<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
     let at = host(&driver.station_address(&station));
     let stream = TcpStream::connect(at).expect("the station accepts");
     let mut node = Peer::of_two_keys::<D>(stream, Role::Node, 2, 3);
-    let shaken = node.try_hands();
+    let shaken = node.try_handshake();
     if !D::SECURE {
-        // There is no channel that could know better.
+        // Plain TCP has no key to compare with.
         return shaken.expect("an honest handshake");
     }
     let refused = LinkError::RefusedByStation(HandshakeRefusal::NotAccepted);
@@ -40,7 +37,7 @@ pub fn a_second_key_in_the_handshake_is_refused<D: Driver>(driver: &D) {
     let dialling = dialling.expect("a node starts");
     let (stream, _) = listener.accept().expect("the node dials");
     let mut station = Peer::of_two_keys::<D>(stream, Role::Station, 1, 4);
-    // The node goes without a word: a dialler has none to say.
-    assert_eq!(station.try_hands(), Err(LinkError::HandshakeTimeout));
+    // A dialler closes without sending a refusal.
+    assert_eq!(station.try_handshake(), Err(LinkError::HandshakeTimeout));
     assert!(!driver.connected(&dialling, 1, Duration::from_millis(100)));
 }

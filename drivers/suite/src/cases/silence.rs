@@ -1,7 +1,4 @@
-//! Peers that are there and no longer answer: a stopped process, a link of which one half is gone.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: the host's monotonic clock, in seconds. Bounded by: the
-//! kit's patience.
+//! Peers that stop responding while their connection stays open.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
@@ -14,11 +11,10 @@ use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, id, key, open};
 use crate::peer::Peer;
 
-/// Short, and long enough for a busy machine to shake hands in between.
+/// The probe interval, long enough for a handshake on a busy machine.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// A station whose process was stopped keeps its sockets open. Its node finds out by itself, says so
-/// and dials again.
+/// A node detects a frozen station, reports it and reconnects.
 pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -36,7 +32,7 @@ pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(drive
     peer.shake_hands();
     peer.accept_subscription();
     assert!(driver.carried(&mut facts, 1, PATIENCE), "it is accepted");
-    // From here on it is silent, and reads nothing.
+    // From here on the station neither reads nor writes.
     let since = Instant::now();
     let notice = kit.notice(&mut facts);
     let Notice::Interrupted { reason, .. } = notice else {
@@ -44,7 +40,7 @@ pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(drive
     };
     assert_eq!(reason, CloseReason::LivenessLost);
     assert!(since.elapsed() >= 2 * EVERY, "{:?}", since.elapsed());
-    // It hears why, once it reads, and is dialled again.
+    // The station finds a goodbye in its input, and the node dials again.
     let mut goodbye = None;
     while let Some(body) = peer.read() {
         if let Ok(Frame::Goodbye(said)) = Frame::decode(&body, Phase::Established) {
@@ -59,7 +55,7 @@ pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(drive
     assert!(driver.carried(&mut facts, 1, PATIENCE), "it is accepted");
 }
 
-/// A node that still writes and no longer reads its station's probes.
+/// A station drops a node that still writes but answers no probes.
 pub fn a_node_of_which_one_half_is_gone_is_left_by_its_station<D: Driver>(driver: &D) {
     let settings = Kit::new(driver).settings(1);
     let settings = settings.configure(|config| config.probe_every(EVERY));
@@ -76,7 +72,7 @@ pub fn a_node_of_which_one_half_is_gone_is_left_by_its_station<D: Driver>(driver
         match Frame::decode(&body, Phase::Established) {
             Ok(Frame::Ping(_)) => {
                 asked += 1;
-                // Its own probe is answered, which does not help it.
+                // Sending its own probes does not keep the node's link alive.
                 let mut out = Vec::new();
                 Frame::Ping(&[asked; 16]).encode_framed(&mut out);
                 peer.wire.write(&out);

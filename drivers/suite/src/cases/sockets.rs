@@ -1,7 +1,4 @@
-//! What sockets do to a driver: block one way, run out.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes out of a driver. Bounded by: the
-//! kit's patience.
+//! Blocked sockets and exhausted file descriptors.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -16,7 +13,7 @@ use tidings::{Item, Publish};
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, QUIET, host, id, key, numbered, open, realm, until};
 
-/// Forwards one connection to `to`; what comes back from there only while `back` says so.
+/// Proxies one connection to `to`. Replies flow only while `back` is true.
 fn valve(to: SocketAddr, back: Arc<AtomicBool>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let at = listener.local_addr().expect("it has an address");
@@ -43,7 +40,7 @@ fn valve(to: SocketAddr, back: Arc<AtomicBool>) -> SocketAddr {
     at
 }
 
-/// A station that cannot write to a node goes on reading from it.
+/// A station that cannot write to a node keeps reading from it.
 pub fn a_blocked_write_does_not_stop_reading<D: Driver>(driver: &D) {
     const FACTS: u64 = 150;
     let kit = Kit::new(driver);
@@ -57,7 +54,7 @@ pub fn a_blocked_write_does_not_stop_reading<D: Driver>(driver: &D) {
     let through = driver.start_node(key(3), &[format!("{scheme}://{}@{at}", id(1))]);
     let through = through.expect("a node starts");
     assert!(driver.connected(&through, 1, PATIENCE), "it connects");
-    // It hears itself, so the station has far more to write to it than the sockets between hold.
+    // The node subscribes to its own topic, so the station's output exceeds the socket buffers.
     let mut own = kit.subscribe(&through, open("sockets/blocked"), 1);
     back.store(false, Ordering::SeqCst);
     let large: String = "x".repeat(100_000);
@@ -85,8 +82,8 @@ pub fn a_blocked_write_does_not_stop_reading<D: Driver>(driver: &D) {
     }
 }
 
-/// A station that has no file descriptor left keeps the links it has, and takes new ones when there is room again. The case runs in a
-/// process of its own, which has few.
+/// A station without free file descriptors keeps its links and accepts again later. The case runs
+/// in a child process with a low limit.
 pub fn a_station_out_of_file_descriptors_goes_on_accepting_later<D: Driver>(driver: &D) {
     const INSIDE: &str = "TIDINGS_SUITE_FEW_DESCRIPTORS";
     const CASE: &str = "a_station_out_of_file_descriptors_goes_on_accepting_later";
@@ -106,7 +103,7 @@ pub fn a_station_out_of_file_descriptors_goes_on_accepting_later<D: Driver>(driv
         command.arg(std::env::current_exe().expect("a program"));
         let output = command.output().expect("a shell");
         let said = String::from_utf8_lossy(&output.stdout);
-        // A name that fits nothing would run nothing, and succeed.
+        // A filter that matches no test would also succeed.
         assert!(output.status.success() && said.contains(&passed), "{said}");
         return;
     }

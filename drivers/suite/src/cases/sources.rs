@@ -1,6 +1,4 @@
-//! Publishers that are looked up, and who is asked about them.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what comes out. Bounded by: the kit's patience.
+//! Publisher lookups through a resolver.
 
 use std::sync::mpsc;
 
@@ -16,7 +14,7 @@ fn from(topic: &str, sources: Sources) -> Subscribe {
     Subscribe::new(realm(), topic, sources)
 }
 
-/// Members are heard, and nodes of the organisation; whoever is neither is not, and its facts change nothing.
+/// Only members and the organisation's delegates are delivered.
 pub fn who_is_looked_up_is_heard_if_its_source_admits_it<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -40,7 +38,7 @@ pub fn who_is_looked_up_is_heard_if_its_source_admits_it<D: Driver>(driver: &D) 
     kit.quiet(&mut of_acme);
 }
 
-/// Knows it, and does not come back before it is told to.
+/// A resolver that blocks until the test releases it.
 struct Stuck(StaticResolver, mpsc::Receiver<()>);
 
 impl Resolver for Stuck {
@@ -56,7 +54,7 @@ impl Resolver for Stuck {
     }
 }
 
-/// Whoever answers may take its time in the call itself: what needs no answer is delivered meanwhile, and the rest once it came.
+/// A blocked resolver delays only the publications that need its answer.
 pub fn whoever_is_slow_to_answer_holds_up_nobody_else<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -82,7 +80,7 @@ pub fn whoever_is_slow_to_answer_holds_up_nobody_else<D: Driver>(driver: &D) {
     }
 }
 
-/// Where nobody answers, nobody is heard, and that is said.
+/// Without a resolver, publications that need a lookup are dropped with a notice.
 pub fn who_cannot_be_looked_up_is_not_heard<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);

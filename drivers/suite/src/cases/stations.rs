@@ -1,7 +1,4 @@
-//! Stations that go and come back.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what
-//! comes out. Bounded by: the kit's patience.
+//! Station outages and restarts.
 
 use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
@@ -9,7 +6,7 @@ use tidings::{Item, Notice, Outcome, Refusal};
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, number, numbered, open, until};
 
-/// While one of two stations carries on, nothing is lost and nothing is said.
+/// Losing one of two stations causes no loss and no notice.
 pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let (one, two) = (kit.station(1), kit.station(2));
@@ -27,8 +24,8 @@ pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
     kit.quiet(&mut facts);
 }
 
-/// `Interrupted` when the last one goes; the end of the interruption when it is back, before the
-/// facts that follow.
+/// Losing the last station yields `Interrupted`. The notice that ends the outage precedes new
+/// facts.
 pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: Driver>(
     driver: &D,
 ) {
@@ -76,7 +73,7 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
     kit.numbers(&mut facts, 1, 2);
 }
 
-/// A station that says goodbye interrupts as well.
+/// A graceful station shutdown also yields `Interrupted`.
 pub fn a_taken_down_station_is_a_notice<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
@@ -87,7 +84,7 @@ pub fn a_taken_down_station_is_a_notice<D: Driver>(driver: &D) {
     assert!(matches!(notice, Notice::Interrupted { .. }), "{notice:?}");
 }
 
-/// Numbers of the facts among what comes until nothing does.
+/// Reads until the subscription is idle and collects the facts' numbers.
 pub(crate) fn rest<D: Driver>(
     kit: &Kit<'_, D>,
     facts: &mut D::Subscription,

@@ -1,13 +1,10 @@
-//! The cases, each named after what it shows.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: nothing but what
-//! comes out of a driver. Bounded by: the kit's patience.
+//! The test cases, grouped by subject.
 
 mod addresses;
 mod attacks;
 mod channels;
+mod connection_limits;
 mod delivery;
-mod doors;
 mod groups;
 mod isolation;
 mod keys;
@@ -19,8 +16,8 @@ mod stations;
 pub use addresses::*;
 pub use attacks::*;
 pub use channels::*;
+pub use connection_limits::*;
 pub use delivery::*;
-pub use doors::*;
 pub use groups::*;
 pub use isolation::*;
 pub use keys::*;

@@ -1,27 +1,25 @@
-//! A socket of the suite's own, plain or secure, that blocks.
-//!
-//! Decides: nothing. Leaves to others: what is said over it. Believes: the socket's own timeout. Bounded by: 4 KiB read at a time.
+//! A blocking socket for test peers, with optional TLS.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use bytes::{Buf, BytesMut};
 use tidings::link::Binding;
-use tidings::wire::{Role, Split, next_frame};
+use tidings::wire::{FrameSplit, Role, next_frame};
 use tidings_tls::{NodeKey, Session, Tls};
 
 use crate::kit::{id, key};
 
-/// One connection, and what was read from it.
-pub(crate) struct Wire {
+/// A connection and its read buffer.
+pub(crate) struct Transport {
     stream: TcpStream,
     session: Option<Session>,
     pub(crate) input: BytesMut,
-    /// Nothing more comes.
+    /// The peer has closed the connection.
     pub(crate) ended: bool,
 }
 
-impl Wire {
+impl Transport {
     pub(crate) fn plain(stream: TcpStream) -> Self {
         Self {
             stream,
@@ -31,7 +29,7 @@ impl Wire {
         }
     }
 
-    /// Shakes hands with TLS: as the station of that key, or as its node with station 1.
+    /// Runs the TLS handshake with key `part`, as a station or as a node that dials station 1.
     pub(crate) fn secure(stream: TcpStream, role: Role, part: u8) -> (Self, Binding) {
         let tls = Tls::new(&NodeKey::new(key(part))).expect("a good key");
         let session = match role {
@@ -53,10 +51,10 @@ impl Wire {
         }
     }
 
-    /// The body of the next frame, which is at most so long, or `None` when the other side closed.
+    /// Reads a frame body of at most `cap` bytes. Returns `None` if the peer closed.
     pub(crate) fn frame(&mut self, cap: u32) -> Option<Vec<u8>> {
         loop {
-            if let Ok(Split::Frame { body, taken }) = next_frame(&self.input, cap) {
+            if let Ok(FrameSplit::Frame { body, taken }) = next_frame(&self.input, cap) {
                 let body = body.to_vec();
                 self.input.advance(taken);
                 return Some(body);

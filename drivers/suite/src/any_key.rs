@@ -1,17 +1,15 @@
-//! Whoever checks nothing: how an attacker's side of TLS takes what it is shown.
-//!
-//! Decides: that any key and any signature will do. Leaves to others: what is shown. Believes: no clock. Bounded by: nothing is kept.
+//! A TLS verifier for test peers that skips all checks.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-/// Takes any key and any signature.
+/// Accepts any key and any signature.
 #[derive(Debug)]
-pub struct Anything;
+pub struct AnyKey;
 
-impl ServerCertVerifier for Anything {
+impl ServerCertVerifier for AnyKey {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -50,7 +48,7 @@ impl ServerCertVerifier for Anything {
     }
 }
 
-impl ClientCertVerifier for Anything {
+impl ClientCertVerifier for AnyKey {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -1,7 +1,4 @@
-//! Who takes more than a share, and who never comes to an end.
-//!
-//! Decides: what is demanded. Leaves to others: how a driver does it. Believes: the host's monotonic clock, in seconds. Bounded by: the
-//! deadlines of a handshake, and the kit's patience.
+//! Connection limits per address, and handshake timeouts.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
@@ -16,13 +13,13 @@ use tidings_tls::TlsFault;
 use super::channels::fails;
 use crate::Driver;
 use crate::kit::{Kit, PATIENCE, host, key, until};
-use crate::wire::Wire;
+use crate::transport::Transport;
 
-/// Of another address than nodes dial from.
+/// A source address that ordinary test nodes do not use.
 const CROWD: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
-/// At a time.
+/// Concurrent handshakes per address.
 const HANDSHAKES: usize = 4;
-/// Handshakes included.
+/// Connections per address, including handshakes.
 const LINKS: usize = 6;
 
 fn shares() -> ConnectionLimits {
@@ -33,7 +30,7 @@ fn shares() -> ConnectionLimits {
     limits
 }
 
-/// A connection from that address.
+/// Connects from `source`.
 fn from(source: IpAddr, to: SocketAddr) -> TcpStream {
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, None).expect("a socket");
     let source = SocketAddr::new(source, 0);
@@ -44,7 +41,7 @@ fn from(source: IpAddr, to: SocketAddr) -> TcpStream {
     TcpStream::from(socket)
 }
 
-/// Whether it is closed within that time, unread bytes or not. What comes before the end does not matter.
+/// Whether the peer closes the connection in time. Received bytes are ignored.
 pub(crate) fn ends(mut stream: &TcpStream, within: Duration) -> bool {
     let until = Instant::now() + within;
     let mut bytes = [0; 4096];
@@ -65,13 +62,13 @@ pub(crate) fn ends(mut stream: &TcpStream, within: Duration) -> bool {
     }
 }
 
-/// Whether a connection is closed, over plain TCP with a word: the station is full.
-fn is_turned_away<D: Driver>(stream: TcpStream) -> bool {
+/// Whether the station rejects the connection. Over plain TCP it must send `full` first.
+fn is_rejected<D: Driver>(stream: TcpStream) -> bool {
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     if D::SECURE {
         return ends(&stream, PATIENCE);
     }
-    let mut wire = Wire::plain(stream);
+    let mut wire = Transport::plain(stream);
     let said = wire.frame(4096).expect("it says why");
     let said = Frame::decode(&said, Phase::Challenge);
     let full = Hello::Refused(HandshakeRefusal::Full);
@@ -82,8 +79,7 @@ fn is_turned_away<D: Driver>(stream: TcpStream) -> bool {
     wire.frame(4096).is_none()
 }
 
-/// A host that opens as many connections as it can has its share and no more: the next one is closed before it costs anything, and
-/// others do not notice.
+/// Connections beyond an address's limit are closed immediately. Other addresses are unaffected.
 pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = driver.start_station(kit.settings(1).doors(shares()));
@@ -95,7 +91,7 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
         false => (LINKS, LimitReached::AddressLinks),
     };
     let mut silent: Vec<TcpStream> = (0..share).map(|_| from(CROWD, at)).collect();
-    assert!(is_turned_away::<D>(from(CROWD, at)), "one more is closed");
+    assert!(is_rejected::<D>(from(CROWD, at)), "one more is closed");
     for stream in &silent {
         assert!(!ends(stream, Duration::from_millis(20)), "others are not");
     }
@@ -106,7 +102,7 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
         driver.seen(&station).io.refused_connections >= 1
     });
     let _node = kit.node(2, &[&station]);
-    // Whoever leaves makes room for another of that address, though a handshake that failed takes its place for a second.
+    // A closed connection frees its slot, after one second if its handshake failed.
     silent.truncate(1);
     until("they are gone", || driver.seen(&station).doors.open == 2);
     if D::SECURE {
@@ -120,7 +116,7 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
     until("all are gone", || driver.seen(&station).doors.open == 1);
 }
 
-/// Keys cost nothing, so an address does not have more links for having more of them.
+/// Using more keys does not raise an address's link limit.
 pub fn an_address_with_many_keys_has_no_more_links_than_its_share<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = driver.start_station(kit.settings(1).doors(shares()));
@@ -132,20 +128,20 @@ pub fn an_address_with_many_keys_has_no_more_links_than_its_share<D: Driver>(dri
         let stream = from(CROWD, at);
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         links.push(match D::SECURE {
-            true => Wire::secure(stream, Role::Node, 100 + part).0,
-            false => Wire::plain(stream),
+            true => Transport::secure(stream, Role::Node, 100 + part).0,
+            false => Transport::plain(stream),
         });
         let is_in = || driver.seen(&station).status.links.len() == links.len();
         until("it is a link", is_in);
     }
-    assert!(is_turned_away::<D>(from(CROWD, at)), "one more is closed");
+    assert!(is_rejected::<D>(from(CROWD, at)), "one more is closed");
     let seen = driver.seen(&station);
     assert_eq!(seen.doors.refused(LimitReached::AddressLinks), 1);
     assert_eq!((seen.doors.open, seen.doors.handshakes), (LINKS, 0));
     kit.node(2, &[&station]);
 }
 
-/// Bytes that trickle in do not make a handshake last longer, and when it is over its place is free.
+/// Trickled bytes do not extend the handshake timeout, and the timeout frees the slot.
 pub fn a_handshake_that_never_ends_is_closed_in_time_and_its_place_is_free<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let mut one = shares();
@@ -154,7 +150,7 @@ pub fn a_handshake_that_never_ends_is_closed_in_time_and_its_place_is_free<D: Dr
     let station = station.expect("a station starts on a free port");
     let at = host(&driver.station_address(&station));
     let at: SocketAddr = at.parse().expect("it listens at a number");
-    // A handshake of TLS has 10 s and a second to hear why it is over; one of a link has 30 s.
+    // TLS allows 10 s plus a second for the alert. The link handshake allows 30 s.
     let (head, (least, most)): (&[u8], _) = match D::SECURE {
         true => (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", (9, 24)),
         false => (b"\x00\x00\x02\x00", (29, 44)),
@@ -173,7 +169,7 @@ pub fn a_handshake_that_never_ends_is_closed_in_time_and_its_place_is_free<D: Dr
     drop(slow);
     let _inside = kit.node(2, &[&station]);
     if D::SECURE {
-        // The door is closed to one more of that address, which is told as that.
+        // The station rejects and reports one more connection from that address.
         let address = driver.station_address(&station);
         let node = driver.start_node(key(3), &[address]).expect("it starts");
         fails(driver, &node, TlsFault::Closed.text());
