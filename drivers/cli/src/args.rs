@@ -1,11 +1,9 @@
-//! The command line.
-//!
-//! Decides: names, defaults and help of every command, and that a wrong command line is one line. Leaves to others: what the values
-//! mean beyond their form. Believes: no clock. Bounded by: 16 stations.
+//! The command line: subcommands, flags, defaults and help texts.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use tidings::code::SealPolicy;
@@ -13,19 +11,15 @@ use tidings::{NodeId, Sources, topic};
 
 use crate::config::{Config, NodePart};
 use crate::exit::{Exit, Failure, print};
-use crate::human;
+use crate::template::Template;
+use crate::{keyfile, parse, stderr};
 
-/// Where a station listens and is looked for when nothing else is said.
+/// The default address of a station, for listening and for connecting.
 pub(crate) const DEFAULT_LISTEN: &str = "tcp://127.0.0.1:7400";
 
 /// Publish and subscribe with a notice for everything that may be missing.
 #[derive(Debug, Parser)]
-#[command(
-    name = "tidings",
-    version,
-    arg_required_else_help = true,
-    disable_help_subcommand = true
-)]
+#[command(name = "tidings", version, arg_required_else_help = true)]
 #[command(
     after_help = "Exit codes: 0 done, 1 a fact was lost or the ledger does not balance, 2 usage, 3 no station, 4 refused.\n\
     Facts go to standard output, everything else to standard error."
@@ -37,39 +31,46 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Measure a station, or all of it in this process: facts at full speed, and whether all arrived
+    /// Measure throughput and latency, and check that every fact arrives
     #[command(subcommand)]
     Bench(BenchCommand),
-    /// Check a configuration file, or print one with every key in it
+    /// Check a configuration file, or print an example with every key
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Run the vectors of a folder against this implementation
+    /// Run a folder of test vectors against this implementation
     Conformance(ConformanceArgs),
-    /// Watch it work: three stations, a publisher and three subscribers over real sockets, and outages
+    /// Run three stations, a publisher and three subscribers through a series of outages
     Demo(DemoArgs),
-    /// Say what a notice, refusal or reason means and what to do; without a code, list them all
+    /// Explain a notice, refusal or reason code; without a code, list them all
     Explain {
-        /// Its text or number
+        /// The code's name or number
         code: Option<String>,
     },
-    /// Make the keys of a sealed group
+    /// Create the keys of a sealed group
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Write a new secret key to a file that must not exist yet
-    Keygen {
-        /// The file to write, readable by its owner alone
+    /// Print the node id of a key file
+    Id {
+        /// The key file
+        #[arg(value_parser = path())]
         file: PathBuf,
     },
-    /// Publish lines, JSON values or a whole file
+    /// Create a secret key in FILE and its epoch file FILE.epoch; keep the two together
+    Keygen {
+        /// The key file to create; an existing file is never overwritten
+        #[arg(value_parser = path())]
+        file: PathBuf,
+    },
+    /// Publish a message, lines of text, JSON values or a whole file
     Pub(PubArgs),
     /// Run a station until Ctrl-C
     Station(StationArgs),
-    /// Print what is published, in order, and what may be missing
+    /// Subscribe, print facts in order, and report any that may be missing
     Sub(SubArgs),
 }
 
 impl Command {
-    /// What it needs as a node, if it is one.
+    /// The node options, if this subcommand runs a node.
     fn node(&mut self) -> Option<&mut NodeArgs> {
         match self {
             Self::Bench(BenchCommand::Pub { node, .. } | BenchCommand::Sub { node, .. }) => {
@@ -84,9 +85,9 @@ impl Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Start two stations, a publisher and a subscriber here, and measure them together
+    /// Measure two stations, a publisher and a subscriber in this process
     Pair {
-        /// Over TLS instead of plain loopback TCP
+        /// Use TLS instead of plain loopback TCP
         #[arg(long)]
         tls: bool,
         #[command(flatten)]
@@ -111,45 +112,47 @@ pub(crate) enum BenchCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Say what is wrong in a file, with key and line; nothing is started
+    /// Report every error in a file, with its key and line
     Check {
-        /// The file
+        /// The configuration file
+        #[arg(value_parser = path())]
         file: PathBuf,
         /// Print the result as JSON
         #[arg(long)]
         json: bool,
     },
-    /// Print a file with every key, what it means and its default
+    /// Print a configuration with every key, its meaning and its default
     Example,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// Write the secret its members share to a file that must not exist yet; whoever has the file reads all that is sealed with it
+    /// Create the secret that a group's members share; anyone with the file can read the group
     Keygen {
-        /// Which topics are sealed: this one and all below it, such as demo/acme
+        /// Seal this topic and all topics below it, such as demo/acme
         prefix: String,
-        /// The file to write, readable by its owner alone
+        /// The file to create; an existing file is never overwritten
+        #[arg(value_parser = path())]
         file: PathBuf,
-        /// The realm; without it the first segment of the prefix
+        /// The realm [default: the first segment of the prefix]
         #[arg(long, value_name = "NAME")]
         realm: Option<String>,
         /// How often the keys change, 1m to 24h [default: 15m]
-        #[arg(long, value_name = "TIME", value_parser = human::parse_span)]
+        #[arg(long, value_name = "TIME", value_parser = parse::duration)]
         rotation: Option<Duration>,
-        /// What members ask of facts under the prefix
-        #[arg(long, value_enum, default_value_t = Policy::Required)]
+        /// Whether members require facts under the prefix to be sealed
+        #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
         policy: Policy,
     },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Policy {
-    /// Facts in the clear are refused
+    /// Refuse unsealed facts
     Required,
-    /// Facts in the clear are taken
+    /// Accept unsealed facts too
     Preferred,
-    /// Nobody has to seal
+    /// Do not ask publishers to seal
     Off,
 }
 
@@ -163,59 +166,74 @@ impl From<Policy> for SealPolicy {
     }
 }
 
-/// With which keys a run seals and opens.
+/// Options that select the keys for sealing and opening.
 #[derive(Debug, Args)]
 pub(crate) struct SealArgs {
-    /// The keys of its sealed groups, as tidings group keygen makes them; nothing is published in the clear where they cover it
-    #[arg(long, value_name = "FILE")]
+    /// Group keys from tidings group keygen; topics that they cover are always sealed
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) keys: Option<PathBuf>,
-    /// Which of them; without it the one whose prefix is the longest that covers the topic or filter
+    /// The group to use [default: the longest prefix that covers the topic or filter]
     #[arg(long, value_name = "PREFIX")]
     pub(crate) group: Option<String>,
 }
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LoadArgs {
-    /// How many facts
-    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    /// Number of facts
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = parse::within::<u64>(parse::count, 1..=100_000_000))]
     pub(crate) count: u64,
-    /// Bytes of text in each
-    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=65_536))]
+    /// Bytes of text in each fact
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = parse::within::<u32>(parse::size, 0..=65_536))]
     pub(crate) size: u32,
     /// Print the result as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// What every node needs.
-#[derive(Debug, Args)]
+/// Options of every subcommand that runs a node.
+#[derive(Debug, Default, Args)]
 pub(crate) struct NodeArgs {
-    /// A file whose [node] holds settings; what the command line says counts before it
-    #[arg(long, value_name = "FILE")]
+    /// Read settings from the [node] table of this file; flags take precedence
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) config: Option<PathBuf>,
-    /// What that file says
+    /// The settings from `--config`.
     #[arg(skip)]
     pub(crate) file: NodePart,
-    /// A station: tls://NODEID@HOST:PORT as it prints it, or on this host tcp://HOST:PORT; repeatable [default: tcp://127.0.0.1:7400]
+    /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
+    /// tcp://127.0.0.1:7400]
     #[arg(long = "station", value_name = "ADDRESS")]
     pub(crate) stations: Vec<String>,
-    /// The key to be known by; without it a new one for this run
-    #[arg(long, value_name = "FILE")]
+    /// The node's key file; publishing also needs FILE.epoch or --epochs [default: a temporary key]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) key: Option<PathBuf>,
-    /// The realm; without it the first segment of the topic or filter
+    /// Where a publisher records the epochs of --key; created if missing [default: KEYFILE.epoch]
+    #[arg(long, value_name = "FILE", value_parser = path())]
+    pub(crate) epochs: Option<PathBuf>,
+    /// The realm [default: the first segment of the topic or filter]
     #[arg(long, value_name = "NAME")]
     pub(crate) realm: Option<String>,
-    /// How long to wait for a first station
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = human::parse_span)]
-    pub(crate) wait: Duration,
-    /// How often a station is asked whether it is there; two missed answers end its link. 1s to 1h [default: 30s]
+    /// How long to wait for a station [default: 5s at the start, 5m when a publisher loses all
+    /// stations]
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    pub(crate) wait: Option<Duration>,
+    /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_probe)]
     pub(crate) probe: Option<Duration>,
 }
 
 impl NodeArgs {
-    /// Takes what its file says where the command line says nothing.
-    fn settle(&mut self) -> Result<(), Failure> {
+    /// The epoch file of the key. A temporary key has none.
+    pub(crate) fn epoch_file(&self) -> Option<PathBuf> {
+        let key = self.key.as_ref()?;
+        Some(
+            self.epochs
+                .clone()
+                .unwrap_or_else(|| keyfile::epoch_file(key)),
+        )
+    }
+
+    /// Fills the options that the command line omits from the configuration file.
+    fn apply_config(&mut self) -> Result<(), Failure> {
         self.file = Config::load_or_default(self.config.as_deref())?.node;
         if self.stations.is_empty() {
             self.stations.clone_from(&self.file.stations);
@@ -223,6 +241,7 @@ impl NodeArgs {
         if self.stations.is_empty() {
             self.stations.push(DEFAULT_LISTEN.to_owned());
         }
+        self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
         self.key = self.key.take().or_else(|| self.file.key.clone());
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());
         Ok(())
@@ -231,20 +250,21 @@ impl NodeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StationArgs {
-    /// A file whose [station] holds settings; what the command line says counts before it
-    #[arg(long, value_name = "FILE")]
+    /// Read settings from the [station] table of this file; flags take precedence
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) config: Option<PathBuf>,
-    /// Where to listen: tls://HOST:PORT, or on this host alone tcp://HOST:PORT; port 0 takes a free one [default: tcp://127.0.0.1:7400]
+    /// Where to listen: tls://HOST:PORT, or tcp://HOST:PORT for this host only; port 0 picks a free
+    /// port [default: tcp://127.0.0.1:7400]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen: Option<String>,
-    /// The key to be known by; without it a new one for this run
-    #[arg(long, value_name = "FILE")]
+    /// The station's key file [default: a temporary key]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) key: Option<PathBuf>,
-    /// How often each node is asked whether it is there; two missed answers end its link. 1s to 1h [default: 30s]
+    /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_probe)]
     pub(crate) probe: Option<Duration>,
-    /// Publications kept of each topic, for readers that are behind or come back [default: 10,000]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    /// Publications retained per topic for slow or returning subscribers [default: 10,000]
+    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=10_000_000))]
     pub(crate) ring: Option<u32>,
 }
 
@@ -253,22 +273,34 @@ pub(crate) struct PubArgs {
     /// The topic, such as demo/hello
     pub(crate) topic: String,
     /// The file to publish; - is standard input
-    #[arg(default_value = "-")]
+    #[arg(default_value = "-", value_parser = path())]
     pub(crate) file: PathBuf,
-    /// Each line is a JSON value; blank lines are passed over
+    /// Publish this text instead of reading a file
+    #[arg(
+        short,
+        long,
+        value_name = "TEXT",
+        conflicts_with = "file",
+        allow_hyphen_values = true
+    )]
+    pub(crate) message: Option<String>,
+    /// Publish each JSON value; a value may span several lines
     #[arg(long, conflicts_with_all = ["lines", "raw"])]
     pub(crate) json: bool,
-    /// Each line is a text (the default)
+    /// Publish each line as text (the default)
     #[arg(long, conflicts_with = "raw")]
     pub(crate) lines: bool,
-    /// The whole file is one byte string
+    /// Publish the whole input as one byte string
     #[arg(long)]
     pub(crate) raw: bool,
-    /// At most so many a second
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    /// What to do with a line that is not UTF-8, not JSON or too large
+    #[arg(long, value_name = "ACTION", value_enum, ignore_case = true, default_value_t = OnInvalid::Stop, conflicts_with = "raw")]
+    pub(crate) on_invalid: OnInvalid,
+    /// Maximum publications per second
+    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=u32::MAX.into()))]
     pub(crate) rate: Option<u32>,
-    /// How long a publication may travel, one hour at most
-    #[arg(long, value_name = "TIME", value_parser = human::parse_span)]
+    /// How long a publication stays valid, one hour at most
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
     pub(crate) seal: SealArgs,
@@ -276,30 +308,44 @@ pub(crate) struct PubArgs {
     pub(crate) node: NodeArgs,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OnInvalid {
+    /// Stop, and name the line
+    Stop,
+    /// Skip the line and count it
+    Skip,
+    /// Publish the line as a byte string; stop if it is too large
+    Bytes,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct SubArgs {
-    /// A topic, or a filter: * for one segment, a last ** for the rest; quote it
+    /// A topic or a quoted filter: * matches one segment, a final ** matches one or more
     pub(crate) filter: String,
-    /// Whose facts are wanted: open, members, org:NAME, or node:ID, which is repeatable
+    /// The publishers to accept: open, members, org:NAME, or node:ID (repeatable)
     #[arg(long, value_name = "SOURCE", required = true, value_parser = parse_source)]
     pub(crate) from: Vec<Source>,
     /// How one publisher's facts are ordered
-    #[arg(long, value_enum, default_value_t = Order::Ordered)]
+    #[arg(long, value_enum, ignore_case = true, default_value_t = Order::Ordered)]
     pub(crate) mode: Order,
-    /// End after so many facts
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    /// Exit after this many facts
+    #[arg(long, value_name = "N", value_parser = parse::within::<u64>(parse::count, 1..=u64::MAX))]
     pub(crate) count: Option<u64>,
-    /// Go on where the last run with this file ended, and keep there how far this one is
-    #[arg(long, value_name = "FILE")]
+    /// Save the position in this file, and resume from it on the next run
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) resume: Option<PathBuf>,
-    /// One JSON object per item, notices included
+    /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,
-    /// Text and byte strings exactly as published, nothing between them
+    /// Print text and byte strings exactly as published, without separators
     #[arg(long)]
     pub(crate) raw: bool,
-    /// Who are members, and whom organisations delegate: a file of [[realm]], for members and org:NAME
-    #[arg(long, value_name = "FILE")]
+    /// Print each fact with a template of {topic}, {time}, {publisher}, {epoch}, {seq}, {late} and
+    /// {payload}
+    #[arg(long, value_name = "TEMPLATE", value_parser = Template::parse, conflicts_with_all = ["json", "raw"])]
+    pub(crate) format: Option<Template>,
+    /// The file that lists members and organisations, for --from members and --from org:NAME
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) sources: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) seal: SealArgs,
@@ -310,11 +356,13 @@ pub(crate) struct SubArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub(crate) enum Order {
-    /// In order; a missing one is waited for, then reported
+    /// Deliver in order; wait for a missing fact, then report it
     Ordered,
-    /// Only what is newer than the last
+    /// Deliver only facts that are newer than the last one
+    #[value(alias = "latest-only")]
     LatestOnly,
-    /// At once; what is missing is still reported
+    /// Deliver on arrival; still report missing facts
+    #[value(alias = "as-arrives")]
     AsArrives,
 }
 
@@ -338,33 +386,35 @@ pub(crate) enum Source {
 }
 
 fn parse_probe(text: &str) -> Result<Duration, String> {
-    let every = human::parse_span(text)?;
+    let every = parse::duration(text)?;
     (Duration::from_secs(1)..=Duration::from_secs(3600))
         .contains(&every)
         .then_some(every)
         .ok_or_else(|| "from 1s to 1h".to_owned())
 }
 
+/// Expands `~`, which a shell leaves alone in `--key=~/node.key`.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(|path| parse::path(Path::new(""), &path))
+}
+
 fn parse_source(text: &str) -> Result<Source, String> {
-    let of = text.split_once(':');
-    match (text, of) {
-        ("members", _) => Ok(Source::Members),
-        ("open", _) => Ok(Source::Open),
-        (_, Some(("node", id))) => id
-            .parse()
+    let (kind, value) = text
+        .split_once(':')
+        .map_or((text, None), |(kind, value)| (kind, Some(value)));
+    match (kind.trim().to_ascii_lowercase().as_str(), value) {
+        ("members", None) => Ok(Source::Members),
+        ("open", None) => Ok(Source::Open),
+        ("node", Some(id)) => parse::node_id(id).map(Source::Node),
+        ("org", Some(name)) if topic::is_topic_segment(name) => Ok(Source::Org(name.to_owned())),
+        ("org", _) => Err("an organisation's name is one segment, such as org:acme".to_owned()),
+        _ => parse::node_id(text)
             .map(Source::Node)
-            .map_err(|_| "a node id is 64 hex digits".to_owned()),
-        (_, Some(("org", name))) if topic::is_topic_segment(name) => {
-            Ok(Source::Org(name.to_owned()))
-        }
-        (_, Some(("org", _))) => {
-            Err("an organisation's name is one segment, such as org:acme".to_owned())
-        }
-        _ => Err("write open, members, org: and a name, or node: and 64 hex digits".to_owned()),
+            .map_err(|_| "write open, members, org:NAME, or node: and 64 hex digits".to_owned()),
     }
 }
 
-/// All `--from` of one command line together.
+/// Combines all `--from` options.
 pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
     let nodes: Option<Vec<NodeId>> = from
         .iter()
@@ -380,31 +430,31 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
         (None, [Source::Org(name)]) => Ok(Sources::Org(name.clone())),
         (None, _) if from.iter().any(|source| matches!(source, Source::Open)) => {
             Err(Failure::usage(
-                "cannot subscribe: --from open admits everyone, so the others say nothing. give one of the two",
+                "cannot subscribe: --from open admits everyone, so a second --from has no effect. give one of the two",
             ))
         }
         (None, _) => Err(Failure::usage(
-            "cannot subscribe: members and an organisation are sources of their own. give one --from, or run one tidings sub for each",
+            "cannot subscribe: members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
         )),
     }
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Spoil what one subscriber received before it is counted, to see that the ledger notices
-    #[arg(long, value_enum, value_name = "HOW")]
+    /// Corrupt one subscriber's record, to show that the ledger detects it
+    #[arg(long, value_enum, ignore_case = true, value_name = "HOW")]
     pub(crate) sabotage: Option<Sabotage>,
-    /// Print the ledger alone, as JSON
+    /// Print only the ledger, as JSON
     #[arg(long)]
     pub(crate) json: bool,
     /// How long publishing takes, in seconds
-    #[arg(long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, value_name = "N", default_value_t = 9, value_parser = parse::within::<u64>(parse::count, 1..=600))]
     pub(crate) seconds: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Sabotage {
-    /// Take one received fact away
+    /// Remove one received fact
     Drop,
     /// Count one received fact twice
     Dup,
@@ -415,35 +465,36 @@ pub(crate) enum Sabotage {
 #[derive(Debug, Args)]
 pub(crate) struct ConformanceArgs {
     /// The folder that holds the vectors
-    #[arg(default_value = "vectors")]
+    #[arg(default_value = "vectors", value_parser = path())]
     pub(crate) dir: PathBuf,
     /// Print the table as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// What the command line asks for, and the files it names; help and version are printed here and end the run.
+/// Parses the command line and loads its configuration file. `Err` is the result of a run that ends
+/// here, after help, the version or a usage error.
 pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
     let mut cli = Cli::try_parse().map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => print(&error.to_string()),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            crate::exit::say(error.to_string().trim_end());
+            error.to_string().lines().for_each(stderr::log);
             Ok(Exit::Usage)
         }
         _ => Err(Failure::usage(one_line(&error.to_string()))),
     })?;
     if let Some(node) = cli.command.node() {
-        node.settle().map_err(Err)?;
+        node.apply_config().map_err(Err)?;
     }
     Ok(cli)
 }
 
 /// Clap's message without its usage block, as `what: why. next step`.
 fn one_line(message: &str) -> String {
-    let told = message
+    let lines = message
         .lines()
         .take_while(|line| !line.starts_with("Usage: "));
-    let why: Vec<&str> = told
+    let why: Vec<&str> = lines
         .filter(|line| !line.starts_with("For more information"))
         .map(|line| line.trim().trim_start_matches("error: "))
         .filter(|line| !line.is_empty())
@@ -451,12 +502,12 @@ fn one_line(message: &str) -> String {
     format!(
         "cannot read the command line: {}. see {} --help",
         why.join(" "),
-        asked()
+        subcommand_path()
     )
 }
 
-/// The command that was asked for, as far as there is one.
-fn asked() -> String {
+/// The subcommand path on the command line, as far as it is valid.
+fn subcommand_path() -> String {
     let all = Cli::command();
     let (mut command, mut path) = (&all, "tidings".to_owned());
     for word in std::env::args_os().skip(1) {

@@ -1,19 +1,18 @@
-//! The ledger of a run of `sub`, made from the items themselves.
+//! The closing ledger of `sub`. It checks the core by tracking sequence numbers in the stream
+//! itself.
 //!
-//! Decides: what was delivered, what a notice accounts for, and what neither arrived nor is accounted for. Leaves to others: the
-//! machines' own counters; only what was refused or superseded is taken from them, being nowhere in the stream, and which numbers were refused
-//! in the clear: those are nobody's loss, and no others are. Believes: no clock. Bounded by: [`MAX_LANES`] publishers and topics watched; what is
-//! beyond them is counted as unwatched.
+//! Only refused and superseded facts are taken from the core's status, because they never appear in
+//! the stream.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use tidings::{Delivery, Mode, NodeId, Notice, SubscriptionStatus};
 
-use crate::holes::Holes;
-use crate::human::count;
+use crate::format::count;
+use crate::missing::MissingNumbers;
 
-/// Publishers and topics whose numbers are watched.
+/// The most lanes that are tracked. Facts of further lanes count as "not watched".
 pub(crate) const MAX_LANES: usize = 65_536;
 
 /// One publisher's numbers on one topic in one epoch.
@@ -22,12 +21,12 @@ struct Lane {
     /// The highest number seen or reported.
     edge: u64,
     /// Numbers below it that were neither seen nor reported.
-    holes: Holes,
-    /// Numbers reported as skipped that did not come since.
+    holes: MissingNumbers,
+    /// How many numbers were reported as skipped and have not arrived since.
     missing: u64,
 }
 
-/// What came so far.
+/// Totals of the items received so far.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     lanes: BTreeMap<(NodeId, u64, String), Lane>,
@@ -69,13 +68,13 @@ impl Audit {
             return;
         };
         if seq > lane.edge {
-            lane.holes.open(lane.edge + 1, seq - 1);
+            lane.holes.insert(lane.edge + 1, seq - 1);
             lane.edge = seq;
         } else if late {
             lane.missing = lane.missing.saturating_sub(1);
         } else {
-            // In order of arrival it fills a hole; in the publisher's order it may not be.
-            lane.holes.fill(seq, seq);
+            // This is normal in `as_arrives` and an error in `ordered`.
+            lane.holes.remove(seq, seq);
             self.out_of_order += 1;
         }
     }
@@ -84,25 +83,25 @@ impl Audit {
     pub(crate) fn notice(&mut self, notice: &Notice) {
         match notice {
             Notice::Skipped { of, first, last } => {
-                let many = last.saturating_sub(*first).saturating_add(1);
+                let total = last.saturating_sub(*first).saturating_add(1);
                 let edge = first.saturating_sub(1);
                 let Some(lane) = self.lane(of.publisher, of.epoch, &of.topic, edge) else {
-                    self.missing_elsewhere = self.missing_elsewhere.saturating_add(many);
+                    self.missing_elsewhere = self.missing_elsewhere.saturating_add(total);
                     return;
                 };
-                lane.missing = lane.missing.saturating_add(many);
+                lane.missing = lane.missing.saturating_add(total);
                 if *last > lane.edge {
-                    lane.holes.open(lane.edge + 1, edge);
+                    lane.holes.insert(lane.edge + 1, edge);
                     lane.edge = *last;
                 } else {
-                    lane.holes.fill(*first, *last);
+                    lane.holes.remove(*first, *last);
                 }
             }
             Notice::Conflict { count, .. } => {
                 self.conflicts = self.conflicts.saturating_add(*count)
             }
             Notice::Dropped { count, .. } => self.dropped = self.dropped.saturating_add(*count),
-            // It has its number, and was not read.
+            // An unopened fact arrived, so its number is not missing.
             Notice::Unopened { of, seq, .. } => {
                 self.number(of.publisher, of.epoch, &of.topic, *seq, false);
                 self.unopened += 1;
@@ -118,7 +117,7 @@ impl Audit {
         }
     }
 
-    /// These numbers were refused because they were in the clear.
+    /// Records a range of numbers that were refused for being unsealed. They are not lost.
     pub(crate) fn refused(
         &mut self,
         publisher: NodeId,
@@ -128,7 +127,7 @@ impl Audit {
     ) {
         let key = (publisher, epoch, topic.to_owned());
         if let Some(lane) = self.lanes.get_mut(&key) {
-            lane.holes.fill(first, last);
+            lane.holes.remove(first, last);
         }
     }
 
@@ -140,20 +139,21 @@ impl Audit {
         }
         Some(self.lanes.entry(key).or_insert_with(|| Lane {
             edge,
-            holes: Holes::default(),
+            holes: MissingNumbers::default(),
             missing: 0,
         }))
     }
 
-    /// Numbers that neither came nor stand in a notice, in the modes where every number must do one of the two.
+    /// How many numbers neither arrived nor were covered by a notice.
     fn silently_lost(&self) -> u64 {
         let holes = self.lanes.values().map(|lane| lane.holes.count());
         let holes = holes.fold(0, u64::saturating_add);
-        // A conflict is about a number that came.
+        // Conflicts are not subtracted, because their numbers did arrive.
         holes.saturating_sub(self.dropped.saturating_add(self.lagged))
     }
 
-    /// The ledger for people, and whether anything is missing. `clear_refused`: what this node refused because it was in the clear.
+    /// Returns the ledger line, and whether anything may be missing. `clear_refused` counts the
+    /// facts that were refused for being unsealed.
     pub(crate) fn close(
         &self,
         mode: Mode,
@@ -167,7 +167,7 @@ impl Audit {
             .fold(self.missing_elsewhere, |sum, lane| {
                 sum.saturating_add(lane.missing)
             });
-        let told = [
+        let figures = [
             ("late", self.late),
             ("superseded", status.map_or(0, |status| status.superseded)),
             (
@@ -184,13 +184,13 @@ impl Audit {
             ("conflicts", self.conflicts),
             ("not watched", self.unwatched),
         ];
-        for (name, number) in told {
+        for (name, number) in figures {
             if number > 0 || matches!(name, "late" | "missing" | "gaps" | "lagged") {
                 write!(text, ", {name} {}", count(number)).unwrap_or_default();
             }
         }
-        let told = self.gaps + self.lagged + self.dropped + self.unopened + self.conflicts;
-        let mut bad = missing + told > 0;
+        let reported = self.gaps + self.lagged + self.dropped + self.unopened + self.conflicts;
+        let mut bad = missing + reported > 0;
         match mode {
             Mode::Ordered => {
                 let (silent, wrong) = (self.silently_lost(), self.out_of_order);
@@ -200,7 +200,7 @@ impl Audit {
                 }
                 write!(text, ", silently lost: {}", count(silent)).unwrap_or_default();
             }
-            // What is not reported yet when the run ends may still come.
+            // An unreported number could still have arrived after the end of the run.
             Mode::AsArrives => {
                 let awaited = count(self.silently_lost());
                 write!(text, ", still awaited: {awaited}").unwrap_or_default();
@@ -215,7 +215,7 @@ impl Audit {
 mod tests {
     use super::*;
 
-    fn heard(audit: &mut Audit, topic: &str, seqs: &[u64]) {
+    fn receive(audit: &mut Audit, topic: &str, seqs: &[u64]) {
         for seq in seqs {
             audit.number(NodeId::new([1; 32]), 7, topic, *seq, false);
         }
@@ -226,20 +226,20 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_in_the_clear_is_no_hole_and_hides_none() {
+    fn unsealed_refusals_are_not_losses_and_hide_none() {
         let mut audit = Audit::default();
-        heard(&mut audit, "a", &[3, 6, 8]);
+        receive(&mut audit, "a", &[3, 6, 8]);
         assert_eq!(audit.silently_lost(), 3);
         refused(&mut audit, "a", 4, 5);
         assert_eq!(audit.silently_lost(), 1, "7 is nowhere");
-        // What came before the first fact and behind the last is in no hole, nor is what was refused elsewhere.
+        // Refusals before the first fact, after the last or on another topic fill no hole.
         refused(&mut audit, "a", 1, 2);
         refused(&mut audit, "a", 9, 20);
         refused(&mut audit, "b", 7, 7);
-        heard(&mut audit, "b", &[1, 2]);
+        receive(&mut audit, "b", &[1, 2]);
         assert_eq!(audit.silently_lost(), 1);
-        // It is said again, each time with all of a run.
-        heard(&mut audit, "a", &[10]);
+        // The status repeats the whole range on every query.
+        receive(&mut audit, "a", &[10]);
         refused(&mut audit, "a", 9, 9);
         refused(&mut audit, "a", 9, 9);
         assert_eq!(audit.silently_lost(), 1);

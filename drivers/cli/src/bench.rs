@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::{Item, OnFull, Publish, Sources, Subscribe};
-use tidings_tokio::{Node, StationServer, Subscription, Table};
+use tidings_tokio::{Node, StaticResolver, StationServer, Subscription};
 use tokio::time::{Instant, interval, timeout};
 
 use crate::args::{BenchCommand, LoadArgs, NodeArgs};
-use crate::config::NodePart;
-use crate::exit::{Exit, Failure, print, say};
-use crate::human::count;
+use crate::exit::{Exit, Failure, print};
+use crate::format::count;
 use crate::publish::{Ledger, Outbox, Unsent};
+use crate::signals::Shutdown;
+use crate::stderr::log;
 use crate::{keyfile, node};
 
 const TOPIC: &str = "bench/facts";
@@ -32,26 +33,38 @@ pub(crate) async fn run(command: BenchCommand) -> Result<Exit, Failure> {
     match command {
         BenchCommand::Pair { tls, load } => pair(&load, tls).await,
         BenchCommand::Pub { load, node: args } => {
-            let node = node::start(&args, true, Table::new())?;
-            node::connected(&node, &args).await?;
+            let node = node::start(&args, true, StaticResolver::new())?;
+            if Shutdown::cancels(node::connected(&node, &args))
+                .await
+                .transpose()?
+                .is_none()
+            {
+                return Ok(Exit::NoStation);
+            }
             let cpu = cpu();
             let (spent, ledger) = publish(&node, &args, &load).await?;
-            node.close().await;
-            let mut rows = vec![rate("published", load.count, spent)];
-            rows.extend(cpu_since(cpu, load.count));
-            say(ledger.line());
+            node::close(&node).await;
+            let mut rows = vec![rate("published", ledger.published.get(), spent)];
+            rows.extend(cpu_since(cpu, ledger.published.get()));
+            log(ledger.line());
             show(&rows, load.json)?;
             Ok(ledger.exit())
         }
         BenchCommand::Sub { json, node: args } => {
-            let node = node::start(&args, false, Table::new())?;
+            let node = node::start(&args, false, StaticResolver::new())?;
             let mut facts = subscribe(&node, &args, Sources::Open)?;
-            node::connected(&node, &args).await?;
-            say("waiting for tidings bench pub");
+            if Shutdown::cancels(node::connected(&node, &args))
+                .await
+                .transpose()?
+                .is_none()
+            {
+                return Ok(Exit::NoStation);
+            }
+            log("waiting for tidings bench pub");
             let cpu = cpu();
             let mut told = Told::default();
             told.read(&mut facts, None).await?;
-            node.close().await;
+            node::close(&node).await;
             let mut rows = told.rows();
             rows.extend(cpu_since(cpu, told.received));
             show(&rows, json)?;
@@ -64,21 +77,16 @@ async fn pair(load: &LoadArgs, tls: bool) -> Result<Exit, Failure> {
     let stations = [station(tls).await?, station(tls).await?];
     let args = NodeArgs {
         stations: stations.iter().map(StationServer::address).collect(),
-        config: None,
-        file: NodePart::default(),
-        key: None,
-        realm: None,
-        wait: Duration::from_secs(5),
-        probe: None,
+        ..NodeArgs::default()
     };
     let (publisher, reader) = (
-        node::start(&args, false, Table::new())?,
-        node::start(&args, false, Table::new())?,
+        node::start(&args, false, StaticResolver::new())?,
+        node::start(&args, false, StaticResolver::new())?,
     );
     let sources = Sources::Nodes(vec![publisher.id()]);
     let mut facts = subscribe(&reader, &args, sources)?;
     node::connected(&publisher, &args).await?;
-    let carried = facts.carried(2, args.wait).await;
+    let carried = facts.carried(2, node::CONNECT_TIMEOUT).await;
     carried.map_err(|error| Failure::usage(format!("cannot subscribe: {error}. try again")))?;
     let cpu = cpu();
     let mut told = Told::default();
@@ -88,10 +96,10 @@ async fn pair(load: &LoadArgs, tls: bool) -> Result<Exit, Failure> {
     );
     let (spent, ledger) = published?;
     read?;
-    let mut rows = vec![rate("published", load.count, spent)];
+    let mut rows = vec![rate("published", ledger.published.get(), spent)];
     rows.extend(told.rows());
-    rows.extend(cpu_since(cpu, load.count));
-    say(ledger.line());
+    rows.extend(cpu_since(cpu, ledger.published.get()));
+    log(ledger.line());
     show(&rows, load.json)?;
     Ok(ledger.exit().max(told.exit()))
 }
@@ -137,7 +145,10 @@ async fn publish(
         let value = (number, load.count, wall_micros(), padding.as_str());
         let request = Publish::new(realm, TOPIC, &value)
             .map_err(|fault| Failure::usage(format!("cannot publish: {fault}. choose a --size")))?;
-        match outbox.send(request).await {
+        let Some(sent) = Shutdown::cancels(outbox.send(request)).await else {
+            break;
+        };
+        match sent {
             Ok(()) => {}
             Err(Unsent::NoStation(failure)) => return Err(failure),
             Err(Unsent::Refused(reason)) => {
@@ -181,12 +192,19 @@ impl Told {
         let mut began: Option<Instant> = None;
         let mut tick = interval(Duration::from_secs(1));
         let mut heard = Instant::now();
+        let mut shutdown = std::pin::pin!(Shutdown::requested());
         loop {
             tokio::select! {
                 biased;
+                () = &mut shutdown => {
+                    // Facts after the last one received may never have been published.
+                    let last = self.came.iter().rposition(|came| *came);
+                    self.came.truncate(last.map_or(0, |last| last + 1));
+                    return Ok(());
+                }
                 _ = tick.tick() => {
                     if began.is_some() {
-                        say(format_args!("received {}", count(self.received)));
+                        log(format_args!("received {}", count(self.received)));
                     }
                     if (began.is_some() || of.is_some()) && heard.elapsed() >= QUIET {
                         break;
@@ -206,7 +224,7 @@ impl Told {
                     }
                     Some(Item::Notice(notice)) => {
                         self.notices += 1;
-                        say(format_args!("notice: {}", notice.code()));
+                        log(format_args!("notice: {}", notice.code()));
                     }
                     Some(_) => {}
                     None => break,
@@ -258,7 +276,7 @@ impl Told {
     }
 
     fn exit(&self) -> Exit {
-        if self.received == 0 || self.missing() + self.twice > 0 {
+        if (self.received == 0 && !Shutdown::is_requested()) || self.missing() + self.twice > 0 {
             Exit::Lost
         } else {
             Exit::Done

@@ -1,16 +1,12 @@
-//! One file for a station and a node: `--config FILE`.
+//! The configuration file of stations and nodes (`--config FILE`).
 //!
-//! Decides: its keys, which are the names of the core's settings, and that a file with anything wrong in it starts nothing. Leaves to
-//! others: what the settings do (the core's documentation), and the command line, which is asked first. Believes: no clock. Bounded by:
-//! 1 MiB of file.
-//!
-//! Paths in it are relative to the folder it lies in.
+//! Keys have the names of the core's settings. Paths are relative to the file's folder. Any error
+//! in the file prevents the start.
 
+mod defaults;
 mod example;
 pub(crate) mod reading;
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -18,20 +14,22 @@ use tidings::crypto::SecretKey;
 use tidings::{
     ClientConfig, ClientLimits, ConfigError, NodeId, RealmId, StationConfig, StationLimits,
 };
-use tidings_tokio::{DoorLimits, NodeBuilder, StationAddress, StationServer, StationServerBuilder};
+use tidings_tokio::{
+    ConnectionLimits, NodeBuilder, StationAddress, StationServer, StationServerBuilder,
+};
 
 use crate::args::ConfigCommand;
-use crate::exit::{Exit, Failure, print, say};
-use crate::{groupfile, keyfile, node, sourcefile};
-use reading::{Fault, Place, Section};
+use crate::exit::{Exit, Failure, print};
+use crate::stderr::log;
+use crate::{groupfile, keyfile, node, parse, sourcefile, textfile};
+use reading::{Context, Fault, Section};
 
 const MAX_BYTES: u64 = 1 << 20;
-const REALM_NAME: &str = "a realm's name has 1 to 255 bytes";
 
-/// A bound by its name, and where it is kept.
-type Bound<L> = (&'static str, fn(&mut L) -> &mut usize);
+/// A limit's key and an accessor for its field.
+type Limit<L> = (&'static str, fn(&mut L) -> &mut usize);
 
-const STATION_BOUNDS: &[Bound<StationLimits>] = &[
+const STATION_LIMITS: &[Limit<StationLimits>] = &[
     ("answers", |limits| &mut limits.answers),
     ("dedup_entries", |limits| &mut limits.dedup_entries),
     ("filters_per_link", |limits| &mut limits.filters_per_link),
@@ -53,7 +51,7 @@ const STATION_BOUNDS: &[Bound<StationLimits>] = &[
     ("topics", |limits| &mut limits.topics),
 ];
 
-const DOOR_BOUNDS: &[Bound<DoorLimits>] = &[
+const CONNECTION_LIMITS: &[Limit<ConnectionLimits>] = &[
     ("handshakes", |doors| &mut doors.handshakes),
     ("handshakes_per_address", |doors| {
         &mut doors.handshakes_per_address
@@ -61,7 +59,7 @@ const DOOR_BOUNDS: &[Bound<DoorLimits>] = &[
     ("links_per_address", |doors| &mut doors.links_per_address),
 ];
 
-const NODE_BOUNDS: &[Bound<ClientLimits>] = &[
+const NODE_LIMITS: &[Limit<ClientLimits>] = &[
     ("answers", |limits| &mut limits.answers),
     ("counters", |limits| &mut limits.counters),
     ("dedup_entries", |limits| &mut limits.dedup_entries),
@@ -85,10 +83,10 @@ const NODE_BOUNDS: &[Bound<ClientLimits>] = &[
     ("tickets", |limits| &mut limits.tickets),
 ];
 
-/// A setting of lookups by its name, and where it is kept.
-type SourceBound = (&'static str, fn(&mut ClientLimits, u64));
+/// A key of `node.limits.sources` and a setter for its field.
+type SourceLimit = (&'static str, fn(&mut ClientLimits, u64));
 
-const SOURCE_BOUNDS: &[SourceBound] = &[
+const SOURCE_LIMITS: &[SourceLimit] = &[
     ("cache_ttl_ms", |limits, ms| {
         limits.sources.cache_ttl_ms = ms
     }),
@@ -113,7 +111,7 @@ const SOURCE_BOUNDS: &[SourceBound] = &[
     ("window_ms", |limits, ms| limits.sources.window_ms = ms),
 ];
 
-/// What a file says, whole and valid.
+/// A validated configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Config {
     pub(crate) station: StationPart,
@@ -130,7 +128,7 @@ pub(crate) struct StationPart {
     pins: Vec<RealmId>,
     gateways: Vec<NodeId>,
     pub(crate) limits: StationLimits,
-    doors: DoorLimits,
+    doors: ConnectionLimits,
 }
 
 /// `[node]`.
@@ -138,10 +136,11 @@ pub(crate) struct StationPart {
 pub(crate) struct NodePart {
     pub(crate) stations: Vec<String>,
     pub(crate) key: Option<PathBuf>,
+    pub(crate) epochs: Option<PathBuf>,
     pub(crate) realm: Option<String>,
-    /// The file with the keys of its groups.
+    /// The group keys file.
     pub(crate) keys: Option<PathBuf>,
-    /// The file that says who are members.
+    /// The file that lists members and organisations.
     pub(crate) sources: Option<PathBuf>,
     pub(crate) probe_every: Option<Duration>,
     replication_factor: Option<usize>,
@@ -155,6 +154,7 @@ impl Default for NodePart {
         Self {
             stations: Vec::new(),
             key: None,
+            epochs: None,
             realm: None,
             keys: None,
             sources: None,
@@ -162,13 +162,13 @@ impl Default for NodePart {
             replication_factor: None,
             order_timeout: None,
             max_frame: None,
-            limits: node::patient_limits(),
+            limits: node::default_limits(),
         }
     }
 }
 
 impl Config {
-    /// What `file` says, or nothing.
+    /// Loads `file`, or returns the defaults if there is none.
     pub(crate) fn load_or_default(file: Option<&Path>) -> Result<Self, Failure> {
         let Some(file) = file else {
             return Ok(Self::default());
@@ -182,37 +182,29 @@ impl Config {
         })
     }
 
-    /// What `file` says, or everything that is wrong in it.
+    /// Loads `file`, or returns every error in it.
     fn load(file: &Path) -> Result<Self, Vec<Fault>> {
-        let whole = |what: String| {
+        let text = textfile::read(file, MAX_BYTES).map_err(|error| {
+            let what = format!("cannot be read: {}", textfile::describe(&error));
             vec![Fault {
                 file: file.to_owned(),
                 line: 0,
                 key: String::new(),
                 what,
             }]
-        };
-        let mut text = String::new();
-        let opened = File::open(file).map_err(|error| whole(format!("cannot be read: {error}")))?;
-        opened
-            .take(MAX_BYTES + 1)
-            .read_to_string(&mut text)
-            .map_err(|error| whole(format!("cannot be read: {error}")))?;
-        if text.len() as u64 > MAX_BYTES {
-            return Err(whole("longer than 1 MiB".to_owned()));
-        }
+        })?;
         Self::parse(file, &text)
     }
 
     fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
         let folder = file.parent().unwrap_or_else(|| Path::new(""));
-        reading::parse(file, text, |top, place| {
+        reading::parse(file, text, |top, context| {
             let mut config = Self::default();
-            if let Some(section) = top.section("station", place) {
-                config.station = StationPart::read(section, folder, place);
+            if let Some(section) = top.section("station", context) {
+                config.station = StationPart::read(section, folder, context);
             }
-            if let Some(section) = top.section("node", place) {
-                config.node = NodePart::read(section, folder, place);
+            if let Some(section) = top.section("node", context) {
+                config.node = NodePart::read(section, folder, context);
             }
             config
         })
@@ -220,38 +212,44 @@ impl Config {
 }
 
 impl StationPart {
-    fn read(mut section: Section<'_>, folder: &Path, place: &mut Place<'_>) -> Self {
-        let part = Self {
-            listen: section.text("listen", place),
-            key: key(&mut section, folder, place),
-            probe_every: section.span("probe_every", place),
-            max_frame: frame(&mut section, place),
-            pins: section.list("pin", place, |name| {
-                node::realm_of_name(name).ok_or_else(|| REALM_NAME.to_owned())
+    fn read(mut section: Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
+        let mut part = Self {
+            listen: section.text("listen", context),
+            key: key(&mut section, folder, context),
+            probe_every: section.duration("probe_every", context),
+            max_frame: frame(&mut section, context),
+            pins: section.list("pin", context, |name| {
+                node::realm_of_name(name).ok_or_else(|| node::REALM_NAME.to_owned())
             }),
-            gateways: section.list("gateways", place, node_id),
+            gateways: section.list("gateways", context, parse::node_id),
             limits: bounds(
-                section.section("limits", place),
-                place,
+                section.section("limits", context),
+                context,
                 StationLimits::default(),
-                STATION_BOUNDS,
+                STATION_LIMITS,
             ),
-            doors: doors(&mut section, place),
+            doors: doors(&mut section, context),
         };
+        defaults::adjust_station(&mut part, context);
+        report_setting(context, "station", part.doors.check().err());
         if let Some(listen) = &part.listen {
-            let refused = StationServer::builder(nobody()).listen(listen).err();
-            tell(place, &section.key("listen"), refused);
+            let refused = StationServer::builder(placeholder_key())
+                .listen(listen)
+                .err();
+            report_error(context, &section.key("listen"), refused);
         }
-        section.end(place);
-        tell_setting(
-            place,
+        section.end(context);
+        report_setting(
+            context,
             "station",
-            part.core(StationConfig::new(nobody())).build().err(),
+            part.core(StationConfig::new(placeholder_key()))
+                .build()
+                .err(),
         );
         part
     }
 
-    /// Its settings in the core's words.
+    /// Applies these settings to the core's configuration.
     fn core(&self, mut config: StationConfig) -> StationConfig {
         if let Some(every) = self.probe_every {
             config = config.probe_every(every);
@@ -270,7 +268,7 @@ impl StationPart {
         config.limits(self.limits.clone())
     }
 
-    /// Its settings, in a station that is to be started.
+    /// Applies these settings to a station builder.
     pub(crate) fn apply(&self, builder: StationServerBuilder) -> StationServerBuilder {
         builder
             .doors(self.doors)
@@ -279,10 +277,10 @@ impl StationPart {
 }
 
 impl NodePart {
-    fn read(mut section: Section<'_>, folder: &Path, place: &mut Place<'_>) -> Self {
+    fn read(mut section: Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
         let mut named = Vec::new();
-        let part = Self {
-            stations: section.list("stations", place, |text| {
+        let mut part = Self {
+            stations: section.list("stations", context, |text| {
                 let address = StationAddress::parse(text).map_err(|error| error.to_string())?;
                 let refused = address
                     .is_none_of(&named)
@@ -290,22 +288,24 @@ impl NodePart {
                 named.push(address);
                 refused.map(|()| text.to_owned())
             }),
-            key: key(&mut section, folder, place),
-            realm: realm(&mut section, place),
-            keys: beside(&mut section, "keys", folder, place, groupfile::load),
-            sources: beside(&mut section, "sources", folder, place, sourcefile::load),
-            probe_every: section.span("probe_every", place),
-            replication_factor: section.number("replication_factor", place),
-            order_timeout: section.span("order_timeout", place),
-            max_frame: frame(&mut section, place),
-            limits: node_limits(section.section("limits", place), place),
+            key: key(&mut section, folder, context),
+            epochs: file_path(&mut section, "epochs", folder, context, |_| Ok(())),
+            realm: realm(&mut section, context),
+            keys: file_path(&mut section, "keys", folder, context, groupfile::load),
+            sources: file_path(&mut section, "sources", folder, context, sourcefile::load),
+            probe_every: section.duration("probe_every", context),
+            replication_factor: section.number("replication_factor", context),
+            order_timeout: section.duration("order_timeout", context),
+            max_frame: frame(&mut section, context),
+            limits: node_limits(section.section("limits", context), context),
         };
+        defaults::adjust_node(&mut part, context);
         let stations = part.stations.iter();
-        let dialling = stations.fold(ClientConfig::new(nobody()), |config, _| {
+        let dialling = stations.fold(ClientConfig::new(placeholder_key()), |config, _| {
             config.station(None)
         });
-        section.end(place);
-        tell_setting(place, "node", part.core(dialling).build().err());
+        section.end(context);
+        report_setting(context, "node", part.core(dialling).build().err());
         part
     }
 
@@ -323,7 +323,7 @@ impl NodePart {
         config.order_timeout(timeout).limits(self.limits.clone())
     }
 
-    /// Its settings, in a node that is to be started.
+    /// Applies these settings to a node builder.
     pub(crate) fn apply(&self, builder: NodeBuilder) -> NodeBuilder {
         builder
             .limits(self.limits.clone())
@@ -331,121 +331,113 @@ impl NodePart {
     }
 }
 
-/// `realm`, by its name.
-fn realm(section: &mut Section<'_>, place: &mut Place<'_>) -> Option<String> {
-    let name = section.text("realm", place)?;
+/// Reads and validates `realm`.
+fn realm(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String> {
+    let name = section.text("realm", context)?;
     if node::realm_of_name(&name).is_none() {
-        place.wrong(&section.key("realm"), REALM_NAME);
+        context.report(&section.key("realm"), node::REALM_NAME);
     }
     Some(name)
 }
 
-/// `key`, a file that holds one.
-fn key(section: &mut Section<'_>, folder: &Path, place: &mut Place<'_>) -> Option<PathBuf> {
-    beside(section, "key", folder, place, |file| {
-        keyfile::load_or_make(Some(file))
-    })
+/// Reads `key` and validates the key file.
+fn key(section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) -> Option<PathBuf> {
+    file_path(section, "key", folder, context, keyfile::load)
 }
 
-/// A file that is named relative to `folder`, and what is wrong in it.
-fn beside<T>(
+/// Reads a path relative to `folder`, and validates the file with `load`.
+fn file_path<T>(
     section: &mut Section<'_>,
     key: &'static str,
     folder: &Path,
-    place: &mut Place<'_>,
+    context: &mut Context<'_>,
     load: impl FnOnce(&Path) -> Result<T, Failure>,
 ) -> Option<PathBuf> {
-    let name = section.text(key, place)?;
+    let name = section.text(key, context)?;
     if name.is_empty() {
-        let what = "a file's name is expected. leave the key out to go without a file";
-        place.wrong(&section.key(key), what);
+        let what = "a file name is expected. omit the key if there is no file";
+        context.report(&section.key(key), what);
         return None;
     }
-    let file = folder.join(name);
-    tell(place, &section.key(key), load(&file).err());
+    let file = parse::path(folder, Path::new(&name));
+    report_error(context, &section.key(key), load(&file).err());
     Some(file)
 }
 
-fn frame(section: &mut Section<'_>, place: &mut Place<'_>) -> Option<u32> {
-    let bytes = section.number("max_frame", place)?;
+fn frame(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<u32> {
+    let bytes = section.number("max_frame", context)?;
     Some(u32::try_from(bytes).unwrap_or(u32::MAX))
 }
 
-/// What a table says of these bounds, if it is there.
+/// Overrides `limits` with the values in `table`.
 fn bounds<L>(
     table: Option<Section<'_>>,
-    place: &mut Place<'_>,
+    context: &mut Context<'_>,
     mut limits: L,
-    known: &[Bound<L>],
+    known: &[Limit<L>],
 ) -> L {
     let Some(mut table) = table else {
         return limits;
     };
-    for (name, kept) in known {
-        if let Some(bound) = table.number(name, place) {
-            *kept(&mut limits) = bound;
+    for (name, field) in known {
+        if let Some(bound) = table.number(name, context) {
+            *field(&mut limits) = bound;
         }
     }
-    table.end(place);
+    table.end(context);
     limits
 }
 
-/// `limits` of a node, and in it `sources`.
-fn node_limits(mut table: Option<Section<'_>>, place: &mut Place<'_>) -> ClientLimits {
-    let mut limits = node::patient_limits();
+/// Reads `node.limits` and `node.limits.sources`.
+fn node_limits(mut table: Option<Section<'_>>, context: &mut Context<'_>) -> ClientLimits {
+    let mut limits = node::default_limits();
     let inner = table
         .as_mut()
-        .and_then(|table| table.section("sources", place));
+        .and_then(|table| table.section("sources", context));
     if let Some(mut inner) = inner {
-        for (name, keep) in SOURCE_BOUNDS {
-            if let Some(bound) = inner.number(name, place) {
-                keep(&mut limits, bound as u64);
+        for (name, set) in SOURCE_LIMITS {
+            if let Some(bound) = inner.number(name, context) {
+                set(&mut limits, bound as u64);
             }
         }
-        inner.end(place);
+        inner.end(context);
     }
-    bounds(table, place, limits, NODE_BOUNDS)
+    bounds(table, context, limits, NODE_LIMITS)
 }
 
-/// `doors`, whose bounds are the driver's.
-fn doors(section: &mut Section<'_>, place: &mut Place<'_>) -> DoorLimits {
-    let mut limits = DoorLimits::default();
-    if let Some(mut table) = section.section("doors", place) {
-        if let Some(bound) = table.truth("bound_loopback", place) {
+/// Reads `station.doors`, the driver's connection limits.
+fn doors(section: &mut Section<'_>, context: &mut Context<'_>) -> ConnectionLimits {
+    let mut limits = ConnectionLimits::default();
+    if let Some(mut table) = section.section("doors", context) {
+        if let Some(bound) = table.boolean("bound_loopback", context) {
             limits.bound_loopback = bound;
         }
-        limits = bounds(Some(table), place, limits, DOOR_BOUNDS);
-        tell_setting(place, "station", limits.check().err());
+        limits = bounds(Some(table), context, limits, CONNECTION_LIMITS);
     }
     limits
 }
 
-fn node_id(text: &str) -> Result<NodeId, String> {
-    text.parse()
-        .map_err(|_| "a node id is 64 hex digits".to_owned())
-}
-
-/// A key to check settings with, which signs nothing.
-fn nobody() -> SecretKey {
+/// A key for validating settings. It never signs anything.
+fn placeholder_key() -> SecretKey {
     SecretKey::from_seed([1; 32])
 }
 
-fn tell(place: &mut Place<'_>, key: &str, refused: Option<impl std::fmt::Display>) {
+fn report_error(context: &mut Context<'_>, key: &str, refused: Option<impl std::fmt::Display>) {
     if let Some(why) = refused {
-        place.wrong(key, why.to_string());
+        context.report(key, why.to_string());
     }
 }
 
-/// A setting the core refuses, by the name it has there.
-fn tell_setting(place: &mut Place<'_>, section: &str, refused: Option<ConfigError>) {
+/// Reports the core's refusal of a setting under the matching key of the file.
+fn report_setting(context: &mut Context<'_>, section: &str, refused: Option<ConfigError>) {
     if let Some(error) = refused {
-        let of_lookups = SOURCE_BOUNDS.iter().any(|(name, _)| *name == error.setting);
+        let of_lookups = SOURCE_LIMITS.iter().any(|(name, _)| *name == error.setting);
         let setting = match error.setting {
             "station" => "stations".to_owned(),
             inner if of_lookups => format!("limits.sources.{inner}"),
             other => other.to_owned(),
         };
-        place.wrong(&format!("{section}.{setting}"), error.must);
+        context.report(&format!("{section}.{setting}"), error.must);
     }
 }
 
@@ -458,7 +450,7 @@ pub(crate) fn run(command: &ConfigCommand) -> Result<Exit, Failure> {
             if *json {
                 print(&reading::json(file, &faults))?;
             } else {
-                faults.iter().for_each(say);
+                faults.iter().for_each(log);
                 if faults.is_empty() {
                     print(&format!("{}: valid\n", file.display()))?;
                 }

@@ -4,8 +4,9 @@ use serde_json::{Value, json};
 use tidings_conformance::Report;
 
 use crate::args::ConformanceArgs;
-use crate::exit::{Exit, Failure, print, say};
-use crate::human::count;
+use crate::exit::{Exit, Failure, print};
+use crate::format::count;
+use crate::stderr::log;
 
 /// Failures printed per family. `--json` lists all of them.
 const MAX_SHOWN: usize = 5;
@@ -23,11 +24,11 @@ pub(crate) fn run(args: &ConformanceArgs) -> Result<Exit, Failure> {
     for Report { family, failed, .. } in &reports {
         let family = family.escape_debug();
         for failure in failed.iter().take(MAX_SHOWN) {
-            say(format_args!("{family}: {failure}"));
+            log(format_args!("{family}: {failure}"));
         }
         if failed.len() > MAX_SHOWN {
             let more = count((failed.len() - MAX_SHOWN) as u64);
-            say(format_args!("{family}: {more} more"));
+            log(format_args!("{family}: {more} more"));
         }
     }
     let failed = reports.iter().map(|report| report.failed.len()).sum();

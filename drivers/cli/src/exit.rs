@@ -1,16 +1,16 @@
-//! How a run ends: an exit code, and at most one line that says why.
-//!
-//! Decides: the meaning of exit codes, and that a closed pipe is no failure. Leaves to others: when a run ends. Believes: no clock.
-//! Bounded by: one line per failure.
+//! Exit codes, and the one-line error that ends a failed run.
 
 use std::fmt;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-/// What a run's exit code says.
+use crate::blocking::Blocking;
+use crate::stderr;
+
+/// The exit code of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exit {
-    /// Done, nothing to report.
+    /// Success.
     Done = 0,
     /// A fact was lost or may be lost, or a ledger does not balance.
     Lost = 1,
@@ -18,7 +18,7 @@ pub(crate) enum Exit {
     Usage = 2,
     /// No station could be reached.
     NoStation = 3,
-    /// A station refused.
+    /// A station refused a publication or the subscription.
     Refused = 4,
 }
 
@@ -28,7 +28,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Why a command could not do its work: `what: why. next step`, one line.
+/// An error that ends the run. Its message is one line of the form `what: why. next step`.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,
@@ -50,39 +50,26 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // What came from outside may hold line breaks; a failure is one line.
-        for (n, part) in self.line.split(['\n', '\r']).enumerate() {
-            if n > 0 {
-                f.write_str(" ")?;
-            }
-            f.write_str(part)?;
-        }
-        Ok(())
+        f.write_str(&self.line)
     }
 }
 
-/// Standard output failed: nothing to say when its reader left, one line for anything else.
+/// Maps a write error on standard output to a result. A closed pipe is not a failure.
 pub(crate) fn output_failed(error: &io::Error) -> Result<Exit, Failure> {
     if error.kind() == io::ErrorKind::BrokenPipe {
         Ok(Exit::Done)
     } else {
         Err(Failure::usage(format!(
-            "cannot write to standard output: {error}. write elsewhere"
+            "cannot write to standard output: {error}. check where it is redirected"
         )))
     }
 }
 
-/// One line for people. Whether somebody reads standard error changes nothing.
-pub(crate) fn say(line: impl fmt::Display) {
-    io::stderr()
-        .lock()
-        .write_all(format!("{line}\n").as_bytes())
-        .unwrap_or_default();
-}
-
-/// Prints a whole text.
+/// Writes `text` to standard output.
 pub(crate) fn print(text: &str) -> Result<Exit, Failure> {
-    let mut out = io::stdout().lock();
+    // On a shared terminal, earlier messages come first.
+    stderr::flush(stderr::SHORT_WAIT);
+    let mut out = Blocking(io::stdout().lock());
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Ok(()) => Ok(Exit::Done),
         Err(error) => output_failed(&error),

@@ -1,32 +1,29 @@
-//! `tidings explain`: what a code means and what to do about it.
-//!
-//! Decides: how codes are found and shown. Leaves to others: the codes; they are the core's tables, and its reasons for the end of a link. Believes: no clock.
-//! Bounded by: the tables.
+//! `tidings explain`: looks up the meaning of a code and its advice in the core's tables.
 
 use std::fmt::Write;
 
 use tidings::LinkError;
-use tidings::code::{self, Explained};
+use tidings::code::{self, CodeInfo};
 use tidings::wire::cbor::CborFault;
 
 use crate::exit::{Exit, Failure, print};
 
-/// What the sets are about, as WIRE.md's headings say it.
+/// The heading for a set of codes.
 fn about(set: &str) -> &str {
     match set {
         "CloseReason" => "why a link ended",
         "DropReason" => "why a fact was dropped",
-        "DiagnosticCode" => "what a node reports of itself",
+        "DiagnosticCode" => "what a node reports in its log",
         "EndReason" => "why a stream ended",
         "GapReason" => "why there may be a gap",
         "HandshakeRefusal" => "why a handshake is refused",
         "NoticeCode" => "notices in a stream",
-        "ObjectFault" => "why a publication is passed over",
-        "OutcomeCode" => "what became of a publication",
+        "ObjectFault" => "why a publication is ignored",
+        "OutcomeCode" => "the outcome of a publication",
         "PublishRefusal" => "why a station refuses a publication",
-        "ResumeCode" => "what a resume brought",
+        "ResumeCode" => "the outcome of a resume",
         "SealPolicy" => "what a sealed group asks of facts under its prefix",
-        "SkipReason" => "why a station gave publications up",
+        "SkipReason" => "why a station skipped publications",
         "SourceRefusal" => "why a source does not admit a publisher",
         "SubscribeRefusal" => "why a station refuses a subscription",
         "UnopenedReason" => "why a sealed fact was not opened",
@@ -34,21 +31,21 @@ fn about(set: &str) -> &str {
     }
 }
 
-/// What ended a link, finer than the wire says it, and so without numbers: each under its text.
-const LINKS: &str = "what ended a link, as this side knows it";
+/// The heading for link errors. They are local and have no wire numbers.
+const LINKS: &str = "the local cause of a closed link";
 
 fn link_errors() -> impl Iterator<Item = LinkError> {
     let cbor = CborFault::ALL.iter().map(|fault| LinkError::Cbor(*fault));
     LinkError::PLAIN.iter().copied().chain(cbor)
 }
 
-/// Every text there is.
+/// The names of all codes.
 fn texts() -> impl Iterator<Item = &'static str> {
     let codes = code::all().map(|code| code.text);
     codes.chain(link_errors().map(LinkError::text))
 }
 
-/// Prints what `wanted` means, or every code when nothing is wanted.
+/// Explains the code `wanted`, or lists all codes.
 pub(crate) fn run(wanted: Option<&str>) -> Result<Exit, Failure> {
     let Some(wanted) = wanted else {
         return print(&list());
@@ -58,7 +55,7 @@ pub(crate) fn run(wanted: Option<&str>) -> Result<Exit, Failure> {
     let found = code::all().filter(|code| code.text == text || Some(code.number) == number);
     let mut shown = String::new();
     for code in found {
-        let Explained {
+        let CodeInfo {
             set,
             number,
             text,
@@ -128,25 +125,14 @@ fn unknown(wanted: &str, text: &str) -> Failure {
         format!("did you mean {}?", names.join(", "))
     };
     Failure::usage(format!(
-        "cannot explain {wanted:?}: no code is called that. {next}"
+        "cannot explain {wanted:?}: there is no such code. {next}"
     ))
 }
 
-/// How many letters must be added, removed or changed; long texts count as far apart.
+/// The edit distance. Input much longer than any code is not compared.
 fn distance(a: &str, b: &str) -> usize {
     if a.len() > 40 {
         return usize::MAX;
     }
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let change = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+    strsim::levenshtein(a, b)
 }

@@ -1,19 +1,98 @@
-//! JSON in which every key of a map stands once.
-//!
-//! Decides: that a double key is refused; JSON readers keep the last one and drop the others in silence. Leaves to others: the rest of
-//! JSON, and what the wire carries. Believes: no clock. Bounded by: the reader's own 128 levels.
+//! Strict JSON parsing. Duplicate keys and oversized integers are errors, because the usual
+//! handling would silently change the data. `serde_json` limits nesting to 128 levels.
 
+use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// A JSON value of one line.
-///
-/// # Errors
-/// What makes it none.
+/// Parses exactly one JSON value.
 pub(crate) fn read(line: &str) -> Result<Value, serde_json::Error> {
     serde_json::from_str(line).map(|Strict(value)| value)
+}
+
+/// Parses all values in `text`, or returns `None` if it ends inside a value. Errors count lines
+/// from `first_line`.
+pub(crate) fn read_all(text: &[u8], first_line: u64) -> Result<Option<Vec<Value>>, String> {
+    let text = check_integers(text)?;
+    let values = serde_json::Deserializer::from_slice(&text).into_iter();
+    match values
+        .map(|value| value.map(|Strict(value)| value))
+        .collect()
+    {
+        Ok(values) => Ok(Some(values)),
+        Err(error) if error.is_eof() => Ok(None),
+        Err(_) if str::from_utf8(&text).is_err() => Err("it is not UTF-8".to_owned()),
+        Err(error) => {
+            let message = error.to_string();
+            let cause = message
+                .rsplit_once(" at line ")
+                .map_or(&*message, |(cause, _)| cause);
+            let (line, column) = (first_line + error.line() as u64 - 1, error.column());
+            Err(format!(
+                "it is not JSON ({cause} at line {line} column {column})"
+            ))
+        }
+    }
+}
+
+/// The number of brackets that `line` opens, minus the number that it closes.
+pub(crate) fn depth_change(line: &[u8]) -> isize {
+    let changes = tokens(line).map(|token| match line[token.start] {
+        b'[' | b'{' => 1,
+        b']' | b'}' => -1,
+        _ => 0,
+    });
+    changes.sum()
+}
+
+/// Handles the integers that `serde_json` would turn into floats. It refuses those beyond the
+/// wire's range, and rewrites `-0` as `0`.
+fn check_integers(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
+    let mut checked = Cow::Borrowed(text);
+    for range in tokens(text) {
+        let token = &text[range.clone()];
+        if token == b"-0" {
+            checked.to_mut()[range.start] = b' ';
+        } else if token.len() > 18 && token[1..].iter().all(u8::is_ascii_digit) {
+            let digits = String::from_utf8_lossy(token);
+            if digits.parse::<i64>().is_err() {
+                return Err(format!(
+                    "the integer {digits:.24} does not fit in a signed 64-bit number; write it as a string"
+                ));
+            }
+        }
+    }
+    Ok(checked)
+}
+
+/// Splits `text` into strings, numbers and other single bytes, without validating them.
+fn tokens(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        let start = at;
+        at += 1;
+        match text.get(start)? {
+            b'"' => {
+                while at < text.len() && text[at] != b'"' {
+                    at += if text[at] == b'\\' { 2 } else { 1 };
+                }
+                at += 1;
+            }
+            b'-' | b'0'..=b'9' => {
+                while matches!(
+                    text.get(at),
+                    Some(b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-')
+                ) {
+                    at += 1;
+                }
+            }
+            _ => {}
+        }
+        Some(start..at.min(text.len()))
+    })
 }
 
 struct Strict(Value);
@@ -71,7 +150,7 @@ impl<'de> Visitor<'de> for Reader {
         while let Some(key) = entries.next_key::<String>()? {
             if map.contains_key(&key) {
                 return Err(A::Error::custom(format_args!(
-                    "the key {key:?} stands twice"
+                    "the key {key:?} appears twice"
                 )));
             }
             let Strict(value) = entries.next_value()?;
@@ -86,19 +165,49 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_double_key_is_refused_at_any_depth() {
+    fn integers_beyond_64_bits_with_a_sign_are_refused() {
+        for line in [
+            "9223372036854775808",
+            "[1, -9223372036854775809]",
+            "{\"a\": 123456789012345678901234567890}",
+        ] {
+            assert!(
+                read_all(line.as_bytes(), 1)
+                    .unwrap_err()
+                    .starts_with("the integer"),
+                "{line}"
+            );
+        }
+        for line in [
+            "9223372036854775807",
+            "-9223372036854775808",
+            "\"9223372036854775808\"",
+            "9223372036854775808.0",
+            "\"\\\"9223372036854775808\"",
+        ] {
+            assert!(read_all(line.as_bytes(), 1).is_ok(), "{line}");
+        }
+        assert!(
+            read_all(b"{]", 1)
+                .unwrap_err()
+                .starts_with("it is not JSON")
+        );
+    }
+
+    #[test]
+    fn a_duplicate_key_is_refused_at_any_depth() {
         for line in [
             r#"{"a":1,"a":1}"#,
             r#"[{"b":{"a":1,"c":2,"a":3}}]"#,
             r#"{"a":1,"\u0061":2}"#,
         ] {
-            let said = read(line).unwrap_err().to_string();
-            assert!(said.contains("\"a\" stands twice"), "{line}: {said}");
+            let message = read(line).unwrap_err().to_string();
+            assert!(message.contains("\"a\" appears twice"), "{line}: {message}");
         }
     }
 
     #[test]
-    fn all_else_is_read_as_ever() {
+    fn other_input_is_read_like_serde_json() {
         for line in [
             "null",
             "true",

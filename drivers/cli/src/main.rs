@@ -1,52 +1,56 @@
-//! The tidings command: a station, a publisher and a subscriber to try and to script, a demonstration that checks itself, and the
-//! meaning of every code.
-//!
-//! Decides: which command runs. Leaves to others: the commands. Believes: no clock. Bounded by: each command's own module.
+//! The `tidings` command. This module parses the command line and runs one subcommand.
 
 mod args;
 mod audit;
 mod bench;
+mod blocking;
 mod config;
 mod conformance;
 mod demo;
 mod exit;
 mod explain;
+mod format;
 mod groupfile;
-mod holes;
-mod human;
 mod json;
 mod keyfile;
-mod lines;
+mod missing;
 mod node;
 mod output;
+mod parse;
 mod payload;
+mod print;
 mod publish;
 mod resume;
-mod show;
 mod signals;
 mod sourcefile;
 mod station;
+mod stderr;
 mod subscribe;
+mod template;
+mod textfile;
 
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use args::Command;
-use exit::{Exit, Failure, say};
+use exit::{Exit, Failure};
+use signals::Shutdown;
 
 fn main() -> ExitCode {
     let outcome = match args::parse() {
         Ok(cli) => run(cli.command),
         Err(ended) => ended,
     };
-    match outcome {
-        Ok(exit) => exit.into(),
-        Err(failure) => {
-            say(&failure);
-            failure.exit.into()
-        }
-    }
+    let exit = outcome.unwrap_or_else(|failure| {
+        stderr::log(&failure);
+        failure.exit
+    });
+    stderr::flush(match Shutdown::is_requested() {
+        true => stderr::SHORT_WAIT,
+        false => stderr::LONG_WAIT,
+    });
+    exit.into()
 }
 
 fn run(command: Command) -> Result<Exit, Failure> {
@@ -57,6 +61,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Explain { code } => explain::run(code.as_deref()),
         Command::Group(command) => groupfile::run(&command),
+        Command::Id { file } => exit::print(&format!("{}\n", keyfile::load(&file)?.node_id())),
         Command::Keygen { file } => {
             let key = keyfile::generate(&file)?;
             exit::print(&format!("{}\n", key.node_id()))
@@ -67,17 +72,20 @@ fn run(command: Command) -> Result<Exit, Failure> {
     }
 }
 
-/// Runs a command on a runtime of its own. A thread that still waits for standard input does not hold the end up.
+/// Runs an asynchronous subcommand. A thread that is blocked on input does not delay the exit.
 fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .map_err(|error| {
             Failure::usage(format!(
-                "cannot start: the runtime gives {error}. free some resources"
+                "cannot start the runtime: {error}. check the limits on threads and open files"
             ))
         })?;
-    let outcome = runtime.block_on(command);
+    let outcome = runtime.block_on(async {
+        Shutdown::install();
+        command.await
+    });
     runtime.shutdown_timeout(Duration::from_millis(200));
     outcome
 }

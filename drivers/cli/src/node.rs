@@ -1,22 +1,32 @@
-//! What `pub` and `sub` share: the realm, the node and its stations.
-//!
-//! Decides: which realm a topic or filter is of when none is named. Leaves to others: addresses and links; they are the driver's.
-//! Believes: the runtime's clock, for waiting. Bounded by: 16 stations.
+//! Starts and connects the node of `pub`, `sub` and `bench`.
 
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings::code::HandshakeRefusal;
 use tidings::{ClientLimits, Group, GroupId, LinkError, RealmId, StationLimits};
-use tidings_tokio::{Node, StartError, Table, TlsFault, WaitError};
+use tidings_tokio::{Node, StartError, StaticResolver, TlsFault, WaitError};
 
 use crate::args::NodeArgs;
-use crate::exit::{Exit, Failure, say};
-use crate::{human, keyfile};
+use crate::exit::{Exit, Failure};
+use crate::signals::Shutdown;
+use crate::stderr::log;
+use crate::{format, keyfile};
 
-/// How long a missing number is waited for: as long as a busy machine may need for half a ring.
+/// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The default of `--wait` for the first connection.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default of `--wait` for a publisher that has lost all stations.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long to wait for the links to close after a signal.
+const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
-/// The realm of that name; none when a realm cannot be called so (WIRE.md section 4).
+pub(crate) const SYSTEM_TOPIC: &str =
+    "topics that begin with _ belong to the system. choose another";
+pub(crate) const REALM_NAME: &str = "a realm's name has 1 to 255 bytes";
+
+/// The realm with this name, or `None` if the name is invalid (WIRE.md section 4).
 pub(crate) fn realm_of_name(name: &str) -> Option<RealmId> {
     (1..=255)
         .contains(&name.len())
@@ -33,7 +43,7 @@ pub(crate) fn realm(named: Option<&str>, topic: &str) -> Result<RealmId, Failure
     let name = realm_name(named, topic);
     if named.is_none() && name.contains('*') {
         return Err(Failure::usage(format!(
-            "cannot tell the realm of {topic:?}: its first segment is a wildcard. name it with --realm"
+            "cannot derive the realm of {topic:?}: its first segment is a wildcard. name it with --realm"
         )));
     }
     realm_of_name(name).ok_or_else(|| {
@@ -44,21 +54,27 @@ pub(crate) fn realm(named: Option<&str>, topic: &str) -> Result<RealmId, Failure
     })
 }
 
-/// What a node of this command keeps and waits for.
+/// The command's default limits.
 ///
-/// A station lets a reader fall half a ring behind before it slows publishers down, and one that has just started is level at once: what
-/// comes from it is ahead by that much. A run that is to keep the order holds it back until the slower station has caught up.
-pub(crate) fn patient_limits() -> ClientLimits {
+/// A station lets a subscriber fall half a ring behind before it slows publishers down. A station
+/// that has just started has no backlog, so its events can be that far ahead. The reorder buffer
+/// must hold them until the slower station catches up.
+pub(crate) fn default_limits() -> ClientLimits {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = StationLimits::default().ring_items;
     limits.held_bytes = 256 << 20;
     limits
 }
 
-/// A node that dials the stations of the command line, and asks `answers` what it does not know. One that publishes with a key that is kept keeps its epochs as well.
-pub(crate) fn start(args: &NodeArgs, publishes: bool, answers: Table) -> Result<Node, Failure> {
-    let key = keyfile::load_or_make(args.key.as_deref())?;
-    let mut builder = args.file.apply(Node::builder(key)).answers(answers);
+/// Starts a node that connects to the configured stations. A node that `publishes` with a key file
+/// also records its epochs.
+pub(crate) fn start(
+    args: &NodeArgs,
+    publishes: bool,
+    resolver: StaticResolver,
+) -> Result<Node, Failure> {
+    let key = keyfile::load_or_generate(args.key.as_deref())?;
+    let mut builder = args.file.apply(Node::builder(key)).answers(resolver);
     if let Some(every) = args.probe {
         builder = builder.probe_every(every);
     }
@@ -67,20 +83,55 @@ pub(crate) fn start(args: &NodeArgs, publishes: bool, answers: Table) -> Result<
             .station(address)
             .map_err(|error| Failure::usage(format!("cannot use station {error}")))?;
     }
-    let epochs = args.key.as_deref().filter(|_| publishes);
-    let epochs = epochs.map(keyfile::epoch_file);
-    if let Some(file) = &epochs {
-        builder = builder.epoch_file(file);
-    }
-    builder.start().map_err(|error| match (error, epochs) {
-        (StartError::EpochFile(error), Some(file)) => {
-            Failure::usage(format!("cannot use {}: {error}", file.display()))
+    match (&args.key, args.epoch_file()) {
+        (Some(key), Some(epochs)) if publishes => {
+            keyfile::prepare_epochs(key, &epochs)?;
+            builder = builder.epoch_file(epochs);
         }
-        (error, _) => start_failure(&error),
-    })
+        (None, _) if publishes && args.epochs.is_some() => {
+            return Err(Failure::usage(
+                "cannot record epochs: a temporary key has none. add --key FILE, or omit --epochs",
+            ));
+        }
+        _ => {}
+    }
+    builder.start().map_err(|error| start_failure(&error))
 }
 
-/// Joins the group a run seals or opens with, if it has one.
+/// Closes the node. A signal shortens the wait for its links.
+pub(crate) async fn close(node: &Node) {
+    if Shutdown::cancels(node.close()).await.is_none() {
+        tokio::time::timeout(CLOSE_AFTER_SIGNAL, node.close())
+            .await
+            .ok();
+    }
+}
+
+/// The result of `future`, if it is available without waiting.
+pub(crate) fn ready<T>(future: impl Future<Output = T>) -> Option<T> {
+    // An exhausted task budget would hide a result that is available.
+    let future = std::pin::pin!(tokio::task::unconstrained(future));
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => Some(value),
+        Poll::Pending => None,
+    }
+}
+
+/// The value of a named counter in a status.
+pub(crate) fn counter(counters: &[(&str, u64)], name: &str) -> u64 {
+    let found = counters.iter().find(|(known, _)| *known == name);
+    found.map_or(0, |(_, value)| *value)
+}
+
+/// Explains why publications are out of date, and names the clock to check.
+pub(crate) fn clock_advice(_node: &Node) -> String {
+    format!(
+        "this host's clock shows {}. check it against the station's clock",
+        format::utc(format::now())
+    )
+}
+
+/// Joins the sealed group with this prefix, if there is one.
 pub(crate) fn join(
     node: &Node,
     realm: RealmId,
@@ -97,7 +148,7 @@ pub(crate) fn join(
     })
 }
 
-/// A node or a station that did not start, as one line.
+/// Describes why a node or station did not start.
 pub(crate) fn start_failure(error: &StartError) -> Failure {
     match error {
         StartError::PortInUse { address } => Failure::usage(format!(
@@ -110,51 +161,79 @@ pub(crate) fn start_failure(error: &StartError) -> Failure {
     }
 }
 
-/// Waits for a first station, and a moment for the others.
+/// Waits for the first station, then up to a second for the others.
 pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
     let all = args.stations.len();
-    match node.connected(1, args.wait).await {
-        Ok(_) => {}
-        Err(WaitError::TimedOut { .. }) => {
-            return Err(Failure::new(
-                Exit::NoStation,
-                match why_not(node) {
-                    Some(why) => format!("cannot reach {}: {why}", addresses(&args.stations)),
-                    None => format!(
-                        "cannot reach {}: nothing answered within {}. start one with {} station",
-                        addresses(&args.stations),
-                        human::span(args.wait),
-                        human::program()
-                    ),
-                },
-            ));
-        }
-        Err(other) => {
-            return Err(Failure::new(
-                Exit::NoStation,
-                format!("cannot reach a station: {other}. try again"),
-            ));
-        }
-    }
+    wait_for_station(node, args, args.wait.unwrap_or(CONNECT_TIMEOUT)).await?;
     if all > 1 {
         let reached = match node.connected(all, Duration::from_secs(1)).await {
             Err(WaitError::TimedOut { reached, .. }) => reached,
             _ => all,
         };
-        say(format_args!("connected to {reached} of {all} stations"));
+        log(format_args!("connected to {reached} of {all} stations"));
     }
     Ok(())
 }
 
-/// Why the first station that answered was not taken, and what to do.
-fn why_not(node: &Node) -> Option<String> {
+/// Waits through an outage of all stations, and logs its start and end.
+pub(crate) async fn reconnected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
+    let (start, timeout) = (
+        tokio::time::Instant::now(),
+        args.wait.unwrap_or(OUTAGE_TIMEOUT),
+    );
+    log(format_args!(
+        "no station is connected. waiting up to {} for one",
+        format::duration(timeout)
+    ));
+    wait_for_station(node, args, timeout).await?;
+    log(format_args!(
+        "reconnected after {}",
+        format::duration(start.elapsed())
+    ));
+    Ok(())
+}
+
+/// Whether any link has completed its handshake in this run.
+pub(crate) fn has_connected(node: &Node) -> bool {
+    node.status().links.iter().any(|link| link.links > 0)
+}
+
+async fn wait_for_station(node: &Node, args: &NodeArgs, timeout: Duration) -> Result<(), Failure> {
+    let why = match node.connected(1, timeout).await {
+        Ok(_) => return Ok(()),
+        Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {
+            format!(
+                "nothing answered within {}. start a station with {} station",
+                format::duration(timeout),
+                format::program()
+            )
+        }),
+        Err(other) => format!("{other}. try again"),
+    };
+    Err(Failure::new(
+        Exit::NoStation,
+        format!("cannot reach {}: {why}", addresses(&args.stations)),
+    ))
+}
+
+/// The cause of a failed connection attempt and the next step, if the cause is known.
+fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
     let links = node.status().links;
+    if node.tls_faults().of(TlsFault::TlsRequired) > 0 {
+        let endpoint = match &args.stations[..] {
+            [only] => only.rsplit(['@', '/']).next().unwrap_or(only),
+            _ => "HOST:PORT",
+        };
+        return Some(format!(
+            "that station speaks TLS: use tls://NODEID@{endpoint}, with the node id that it prints when it starts"
+        ));
+    }
     if links
         .iter()
         .any(|link| link.dial_failure == Some("unknown_host"))
     {
-        let said = "its name does not resolve here. check it, or write its number";
-        return Some(said.to_owned());
+        let cause = "its name does not resolve here. check it, or use its IP address";
+        return Some(cause.to_owned());
     }
     let reason = links.iter().find_map(|link| {
         let fault = link.dial_failure.and_then(TlsFault::from_text)?;
@@ -173,10 +252,10 @@ fn why_not(node: &Node) -> Option<String> {
         });
     };
     let next = match reason {
-        TlsFault::Closed => "it may be full, or have enough from this address; it says which",
+        TlsFault::Closed => "it may be full or at its limit for this address; see its log",
         TlsFault::WrongStation => "compare the node id with the one it prints when it starts",
-        TlsFault::NotTls => "write tcp:// if it listens so, on this host",
-        TlsFault::Refused => "see what it says when it ends",
+        TlsFault::NotTls => "use tcp:// for a station on this host that listens without TLS",
+        TlsFault::Refused => "see the station's log",
         _ => "check the address",
     };
     Some(format!("{reason}. {next}"))

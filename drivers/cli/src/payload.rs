@@ -1,13 +1,10 @@
-//! Payloads as people and pipes see them.
+//! Converts between CBOR payloads and text. The core has validated received payloads, and limits
+//! their nesting to 64 levels.
 //!
-//! Decides: how lines become CBOR and CBOR becomes text. Leaves to others: the CBOR rule; the core checks it both ways. Believes: no
-//! clock. Bounded by: 64 levels, which the core checked before a payload is seen here.
-//!
-//! As JSON: a byte string is `{"bytes": "<hex>"}`, an integer key is its decimal text, all else is itself.
+//! In JSON, a byte string becomes `{"bytes": "<hex>"}` and an integer key becomes a decimal string.
 
 use minicbor::Decoder;
 use minicbor::data::Type;
-use serde_json::Value;
 
 /// A text as CBOR.
 pub(crate) fn text(text: &str) -> Vec<u8> {
@@ -30,51 +27,39 @@ pub(crate) fn bytes(bytes: &[u8]) -> Vec<u8> {
     cbor
 }
 
-/// A JSON value of one line.
-///
-/// # Errors
-/// Why the line cannot be published.
-pub(crate) fn from_json(line: &str) -> Result<Value, String> {
-    if let Some(digits) = too_large_integer(line) {
-        let shown: String = digits.chars().take(24).collect();
-        return Err(format!(
-            "the integer {shown} does not fit in 64 bits with a sign; write it as a string"
-        ));
+/// The name of the payload's top-level type.
+pub(crate) fn type_name(payload: &[u8]) -> &'static str {
+    match Decoder::new(payload).datatype() {
+        Ok(Type::String) => "text",
+        Ok(Type::Bytes) => "bytes",
+        Ok(Type::Map) => "map",
+        Ok(Type::Array) => "array",
+        Ok(Type::Bool) => "bool",
+        Ok(Type::Null) => "null",
+        Ok(Type::F64) => "float",
+        _ => "integer",
     }
-    crate::json::read(line).map_err(|error| format!("it is not JSON ({error})"))
 }
 
-/// The first integer that JSON can write and the wire cannot carry. JSON readers round such numbers in silence.
-fn too_large_integer(line: &str) -> Option<&str> {
-    let bytes = line.as_bytes();
-    let mut at = 0;
-    while at < bytes.len() {
-        match bytes[at] {
-            b'"' => {
-                at += 1;
-                while at < bytes.len() && bytes[at] != b'"' {
-                    at += if bytes[at] == b'\\' { 2 } else { 1 };
-                }
-                at += 1;
-            }
-            b'-' | b'0'..=b'9' => {
-                let start = at;
-                at += 1;
-                while at < bytes.len()
-                    && matches!(bytes[at], b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-')
-                {
-                    at += 1;
-                }
-                let number = &line[start..at];
-                let whole = !number.contains(['.', 'e', 'E']);
-                if whole && number.len() > 18 && number.parse::<i64>().is_err() {
-                    return Some(number);
-                }
-            }
-            _ => at += 1,
+/// Whether the payload contains a nested byte string or an integer key. JSON shows these in the
+/// same way as a map and a text key.
+pub(crate) fn is_ambiguous_as_json(payload: &[u8]) -> bool {
+    type_name(payload) != "bytes" && find_ambiguity(&mut Decoder::new(payload)).unwrap_or(true)
+}
+
+fn find_ambiguity(decoder: &mut Decoder<'_>) -> Result<bool, minicbor::decode::Error> {
+    let kind = decoder.datatype()?;
+    let length = match kind {
+        Type::Array => decoder.array()?,
+        Type::Map => decoder.map()?,
+        _ => return decoder.skip().map(|()| kind == Type::Bytes),
+    };
+    for _ in 0..length.unwrap_or_default() {
+        if (kind == Type::Map && decoder.str().is_err()) || find_ambiguity(decoder)? {
+            return Ok(true);
         }
     }
-    None
+    Ok(false)
 }
 
 /// Appends the payload as JSON on one line.
@@ -82,15 +67,12 @@ pub(crate) fn write_json(out: &mut Vec<u8>, payload: &[u8]) {
     write_value(out, &mut Decoder::new(payload)).unwrap_or_default();
 }
 
-/// Appends the payload for a reader of lines: a text as it is, anything else as JSON.
-pub(crate) fn write_line(out: &mut Vec<u8>, payload: &[u8], for_terminal: bool) {
-    let mut decoder = Decoder::new(payload);
-    match decoder.str() {
-        Ok(text) if for_terminal => out.extend_from_slice(crate::human::printable(text).as_bytes()),
+/// Appends a text unchanged, and any other payload as JSON.
+pub(crate) fn write_plain(out: &mut Vec<u8>, payload: &[u8]) {
+    match Decoder::new(payload).str() {
         Ok(text) => out.extend_from_slice(text.as_bytes()),
         Err(_) => write_json(out, payload),
     }
-    out.push(b'\n');
 }
 
 /// Appends the contents of a text or byte string exactly; anything else as a line of JSON.
@@ -125,9 +107,7 @@ fn write_value(
         Type::String => write_text(out, decoder.str()?),
         Type::Bytes => {
             out.extend_from_slice(b"{\"bytes\":\"");
-            for byte in decoder.bytes()? {
-                out.extend_from_slice(format!("{byte:02x}").as_bytes());
-            }
+            out.extend(base16ct::lower::encode_string(decoder.bytes()?).bytes());
             out.extend_from_slice(b"\"}");
         }
         Type::F64 => serde_json::to_writer(&mut *out, &decoder.f64()?).unwrap_or_default(),
@@ -172,30 +152,6 @@ mod tests {
     }
 
     #[test]
-    fn integers_beyond_64_bits_with_a_sign_are_refused() {
-        for line in [
-            "9223372036854775808",
-            "[1, -9223372036854775809]",
-            "{\"a\": 123456789012345678901234567890}",
-        ] {
-            assert!(
-                from_json(line).unwrap_err().starts_with("the integer"),
-                "{line}"
-            );
-        }
-        for line in [
-            "9223372036854775807",
-            "-9223372036854775808",
-            "\"9223372036854775808\"",
-            "9223372036854775808.0",
-            "\"\\\"9223372036854775808\"",
-        ] {
-            assert!(from_json(line).is_ok(), "{line}");
-        }
-        assert!(from_json("{").unwrap_err().starts_with("it is not JSON"));
-    }
-
-    #[test]
     fn cbor_becomes_json() {
         assert_eq!(
             json(&[0xa2, 0x01, 0xf6, 0x61, b'a', 0x82, 0x20, 0xf5]),
@@ -207,7 +163,15 @@ mod tests {
     }
 
     #[test]
-    fn raw_is_what_was_published() {
+    fn nested_bytes_and_integer_keys_are_ambiguous() {
+        assert!(is_ambiguous_as_json(&[0x82, 0x01, 0x41, 0xff]));
+        assert!(is_ambiguous_as_json(&[0x81, 0xa1, 0x01, 0xf6]));
+        assert!(!is_ambiguous_as_json(&[0x41, 0xff]));
+        assert!(!is_ambiguous_as_json(&[0xa1, 0x61, b'1', 0x81, 0xf6]));
+    }
+
+    #[test]
+    fn raw_output_is_exact() {
         let mut out = Vec::new();
         write_raw(&mut out, &[0x42, 0x00, 0xff]);
         write_raw(&mut out, &[0x61, b'x']);

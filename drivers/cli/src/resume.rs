@@ -1,175 +1,116 @@
-//! The file that `sub --resume` goes on from and keeps: positions, across runs.
-//!
-//! Decides: its form (one JSON object with realm, filter and the positions in hex), and that it is renamed into place, so that a run that
-//! dies leaves a whole one. Leaves to others: what positions mean (the core), when they are kept (`subscribe`, after the facts were
-//! written). Believes: no clock. Bounded by: [`MAX_BYTES`] read.
+//! The position file of `sub --resume`: one JSON object with the realm, the filter and the core's
+//! positions in hex.
 
-use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use tidings::RealmId;
+use tidings_common::{StateFile, StateFileError, StateFileLock};
 
 use crate::exit::Failure;
+use crate::textfile;
 
 const FORM: &str = "tidings-positions-v1";
-/// The longest commit in hex, and its frame.
+/// Enough for the largest positions in hex.
 const MAX_BYTES: u64 = 32 << 20;
+const START_OVER: &str = "name another file, or remove it to start over";
 
-/// One run's file.
+/// A position file, locked for this run.
 #[derive(Debug)]
-pub(crate) struct Kept {
-    file: PathBuf,
+pub(crate) struct PositionFile {
+    path: PathBuf,
+    file: StateFile,
+    _lock: StateFileLock,
     realm: RealmId,
     filter: String,
-    /// The positions it holds.
-    held: Vec<u8>,
+    positions: Option<Vec<u8>>,
 }
 
-impl Kept {
-    /// The file, and what it holds; a missing one is new and holds nothing.
-    pub(crate) fn open(file: &Path, realm: RealmId, filter: &str) -> Result<Self, Failure> {
-        let kept = Self {
-            file: file.to_owned(),
+impl PositionFile {
+    /// Locks and reads the file, which need not exist. Fails now if saving would fail later.
+    pub(crate) fn open(path: &Path, realm: RealmId, filter: &str) -> Result<Self, Failure> {
+        let failed = |error| cannot_save(path, error);
+        let file = StateFile::new(path).map_err(failed)?;
+        let lock = file.try_lock().map_err(failed)?;
+        let positions = read(path, realm, filter)?;
+        file.check().map_err(failed)?;
+        Ok(Self {
+            path: path.to_owned(),
+            file,
+            _lock: lock,
             realm,
             filter: filter.to_owned(),
-            held: read(file, realm, filter)?,
-        };
-        // Whether it can be kept is told now, not after the first facts.
-        let tried = File::create(kept.beside()).and_then(|_| std::fs::remove_file(kept.beside()));
-        tried.map_err(|error| kept.refused(&error))?;
-        Ok(kept)
+            positions,
+        })
     }
 
-    /// The positions it holds; nothing when it is new.
+    /// The positions in the file, or `None` if it does not exist yet.
     pub(crate) fn positions(&self) -> Option<&[u8]> {
-        (!self.held.is_empty()).then_some(&self.held)
+        self.positions.as_deref()
     }
 
-    /// These positions are no positions.
+    /// The error for positions that the core cannot decode.
     pub(crate) fn malformed(&self) -> Failure {
-        malformed(&self.file)
+        malformed(&self.path)
     }
 
-    /// What writes these positions; nothing when they were handed to it before, unless it may not have been run.
-    pub(crate) fn keep(
-        &mut self,
-        positions: Vec<u8>,
-        again: bool,
-    ) -> Option<impl FnOnce() -> Result<(), Failure> + Send + use<>> {
-        if positions == self.held && !again {
-            return None;
-        }
-        self.held = positions;
-        let whole = json!({
+    /// Replaces the file atomically, and waits for the disk.
+    pub(crate) fn save(&mut self, positions: &[u8]) -> Result<(), Failure> {
+        let content = json!({
             "form": FORM,
             "realm": self.realm.to_string(),
             "filter": self.filter,
-            "positions": hex(&self.held),
+            "positions": base16ct::lower::encode_string(positions),
         });
-        let (file, beside) = (self.file.clone(), self.beside());
-        Some(move || {
-            let write = || {
-                let mut out = File::create(&beside)?;
-                out.write_all(format!("{whole}\n").as_bytes())?;
-                out.sync_all()?;
-                std::fs::rename(&beside, &file)
-            };
-            write().map_err(|error| unkept(&file, &error))
-        })
-    }
-
-    fn beside(&self) -> PathBuf {
-        let mut name = self.file.as_os_str().to_owned();
-        name.push(".new");
-        name.into()
-    }
-
-    fn refused(&self, error: &io::Error) -> Failure {
-        unkept(&self.file, error)
+        let replaced = self.file.replace(format!("{content}\n").as_bytes());
+        replaced.map_err(|error| cannot_save(&self.path, error))?;
+        self.positions = Some(positions.to_vec());
+        Ok(())
     }
 }
 
-fn unkept(file: &Path, error: &io::Error) -> Failure {
+fn cannot_save(path: &Path, error: StateFileError) -> Failure {
     Failure::usage(format!(
-        "cannot keep positions in {}: {error}. make its folder writable, or name another file",
-        file.display()
+        "cannot save positions in {}: {error}",
+        path.display()
     ))
 }
 
-fn malformed(file: &Path) -> Failure {
-    Failure::usage(format!(
-        "cannot go on from {}: it holds no positions. remove it to begin anew, or name another file",
-        file.display()
-    ))
+fn cannot_resume(path: &Path, why: &str) -> Failure {
+    Failure::usage(format!("cannot resume from {}: {why}", path.display()))
 }
 
-fn read(file: &Path, realm: RealmId, filter: &str) -> Result<Vec<u8>, Failure> {
-    let shown = file.display();
-    let mut text = String::new();
-    let opened = match File::open(file) {
-        Ok(opened) => opened,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => {
-            return Err(Failure::usage(format!(
-                "cannot go on from {shown}: {error}. see its owner and mode"
-            )));
-        }
+fn malformed(path: &Path) -> Failure {
+    cannot_resume(path, &format!("it holds no positions. {START_OVER}"))
+}
+
+fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let text = match textfile::read(path, MAX_BYTES) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(cannot_resume(path, &textfile::describe(&error))),
     };
-    opened
-        .take(MAX_BYTES)
-        .read_to_string(&mut text)
-        .map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => malformed(file),
-            _ => Failure::usage(format!(
-                "cannot go on from {shown}: {error}. name another file"
-            )),
-        })?;
-    let whole = crate::json::read(&text).map_err(|_| malformed(file))?;
-    let part = |name: &str| whole.get(name).and_then(Value::as_str);
-    let (Some(FORM), Some(of), Some(kept_for), Some(positions)) = (
-        part("form"),
-        part("realm"),
-        part("filter"),
-        part("positions"),
-    ) else {
-        return Err(malformed(file));
+    let content = crate::json::read(&text).map_err(|_| malformed(path))?;
+    let fields = ["form", "realm", "filter", "positions"]
+        .map(|name| content.get(name).and_then(Value::as_str));
+    let [
+        Some(FORM),
+        Some(saved_realm),
+        Some(saved_filter),
+        Some(positions),
+    ] = fields
+    else {
+        return Err(malformed(path));
     };
-    if of != realm.to_string() || kept_for != filter {
-        return Err(Failure::usage(format!(
-            "cannot go on from {shown}: it was kept for {kept_for:?} of realm {of}. name another file, or remove it to begin anew"
-        )));
+    if RealmId::from_hex(saved_realm) != Ok(realm) || saved_filter != filter {
+        let why = format!("it was saved for {saved_filter:?} in realm {saved_realm}. {START_OVER}");
+        return Err(cannot_resume(path, &why));
     }
-    unhex(positions)
-        .filter(|positions| !positions.is_empty())
-        .ok_or_else(|| malformed(file))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        for digit in [byte >> 4, byte & 15] {
-            text.push(char::from(DIGITS[usize::from(digit)]));
-        }
+    match base16ct::mixed::decode_vec(positions) {
+        Ok(positions) if !positions.is_empty() => Ok(Some(positions)),
+        _ => Err(malformed(path)),
     }
-    text
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
-    let pairs = text.as_bytes().chunks(2);
-    pairs
-        .map(|pair| match pair {
-            [high, low] => Some(digit(*high)? << 4 | digit(*low)?),
-            _ => None,
-        })
-        .collect()
 }
 
 #[cfg(test)]
@@ -188,30 +129,33 @@ mod tests {
     }
 
     fn refusal(file: &Path, filter: &str) -> String {
-        Kept::open(file, realm(), filter).unwrap_err().to_string()
+        PositionFile::open(file, realm(), filter)
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
-    fn what_is_kept_is_read_again_and_written_once() {
+    fn saved_positions_are_read_back() {
         let file = file("kept");
-        let mut kept = Kept::open(&file, realm(), "demo/**").unwrap();
-        assert_eq!(kept.positions(), None);
-        kept.keep(vec![1, 0xfe, 3], false).unwrap()().unwrap();
-        assert!(kept.keep(vec![1, 0xfe, 3], false).is_none());
-        let again = Kept::open(&file, realm(), "demo/**").unwrap();
+        let mut opened = PositionFile::open(&file, realm(), "demo/**").unwrap();
+        assert_eq!(opened.positions(), None);
+        opened.save(&[1, 0xfe, 3]).unwrap();
+        assert_eq!(opened.positions(), Some(&[1, 0xfe, 3][..]));
+        drop(opened);
+        let again = PositionFile::open(&file, realm(), "demo/**").unwrap();
         assert_eq!(again.positions(), Some(&[1, 0xfe, 3][..]));
-        assert!(!again.beside().exists());
         std::fs::remove_file(&file).unwrap();
     }
 
     #[test]
     fn a_file_of_another_filter_or_realm_is_refused() {
         let file = file("other");
-        let mut kept = Kept::open(&file, realm(), "demo/a").unwrap();
-        kept.keep(vec![1], false).unwrap()().unwrap();
-        let said = refusal(&file, "demo/**");
-        assert!(said.contains("kept for \"demo/a\""), "{said}");
-        assert!(said.ends_with("remove it to begin anew"), "{said}");
+        let mut opened = PositionFile::open(&file, realm(), "demo/a").unwrap();
+        opened.save(&[1]).unwrap();
+        drop(opened);
+        let message = refusal(&file, "demo/**");
+        assert!(message.contains("saved for \"demo/a\""), "{message}");
+        assert!(message.ends_with("remove it to start over"), "{message}");
         std::fs::remove_file(&file).unwrap();
     }
 
@@ -233,17 +177,23 @@ mod tests {
             &whole.replace("v1", "v2"),
         ] {
             std::fs::write(&file, text).unwrap();
-            let said = refusal(&file, "demo/**");
-            assert!(said.contains("remove it to begin anew"), "{text:?}: {said}");
+            let message = refusal(&file, "demo/**");
+            assert!(
+                message.contains("remove it to start over"),
+                "{text:?}: {message}"
+            );
         }
         std::fs::write(&file, [0xff, 0xfe]).unwrap();
-        assert!(refusal(&file, "demo/**").contains("remove it to begin anew"));
+        assert!(refusal(&file, "demo/**").contains("UTF-16"));
         std::fs::remove_file(&file).unwrap();
     }
 
     #[test]
-    fn a_folder_that_takes_nothing_is_told_at_the_start() {
-        let said = refusal(Path::new("/no/such/folder/positions"), "demo/**");
-        assert!(said.contains("make its folder writable"), "{said}");
+    fn a_missing_folder_is_reported_at_the_start() {
+        let message = refusal(Path::new("/no/such/folder/positions"), "demo/**");
+        assert!(
+            message.contains("its folder exists, is writable"),
+            "{message}"
+        );
     }
 }

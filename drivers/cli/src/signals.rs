@@ -1,43 +1,115 @@
-//! Being told to end: Ctrl-C, or SIGTERM.
-//!
-//! Decides: which signals end a run. Leaves to others: how it ends. Believes: no clock. Bounded by: the first one counts.
+//! Graceful shutdown on SIGINT, SIGTERM and SIGHUP.
 
-/// Listens from the moment it is made, so that none falls between two waits.
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::exit::Exit;
+use crate::stderr;
+
+/// How long a shutdown may take. Container runtimes commonly send SIGKILL after 10 s.
+const DEADLINE: Duration = Duration::from_secs(8);
+/// How long a shutdown may go on after a second signal.
+const DEADLINE_AFTER_REPEAT: Duration = Duration::from_secs(1);
+
+static REQUESTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+
+/// The process-wide request to shut down. Once made, it stays in effect.
 #[derive(Debug)]
-pub(crate) struct Told {
-    #[cfg(unix)]
-    signals: Option<[tokio::signal::unix::Signal; 2]>,
+pub(crate) struct Shutdown;
+
+impl Shutdown {
+    /// Installs the signal handlers on the current runtime, and ends the process if a shutdown
+    /// misses its deadline.
+    pub(crate) fn install() {
+        let mut signals = Signals::listen();
+        tokio::spawn(async move {
+            signals.next().await;
+            REQUESTED.send_replace(true);
+            if tokio::time::timeout(DEADLINE, signals.next()).await.is_ok() {
+                tokio::time::sleep(DEADLINE_AFTER_REPEAT).await;
+            }
+            stderr::log("shutdown did not finish in time. the output may be incomplete");
+            stderr::flush(stderr::SHORT_WAIT);
+            std::process::exit(Exit::Lost as i32);
+        });
+    }
+
+    pub(crate) fn is_requested() -> bool {
+        *REQUESTED.borrow()
+    }
+
+    /// Waits for the request. Cancel safe.
+    pub(crate) async fn requested() {
+        REQUESTED
+            .subscribe()
+            .wait_for(|requested| *requested)
+            .await
+            .ok();
+    }
+
+    /// Runs `work` to completion, or cancels it and returns `None` on shutdown.
+    pub(crate) async fn cancels<T>(work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = Self::requested() => None,
+            done = work => Some(done),
+        }
+    }
 }
 
-impl Told {
-    /// Without signals a run goes on until it is killed.
-    pub(crate) fn listen() -> Self {
-        #[cfg(unix)]
-        {
-            use tokio::signal::unix::{SignalKind, signal};
-            let both = signal(SignalKind::interrupt())
-                .and_then(|interrupt| Ok([interrupt, signal(SignalKind::terminate())?]));
-            Self { signals: both.ok() }
-        }
-        #[cfg(not(unix))]
-        Self {}
+struct Signals(#[cfg(unix)] Vec<tokio::signal::unix::Signal>);
+
+#[cfg(unix)]
+impl Signals {
+    /// A signal whose handler cannot be installed keeps its default action.
+    fn listen() -> Self {
+        use tokio::signal::unix::{SignalKind, signal};
+        let hangup = (!may_ignore_hangup()).then(SignalKind::hangup);
+        let kinds = [SignalKind::interrupt(), SignalKind::terminate()]
+            .into_iter()
+            .chain(hangup);
+        Self(kinds.filter_map(|kind| signal(kind).ok()).collect())
     }
 
-    /// Waits for one. Cancel safe.
-    #[cfg(unix)]
-    pub(crate) async fn wait(&mut self) {
-        match &mut self.signals {
-            Some([interrupt, terminate]) => tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
-            },
-            None => std::future::pending().await,
-        }
+    async fn next(&mut self) {
+        use std::task::Poll;
+        std::future::poll_fn(|cx| {
+            match self
+                .0
+                .iter_mut()
+                .any(|signal| signal.poll_recv(cx).is_ready())
+            {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
+    }
+}
+
+/// Whether the process may run under `nohup`, which a SIGHUP handler would defeat.
+#[cfg(unix)]
+fn may_ignore_hangup() -> bool {
+    use std::io::IsTerminal;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    match mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()) {
+        // SIGHUP is signal 1, the lowest bit.
+        Some(ignored) => ignored & 1 != 0,
+        // `nohup` never leaves standard error on a terminal.
+        None => !std::io::stderr().is_terminal(),
+    }
+}
+
+#[cfg(not(unix))]
+impl Signals {
+    fn listen() -> Self {
+        Self()
     }
 
-    /// Waits for one. Cancel safe.
-    #[cfg(not(unix))]
-    pub(crate) async fn wait(&mut self) {
+    async fn next(&mut self) {
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;
         }

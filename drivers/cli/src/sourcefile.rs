@@ -1,24 +1,20 @@
-//! The file that says who are members of a realm, and whom its organisations delegate.
-//!
-//! Decides: its form (TOML, a `[[realm]]` with `members` and `[[realm.org]]`). Leaves to others: what it is asked for (`--from members`, `--from org:NAME`). Believes: no
-//! clock: it is read once, when a run begins. Bounded by: 1 MiB read.
+//! The sources file: TOML that lists each realm's members and the nodes of its organisations. It is
+//! read once at the start, for `--from members` and `--from org:NAME`.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use tidings::{NodeId, RealmId, Sources, topic};
-use tidings_tokio::Table;
+use tidings_tokio::StaticResolver;
 
-use crate::config::reading::{self, Place, Section};
+use crate::config::reading::{self, Context, Section};
 use crate::exit::Failure;
-use crate::node;
+use crate::{node, parse, textfile};
 
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Who may speak, by realm.
+/// The allowed publishers of each realm.
 #[derive(Debug, Default)]
-pub(crate) struct Speakers(Vec<Realm>);
+pub(crate) struct AllowedPublishers(Vec<Realm>);
 
 #[derive(Debug)]
 struct Realm {
@@ -27,9 +23,9 @@ struct Realm {
     orgs: Vec<(String, Vec<NodeId>)>,
 }
 
-impl Speakers {
-    /// Puts them into a table.
-    pub(crate) fn fill(&self, table: Table) -> Table {
+impl AllowedPublishers {
+    /// Adds the publishers to a resolver.
+    pub(crate) fn add_to(&self, table: StaticResolver) -> StaticResolver {
         self.0.iter().fold(table, |table, realm| {
             let members = realm.members.iter();
             let table = members.fold(table.realm(realm.id), |table, node| {
@@ -43,15 +39,15 @@ impl Speakers {
         })
     }
 
-    /// Whether they know what is asked of them in a realm of this name: nothing can be found out of a realm that is not there, and an organisation
-    /// that is not there has nobody.
+    /// Checks that the file lists the realm `name` and the organisation in `sources`. Otherwise the
+    /// subscription could never accept a publisher.
     pub(crate) fn check(&self, file: &Path, name: &str, sources: &Sources) -> Result<(), Failure> {
         let id = node::realm_of_name(name);
         let found: Vec<&Realm> = self.0.iter().filter(|realm| Some(realm.id) == id).collect();
         let shown = file.display();
         if found.is_empty() {
             return Err(Failure::usage(format!(
-                "cannot subscribe: {shown} says nothing of realm {name:?}. add [[realm]] with name = {name:?} and its members"
+                "cannot subscribe: {shown} does not list realm {name:?}. add [[realm]] with name = {name:?} and its members"
             )));
         }
         let Sources::Org(org) = sources else {
@@ -67,29 +63,21 @@ impl Speakers {
     }
 }
 
-/// What a file says.
-pub(crate) fn load(file: &Path) -> Result<Speakers, Failure> {
-    let unread = |why: &dyn std::fmt::Display| {
+/// Loads and validates `file`.
+pub(crate) fn load(file: &Path) -> Result<AllowedPublishers, Failure> {
+    let text = textfile::read(file, MAX_BYTES).map_err(|error| {
         Failure::usage(format!(
-            "cannot use sources file {}: {why}. name a file of [[realm]] with its members",
-            file.display()
+            "cannot use sources file {}: {}",
+            file.display(),
+            textfile::describe(&error)
         ))
-    };
-    let mut text = String::new();
-    let opened = File::open(file).map_err(|error| unread(&error))?;
-    opened
-        .take(MAX_BYTES + 1)
-        .read_to_string(&mut text)
-        .map_err(|error| unread(&error))?;
-    if text.len() as u64 > MAX_BYTES {
-        return Err(unread(&"it is longer than 1 MiB"));
-    }
-    let speakers = reading::parse(file, &text, |top, place| {
-        let realms = top.sections("realm", place);
+    })?;
+    let publishers = reading::parse(file, &text, |top, context| {
+        let realms = top.sections("realm", context);
         let realms = realms.into_iter();
-        Speakers(realms.filter_map(|realm| read(realm, place)).collect())
+        AllowedPublishers(realms.filter_map(|realm| read(realm, context)).collect())
     });
-    speakers.map_err(|faults| {
+    publishers.map_err(|faults| {
         Failure::usage(format!(
             "cannot use sources: {}. name a file of [[realm]] with its members",
             reading::first(&faults)
@@ -97,20 +85,22 @@ pub(crate) fn load(file: &Path) -> Result<Speakers, Failure> {
     })
 }
 
-fn read(mut section: Section<'_>, place: &mut Place<'_>) -> Option<Realm> {
-    let id = section.must("name", place, |name| {
-        node::realm_of_name(name).ok_or_else(|| "a realm's name has 1 to 255 bytes".to_owned())
+fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<Realm> {
+    let id = section.required("name", context, |name| {
+        node::realm_of_name(name).ok_or_else(|| node::REALM_NAME.to_owned())
     });
-    let members = section.list("members", place, node_id);
-    let orgs = section.sections("org", place);
-    section.end(place);
+    let members = section.list("members", context, parse::node_id);
+    let orgs = section.sections("org", context);
+    section.end(context);
     let orgs = orgs.into_iter().filter_map(|mut org| {
-        let name = org.must("name", place, |name| match topic::is_topic_segment(name) {
-            true => Ok(name.to_owned()),
-            false => Err("an organisation's name is one segment, such as acme".to_owned()),
+        let name = org.required("name", context, |name| {
+            match topic::is_topic_segment(name) {
+                true => Ok(name.to_owned()),
+                false => Err("an organisation's name is one segment, such as acme".to_owned()),
+            }
         });
-        let nodes = org.list("nodes", place, node_id);
-        org.end(place);
+        let nodes = org.list("nodes", context, parse::node_id);
+        org.end(context);
         Some((name?, nodes))
     });
     let orgs = orgs.collect();
@@ -121,16 +111,11 @@ fn read(mut section: Section<'_>, place: &mut Place<'_>) -> Option<Realm> {
     })
 }
 
-fn node_id(text: &str) -> Result<NodeId, String> {
-    text.parse()
-        .map_err(|_| "a node id is 64 hex digits".to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use tidings::Source;
-    use tidings::inbound::sources::SourceAnswer;
+    use tidings::inbound::verdicts::SourceAnswer;
 
     #[test]
     fn members_and_organisations_are_read_by_realm() {
@@ -138,16 +123,16 @@ mod tests {
         let text = format!(
             "[[realm]]\nname = \"demo\"\nmembers = [\"{one}\"]\n\n[[realm.org]]\nname = \"acme\"\nnodes = [\"{two}\"]\n"
         );
-        let read = reading::parse(Path::new("s.toml"), &text, |top, place| {
-            let realms = top.sections("realm", place);
-            Speakers(
+        let read = reading::parse(Path::new("s.toml"), &text, |top, context| {
+            let realms = top.sections("realm", context);
+            AllowedPublishers(
                 realms
                     .into_iter()
-                    .filter_map(|realm| read(realm, place))
+                    .filter_map(|realm| read(realm, context))
                     .collect(),
             )
         });
-        let table = read.expect("valid").fill(Table::new());
+        let table = read.expect("valid").add_to(StaticResolver::new());
         let realm = RealmId::of_name("demo");
         let admits = |source, node| {
             matches!(
@@ -161,21 +146,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
+    fn errors_name_their_line() {
         let text =
             "[[realm]]\nmembers = [\n  \"12\",\n]\n[[realm.org]]\nname = \"acme\"\nnods = []\n";
-        let read = reading::parse(Path::new("s.toml"), text, |top, place| {
-            for realm in top.sections("realm", place) {
-                read(realm, place);
+        let read = reading::parse(Path::new("s.toml"), text, |top, context| {
+            for realm in top.sections("realm", context) {
+                read(realm, context);
             }
         });
-        let told: Vec<String> = read
+        let found: Vec<String> = read
             .expect_err("wrong")
             .iter()
             .map(ToString::to_string)
             .collect();
         assert_eq!(
-            told,
+            found,
             [
                 "s.toml:1: realm[0].name: it is missing",
                 "s.toml:3: realm[0].members[0]: a node id is 64 hex digits",

@@ -1,27 +1,28 @@
-//! `tidings station`: one station until Ctrl-C.
-//!
-//! Decides: what is printed. Leaves to others: everything a station does. Believes: no clock. Bounded by: the station's own limits.
+//! `tidings station`: runs one station until a signal stops it.
 
 use std::time::Duration;
 
-use tidings_tokio::{Crowd, StationServer};
+use tidings::code::DiagnosticCode;
+use tidings::diagnostic::Diagnostic;
+use tidings_tokio::{LimitReached, StationServer, TlsFaults};
 
 use crate::args::{DEFAULT_LISTEN, StationArgs};
 use crate::config::Config;
-use crate::exit::{Exit, Failure, print, say};
-use crate::human::count;
-use crate::node::start_failure;
-use crate::signals::Told;
-use crate::{human, keyfile};
+use crate::exit::{Exit, Failure, print};
+use crate::format::count;
+use crate::node::{counter, start_failure};
+use crate::signals::Shutdown;
+use crate::stderr::log;
+use crate::{format, keyfile};
 
-/// How often it is looked whether somebody was turned away.
-const LOOKS: Duration = Duration::from_secs(1);
+/// How often rejected connections and TLS failures are logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `tidings station`.
 pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     let mut settings = Config::load_or_default(args.config.as_deref())?.station;
     let key_file = args.key.or_else(|| settings.key.take());
-    let key = keyfile::load_or_make(key_file.as_deref())?;
+    let key = keyfile::load_or_generate(key_file.as_deref())?;
     let listen = args.listen.or_else(|| settings.listen.take());
     if let Some(ring) = args.ring {
         settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
@@ -31,41 +32,71 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         .listen(listen.as_deref().unwrap_or(DEFAULT_LISTEN))
         .map_err(|error| {
             Failure::usage(format!(
-                "cannot listen: {error}. the usual is {DEFAULT_LISTEN}"
+                "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
             ))
         })?;
     let station = settings
         .apply(builder)
+        .on_report(log_refusal)
         .start()
         .await
         .map_err(|error| start_failure(&error))?;
     let address = address(&station);
-    let program = human::program();
-    keyfile::introduce(station.id(), key_file.as_deref());
-    // Whoever started it may stop reading; the station serves on.
+    let program = format::program();
+    keyfile::log_identity(station.id(), key_file.as_deref());
+    // The station keeps running if standard output is closed.
     print(&format!(
-        "station {}\nlistening on {}\nCtrl-C ends it. in other terminals:\n\n  \
+        "station {}\nlistening on {}\nCtrl-C stops it. in other terminals:\n\n  \
          {program} sub 'demo/**' --from open --station {address}\n\n  \
          date | {program} pub demo/hello --station {address}\n\n",
         station.id(),
         station.address().replace(&format!("{}@", station.id()), ""),
     ))?;
-    let mut told = Told::listen();
-    let mut looks = tokio::time::interval(LOOKS);
-    loop {
-        tokio::select! {
-            () = told.wait() => break,
-            _ = looks.tick() => std::iter::from_fn(|| station.turned_away()).for_each(say),
+    let mut ticks = tokio::time::interval(LOG_INTERVAL);
+    let mut logged = TlsFaults::default();
+    while !Shutdown::is_requested() {
+        Shutdown::cancels(ticks.tick()).await;
+        std::iter::from_fn(|| station.turned_away()).for_each(log);
+        let faults = station.tls_faults();
+        for (fault, total) in faults.iter() {
+            log_repeated(
+                "TLS handshake refused or failed",
+                total - logged.of(fault),
+                fault.text(),
+            );
         }
+        logged = faults;
     }
-    say("closing");
+    log("closing");
     let totals = totals(&station);
     station.drain().await;
-    say(totals);
+    log(totals);
     Ok(Exit::Done)
 }
 
-/// The address others name. A station that listens everywhere does not know under which they reach it.
+/// Logs refused handshakes and subscriptions. The core reports the first of a kind at once, and
+/// then a count every 10 s.
+fn log_refusal(report: Diagnostic) {
+    let what = match report.code {
+        DiagnosticCode::HandshakeFailed => "handshake refused or failed",
+        DiagnosticCode::RegistrationRefused => "subscription refused",
+        _ => return,
+    };
+    log_repeated(what, report.count, report.reason);
+}
+
+fn log_repeated(what: &str, times: u64, reason: &str) {
+    match times {
+        0 => {}
+        1 => log(format_args!("{what}: {reason}")),
+        _ => log(format_args!(
+            "{what} {} times, most recently: {reason}",
+            count(times)
+        )),
+    }
+}
+
+/// The address for nodes to use. `HOST` replaces an unspecified IP address.
 fn address(station: &StationServer) -> String {
     let at = station.local_addr();
     let address = station.address();
@@ -75,14 +106,14 @@ fn address(station: &StationServer) -> String {
     }
 }
 
-/// What came to no secure channel, and why, and what was closed at the doors.
-fn turned_away(station: &StationServer) -> String {
+/// Counts of failed TLS handshakes and of connections rejected at a limit, by reason.
+fn rejections(station: &StationServer) -> String {
     let (faults, doors) = (station.tls_faults(), station.doors());
     let faults = faults.iter().map(|(fault, times)| (fault.text(), times));
-    let crowds = Crowd::ALL.iter();
-    let crowds = crowds.map(|crowd| (crowd.text(), doors.refused(*crowd)));
+    let limits = LimitReached::ALL.iter();
+    let limits = limits.map(|limit| (limit.text(), doors.refused(*limit)));
     let each: Vec<String> = faults
-        .chain(crowds.filter(|(_, times)| *times > 0))
+        .chain(limits.filter(|(_, times)| *times > 0))
         .map(|(why, times)| format!("{} {why}", count(times)))
         .collect();
     match each.is_empty() {
@@ -93,13 +124,7 @@ fn turned_away(station: &StationServer) -> String {
 
 fn totals(station: &StationServer) -> String {
     let status = station.status();
-    let counted = |name: &str| {
-        status
-            .counters
-            .iter()
-            .find(|(known, _)| *known == name)
-            .map_or(0, |(_, number)| *number)
-    };
+    let counted = |name| counter(&status.counters, name);
     let faults: u64 = status.faults.iter().map(|(_, number)| number).sum();
     format!(
         "admitted {}, events {}, skipped {}, passed over {}; links {}, subscriptions {}, topics {}{}",
@@ -110,6 +135,6 @@ fn totals(station: &StationServer) -> String {
         count(status.links.len() as u64),
         count(status.subscriptions as u64),
         count(status.topics as u64),
-        turned_away(station),
+        rejections(station),
     )
 }

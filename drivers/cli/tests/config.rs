@@ -1,5 +1,4 @@
-//! `--config FILE` and `tidings config`: one file for a station and for nodes, checked before anything starts; and how keys are changed
-//! with it.
+//! Tests of `--config FILE`, `tidings config` and key rotation.
 #![cfg(unix)]
 
 mod common;
@@ -17,7 +16,7 @@ fn write(folder: &Path, name: &str, text: &str) -> String {
     file.to_str().unwrap().to_owned()
 }
 
-/// Makes a key file, and answers its node id.
+/// Creates a key file and returns its node id.
 fn key(folder: &Path, name: &str) -> String {
     let output = run(&["keygen", folder.join(name).to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
@@ -28,7 +27,7 @@ fn key(folder: &Path, name: &str) -> String {
 fn the_example_is_checked_and_starts_a_station_and_its_nodes() {
     let folder = folder("example");
     let example = stdout(&run(&["config", "example"]));
-    // A port of its own, which the nodes then name.
+    // The station picks a free port.
     let station_file = write(&folder, "station.toml", &example.replace(":7400", ":0"));
     assert_eq!(
         run(&["config", "check", &station_file]).status.code(),
@@ -39,8 +38,8 @@ fn the_example_is_checked_and_starts_a_station_and_its_nodes() {
     let node = example.replace("stations = [\"tcp://127.0.0.1:7400\"]", &named);
     let node = write(&folder, "node.toml", &node);
     let checked = run(&["config", "check", &node, "--json"]);
-    let said: serde_json::Value = serde_json::from_str(&stdout(&checked)).unwrap();
-    assert_eq!(said["valid"], true, "{said}");
+    let log: serde_json::Value = serde_json::from_str(&stdout(&checked)).unwrap();
+    assert_eq!(log["valid"], true, "{log}");
 
     let out = folder.join("out");
     let to = std::fs::File::create(&out).unwrap();
@@ -54,7 +53,7 @@ fn the_example_is_checked_and_starts_a_station_and_its_nodes() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_key_file_and_line_and_nothing_starts() {
+fn errors_name_key_file_and_line_and_prevent_the_start() {
     let folder = folder("wrong");
     let file = write(
         &folder,
@@ -63,16 +62,16 @@ fn what_is_wrong_is_told_with_key_file_and_line_and_nothing_starts() {
     );
     let output = run(&["config", "check", &file]);
     assert_eq!(output.status.code(), Some(2));
-    let said = stderr(&output);
-    let lines: Vec<&str> = said.lines().collect();
-    assert_eq!(lines.len(), 2, "{said}");
+    let log = stderr(&output);
+    let lines: Vec<&str> = log.lines().collect();
+    assert_eq!(lines.len(), 2, "{log}");
     assert!(
         lines[0].starts_with(&format!("{file}:2: station.ring: no such key")),
-        "{said}"
+        "{log}"
     );
     assert!(
         lines[1].starts_with(&format!("{file}:3: station.probe_every: ")),
-        "{said}"
+        "{log}"
     );
 
     let output = run(&["config", "check", &file, "--json"]);
@@ -91,12 +90,12 @@ fn what_is_wrong_is_told_with_key_file_and_line_and_nothing_starts() {
     ] {
         let output = run(&[command, &["--config", &file]].concat());
         assert_eq!(output.status.code(), Some(2), "{command:?}");
-        let said = stderr(&output);
-        assert_eq!(said.lines().count(), 1, "{said}");
-        assert!(said.contains("t.toml:2: station.ring"), "{said}");
+        let log = stderr(&output);
+        assert_eq!(log.lines().count(), 1, "{log}");
+        assert!(log.contains("t.toml:2: station.ring"), "{log}");
         assert!(
-            said.contains(", and 1 more. see tidings config check"),
-            "{said}"
+            log.contains(", and 1 more. see tidings config check"),
+            "{log}"
         );
     }
     let missing = run(&["station", "--config", "/no/such/file"]);
@@ -116,26 +115,26 @@ fn a_key_file_that_others_may_read_is_refused_at_its_line() {
     assert_eq!(run(&["config", "check", &file]).status.code(), Some(0));
     let mode = std::fs::Permissions::from_mode(0o640);
     std::fs::set_permissions(folder.join("node.key"), mode).unwrap();
-    let said = stderr(&run(&["config", "check", &file]));
-    assert!(said.starts_with(&format!("{file}:2: node.key: ")), "{said}");
-    assert!(said.contains("chmod 600"), "{said}");
+    let log = stderr(&run(&["config", "check", &file]));
+    assert!(log.starts_with(&format!("{file}:2: node.key: ")), "{log}");
+    assert!(log.contains("chmod 600"), "{log}");
 }
 
 #[test]
-fn the_command_line_counts_before_the_file() {
+fn flags_override_the_file() {
     let folder = folder("before");
     let file = write(
         &folder,
         "t.toml",
         "[station]\nlisten = \"tcp://127.0.0.1:1\"\n[node]\nstations = [\"tcp://127.0.0.1:1\"]\n",
     );
-    // Port 1 belongs to nobody here: what was said on the command line is what is used.
+    // Nothing listens on port 1, so success shows that the flags were used.
     let station = Station::start(&["--config", &file]);
     let given = ["--config", &file, "--station", &station.address];
     assert_eq!(publish_with(&given, &numbers(0, 1)).0, 0);
 }
 
-/// A run of `sub` with a file that goes on where the one before ended.
+/// A run of `sub --resume`.
 struct Reader {
     subscriber: Subscriber,
     out: PathBuf,
@@ -163,7 +162,7 @@ impl Reader {
         }
     }
 
-    /// Ends it after so many lines.
+    /// Stops the run after `lines` lines.
     fn end(self, lines: usize) -> String {
         let wrote = || std::fs::read_to_string(&self.out).unwrap();
         for _ in 0..3000 {
@@ -174,14 +173,14 @@ impl Reader {
         }
         self.subscriber.process.signal("-TERM");
         let out = self.out.clone();
-        let (code, said) = self.subscriber.end(LONG);
-        assert_eq!(code, 0, "{said}");
-        assert!(said.contains("gaps 0"), "{said}");
+        let (code, log) = self.subscriber.end(LONG);
+        assert_eq!(code, 0, "{log}");
+        assert!(log.contains("gaps 0"), "{log}");
         std::fs::read_to_string(out).unwrap()
     }
 }
 
-/// The procedure of the README, step by step: first a station's key, then a publisher's. No fact is lost and no gap is told.
+/// Follows the manual: rotates a station's key, then a publisher's key, without a loss or a gap.
 #[test]
 fn keys_are_changed_without_losing_a_fact() {
     let folder = folder("rotation");
@@ -197,21 +196,21 @@ fn keys_are_changed_without_losing_a_fact() {
         for station in stations {
             args.extend(["--station", &station.address]);
         }
-        let (code, said) = publish_with(&args, &numbers(from, to));
-        assert_eq!(code, 0, "{said}");
+        let (code, log) = publish_with(&args, &numbers(from, to));
+        assert_eq!(code, 0, "{log}");
     };
 
     let old = station("old.key");
     let reader = Reader::start(&folder, "1", &[&old], &[&first]);
     say("p1.key", &[&old], 0, 5);
     let mut wrote = reader.end(5);
-    // A station under the new key, beside the old one; every node gets both addresses, then the new one alone.
+    // A second station has the new key. Every node gets both addresses, then only the new one.
     let new = station("new.key");
     let reader = Reader::start(&folder, "2", &[&old, &new], &[&first]);
     say("p1.key", &[&old], 5, 10);
     say("p1.key", &[&old, &new], 10, 15);
     wrote += &reader.end(10);
-    // The publisher's new id is on the list before it speaks under it.
+    // The subscriber lists the publisher's new id before the publisher uses it.
     let reader = Reader::start(&folder, "3", &[&new], &[&first, &second]);
     let mut gone: Running = old.process;
     gone.signal("-INT");
@@ -220,7 +219,7 @@ fn keys_are_changed_without_losing_a_fact() {
     say("p2.key", &[&new], 20, 25);
     wrote += &reader.end(10);
     let reader = Reader::start(&folder, "4", &[&new], &[&second]);
-    // The old key is nobody any more.
+    // The old key is no longer accepted.
     say("p1.key", &[&new], 90, 95);
     say("p2.key", &[&new], 25, 30);
     wrote += &reader.end(5);

@@ -70,7 +70,7 @@ fn its_ledger_is_json_that_adds_up() {
         );
     }
     assert!(ledger["second_copies_dropped"].as_u64().unwrap() > 0);
-    // Who slept got all of it back; who had one station alone has a gap.
+    // The suspended subscriber recovers everything. The one with a single station has a gap.
     assert_eq!(rows[0]["delivered"], 1461, "{ledger:#}");
     assert!(rows[0]["recovered"].as_u64().unwrap() > 0, "{ledger:#}");
     assert!(rows[2]["in_gaps"].as_u64().unwrap() > 0, "{ledger:#}");
@@ -78,12 +78,17 @@ fn its_ledger_is_json_that_adds_up() {
 
 #[test]
 fn each_sabotage_is_found() {
-    for (how, finding) in [
+    let runs = [
         ("drop", "is missing"),
         ("dup", "came twice"),
         ("swap", "out of order"),
-    ] {
-        let output = run(&["demo", "--seconds", "1", "--sabotage", how]);
+    ]
+    .map(|(how, finding)| {
+        let demo = std::thread::spawn(move || run(&["demo", "--seconds", "1", "--sabotage", how]));
+        (how, finding, demo)
+    });
+    for (how, finding, demo) in runs {
+        let output = demo.join().unwrap();
         let text = stdout(&output);
         assert_eq!(output.status.code(), Some(1), "{how}: {text}");
         assert!(
@@ -119,7 +124,7 @@ fn a_newcomer_can_attach_with_the_line_it_prints() {
             "{day}"
         );
     }
-    // Nobody reads the demonstration any more, which is no failure.
+    // A closed standard output is not a failure.
     drop(lines);
     assert_eq!(demo.wait(Duration::from_secs(20)), 0);
 }

@@ -3,18 +3,16 @@
 
 mod common;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use common::byhand::{Keys, Publisher, wall};
-use common::{Running, Station, Subscriber, folder, run, stderr, stdout, tidings};
+use common::{Station, Subscriber, folder, publish_to, refused, run, stderr, stdout};
 use serde_json::Value;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// Keys of `demo/acme` in a file of this folder.
+/// Creates group keys for `demo/acme` and returns the file's path.
 fn keys(folder: &Path, name: &str) -> String {
     let file = folder.join(name).to_str().unwrap().to_owned();
     let made = run(&["group", "keygen", "demo/acme", &file]);
@@ -24,17 +22,11 @@ fn keys(folder: &Path, name: &str) -> String {
 
 /// Publishes lines to a topic.
 fn publish(station: &Station, topic: &str, more: &[&str], lines: &str) -> (i32, String) {
-    let args = ["pub", topic, "--station", &station.address];
-    let mut command = tidings(&[&args, more].concat());
-    command.stdin(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = Running::start(&mut command);
-    let mut stdin = process.0.stdin.take().unwrap();
-    stdin.write_all(lines.as_bytes()).ok();
-    drop(stdin);
-    let mut said = String::new();
-    let mut stderr = process.0.stderr.take().unwrap();
-    std::io::Read::read_to_string(&mut stderr, &mut said).unwrap();
-    (process.wait(LONG), said)
+    publish_to(
+        topic,
+        &[&["--station", &station.address], more].concat(),
+        lines.as_bytes(),
+    )
 }
 
 /// Subscribes to all of `demo/acme`, into a file.
@@ -51,8 +43,8 @@ fn lines(file: &Path) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Waits until a file has so many lines.
-fn grown(file: &Path, many: usize) -> Vec<String> {
+/// Waits until `file` has `many` lines.
+fn wait_for_lines(file: &Path, many: usize) -> Vec<String> {
     let deadline = std::time::Instant::now() + LONG;
     loop {
         let lines = lines(file);
@@ -72,17 +64,6 @@ fn keys_are_for_their_owner_alone_and_never_overwritten() {
     let mode = std::os::unix::fs::PermissionsExt::mode(&mode) & 0o777;
     assert_eq!(mode, 0o600);
     let before = std::fs::read(&file).unwrap();
-    let refused = |args: &[&str], part: &str| {
-        let output = run(args);
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert_eq!(
-            (stdout(&output).as_str(), said.lines().count()),
-            ("", 1),
-            "{said}"
-        );
-        assert!(said.contains(part), "{said}");
-    };
     refused(&["group", "keygen", "demo/acme", &file], "it exists");
     assert_eq!(std::fs::read(&file).unwrap(), before);
     let other = folder.join("other.keys");
@@ -92,14 +73,11 @@ fn keys_are_for_their_owner_alone_and_never_overwritten() {
     refused(&short, "1m to 24h");
     assert!(!Path::new(other).exists());
 
-    // What others may read is not used, nor is what covers nothing.
+    // A keys file must be private and must cover the topic.
     let elsewhere = ["pub", "demo/other", "--keys", &file];
-    refused(&elsewhere, "keys for what is at or below demo/acme. choose");
+    refused(&elsewhere, "keys for topics at or below demo/acme. choose");
     let named = ["pub", "demo/acme/a", "--keys", &file, "--group", "demo/acm"];
-    refused(
-        &named,
-        "no group \"demo/acm\" but demo/acme. leave --group away",
-    );
+    refused(&named, "no group \"demo/acm\" but demo/acme. omit --group");
     let realm = ["pub", "demo/acme/a", "--keys", &file, "--realm", "other"];
     refused(&realm, "no group of this realm. name theirs with --realm");
     let cut = folder.join("cut.keys");
@@ -125,25 +103,25 @@ fn keys_are_for_their_owner_alone_and_never_overwritten() {
 }
 
 #[test]
-fn who_has_the_keys_reads_and_who_has_none_is_told_what_it_cannot_read() {
+fn members_read_and_outsiders_get_unopened_notices() {
     let folder = folder("sealed");
     let file = keys(&folder, "acme.keys");
     let station = Station::start(&[]);
     let with_keys = ["--from", "open", "--keys", &file, "--json", "--count", "3"];
-    let (member, heard) = subscribe(&station, &folder, "member", &with_keys);
+    let (member, received) = subscribe(&station, &folder, "member", &with_keys);
     let (outsider, told) = subscribe(&station, &folder, "outsider", &["--from", "open", "--json"]);
     let (plain, _) = subscribe(&station, &folder, "plain", &["--from", "open"]);
-    let (code, said) = publish(
+    let (code, log) = publish(
         &station,
         "demo/acme/a",
         &["--keys", &file],
         "one\ntwo\nthree\n",
     );
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("sealed for group demo/acme"), "{said}");
-    let (code, said) = member.end(LONG);
-    assert_eq!(code, 0, "{said}");
-    let facts: Vec<Value> = lines(&heard)
+    assert_eq!(code, 0, "{log}");
+    assert!(log.contains("sealed for group demo/acme"), "{log}");
+    let (code, log) = member.end(LONG);
+    assert_eq!(code, 0, "{log}");
+    let facts: Vec<Value> = lines(&received)
         .iter()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
@@ -155,7 +133,7 @@ fn who_has_the_keys_reads_and_who_has_none_is_told_what_it_cannot_read() {
     let id = facts[0]["seal_key_id"].as_str().unwrap();
     assert_eq!((&facts[0]["sealed"], id.len()), (&Value::Bool(true), 16));
 
-    let notices: Vec<Value> = grown(&told, 3)
+    let notices: Vec<Value> = wait_for_lines(&told, 3)
         .iter()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
@@ -166,17 +144,17 @@ fn who_has_the_keys_reads_and_who_has_none_is_told_what_it_cannot_read() {
         assert_eq!(notice["seal_key_id"], id);
     }
     outsider.process.signal("-TERM");
-    let (_, said) = outsider.end(LONG);
-    assert!(said.contains("silently lost: 0"), "{said}");
+    let (_, log) = outsider.end(LONG);
+    assert!(log.contains("silently lost: 0"), "{log}");
     plain.process.signal("-TERM");
-    let (_, said) = plain.end(LONG);
-    // What to do is said with the first of them.
+    let (_, log) = plain.end(LONG);
+    // The advice appears only once.
     assert_eq!(
-        said.matches("name its keys with --keys FILE").count(),
+        log.matches("name its keys with --keys FILE").count(),
         1,
-        "{said}"
+        "{log}"
     );
-    assert_eq!(said.matches("(no_group: ").count(), 3, "{said}");
+    assert_eq!(log.matches("(no_group: ").count(), 3, "{log}");
 }
 
 #[test]
@@ -185,32 +163,32 @@ fn facts_in_the_clear_are_refused_where_seals_are_required_and_other_keys_do_not
     let (file, other) = (keys(&folder, "acme.keys"), keys(&folder, "other.keys"));
     let station = Station::start(&[]);
     let with_keys = ["--from", "open", "--keys", &file];
-    let (member, heard) = subscribe(&station, &folder, "member", &with_keys);
-    let (code, said) = publish(&station, "demo/acme/a", &[], "in the clear\n");
-    assert_eq!(code, 0, "{said}");
-    let (code, said) = publish(&station, "demo/acme/a", &["--keys", &other], "otherwise\n");
-    assert_eq!(code, 0, "{said}");
-    let (code, said) = publish(&station, "demo/acme/a", &["--keys", &file], "sealed\n");
-    assert_eq!(code, 0, "{said}");
-    assert_eq!(grown(&heard, 1), ["sealed"]);
+    let (member, received) = subscribe(&station, &folder, "member", &with_keys);
+    let (code, log) = publish(&station, "demo/acme/a", &[], "in the clear\n");
+    assert_eq!(code, 0, "{log}");
+    let (code, log) = publish(&station, "demo/acme/a", &["--keys", &other], "otherwise\n");
+    assert_eq!(code, 0, "{log}");
+    let (code, log) = publish(&station, "demo/acme/a", &["--keys", &file], "sealed\n");
+    assert_eq!(code, 0, "{log}");
+    assert_eq!(wait_for_lines(&received, 1), ["sealed"]);
     member.process.signal("-TERM");
-    let (_, said) = member.end(LONG);
-    assert!(said.contains("unknown_period"), "{said}");
+    let (_, log) = member.end(LONG);
+    assert!(log.contains("unknown_period"), "{log}");
     assert!(
-        said.contains(" is in the clear. its publisher lacks --keys"),
-        "{said}"
+        log.contains(" is in the clear. its publisher lacks --keys"),
+        "{log}"
     );
     let told = ", refused in the clear 1, missing 0, gaps 0, lagged 0, unopened 1, ";
-    assert!(said.contains(told), "{said}");
-    assert_eq!(lines(&heard), ["sealed"]);
+    assert!(log.contains(told), "{log}");
+    assert_eq!(lines(&received), ["sealed"]);
 }
 
 #[test]
-fn what_is_refused_in_the_clear_is_no_hole_in_the_ledger() {
+fn unsealed_refusals_are_not_counted_as_lost() {
     let keys = Keys::make("acme.keys", 900_000);
     let station = Station::start(&[]);
     let args = ["--from", "open", "--keys", &keys.file];
-    let (member, heard) = subscribe(&station, &folder("holes"), "member", &args);
+    let (member, received) = subscribe(&station, &folder("holes"), "member", &args);
     let mut publisher = Publisher::connect(&station);
     let (period, _) = keys.at(wall());
     for (n, sealed) in [false, true, false, false, true, false, true, false]
@@ -219,12 +197,12 @@ fn what_is_refused_in_the_clear_is_no_hole_in_the_ledger() {
     {
         publisher.publish(sealed.then_some(&period), &n.to_string());
     }
-    assert_eq!(grown(&heard, 3), ["1", "4", "6"]);
+    assert_eq!(wait_for_lines(&received, 3), ["1", "4", "6"]);
     member.process.signal("-TERM");
-    let (code, said) = member.end(LONG);
-    assert_eq!(code, 0, "nothing was lost: {said}");
+    let (code, log) = member.end(LONG);
+    assert_eq!(code, 0, "nothing was lost: {log}");
     let told = ", refused in the clear 5, missing 0, gaps 0, lagged 0, silently lost: 0";
-    assert!(said.contains(told), "{said}");
+    assert!(log.contains(told), "{log}");
 }
 
 #[test]
@@ -239,18 +217,18 @@ fn a_file_with_the_old_secret_behind_the_new_one_opens_both() {
     let both = both.to_str().unwrap();
     let station = Station::start(&[]);
     let args = ["--from", "open", "--keys", both, "--count", "3"];
-    let (reader, heard) = subscribe(&station, &folder, "reader", &args);
+    let (reader, received) = subscribe(&station, &folder, "reader", &args);
     for (file, line) in [(&*old, "old\n"), (&*new, "new\n"), (both, "both\n")] {
-        let (code, said) = publish(&station, "demo/acme/a", &["--keys", file], line);
-        assert_eq!(code, 0, "{said}");
+        let (code, log) = publish(&station, "demo/acme/a", &["--keys", file], line);
+        assert_eq!(code, 0, "{log}");
     }
-    let (code, said) = reader.end(LONG);
-    assert_eq!(code, 0, "{said}");
-    assert_eq!(lines(&heard), ["old", "new", "both"]);
+    let (code, log) = reader.end(LONG);
+    assert_eq!(code, 0, "{log}");
+    assert_eq!(lines(&received), ["old", "new", "both"]);
 }
 
 #[test]
-fn members_and_nodes_of_an_organisation_are_heard_and_nobody_else() {
+fn only_members_or_nodes_of_the_organisation_are_admitted() {
     let folder = folder("members");
     let ids = ["member", "delegate"].map(|name| {
         let file = folder.join(name).to_str().unwrap().to_owned();
@@ -274,8 +252,8 @@ fn members_and_nodes_of_an_organisation_are_heard_and_nobody_else() {
     let acme = ["--from", "org:acme", "--config", config];
     let (of_acme, acme) = subscribe(&station, &folder, "of-acme", &acme);
     let by = |more: &[&str], line: &str| {
-        let (code, said) = publish(&station, "demo/acme/a", more, line);
-        assert_eq!(code, 0, "{said}");
+        let (code, log) = publish(&station, "demo/acme/a", more, line);
+        assert_eq!(code, 0, "{log}");
     };
     by(&[], "an intruder's\n");
     by(&["--key", member_key], "a member's\n");
@@ -285,16 +263,16 @@ fn members_and_nodes_of_an_organisation_are_heard_and_nobody_else() {
         (of_members, members, "a member's"),
         (of_acme, acme, "a delegate's"),
     ] {
-        grown(&file, 1);
+        wait_for_lines(&file, 1);
         subscriber.process.signal("-TERM");
-        let (_, said) = subscriber.end(LONG);
-        assert!(said.contains("silently lost: 0"), "{said}");
-        let told = said.matches("refused: a fact whose publisher").count();
-        assert_eq!(told, 1, "what is not heard is said once: {said}");
+        let (_, log) = subscriber.end(LONG);
+        assert!(log.contains("silently lost: 0"), "{log}");
+        let told = log.matches("refused: a fact whose publisher").count();
+        assert_eq!(told, 1, "what is not heard is said once: {log}");
         assert_eq!(lines(&file), [line]);
     }
 
-    // What nothing could be found out about is told before anything is asked.
+    // Sources that could never admit a publisher are refused at the start.
     let sources = ["--sources", sources];
     for (filter, more, part) in [
         ("demo/**", &["--from", "members"][..], "--sources FILE"),
@@ -307,12 +285,12 @@ fn members_and_nodes_of_an_organisation_are_heard_and_nobody_else() {
         (
             "other/**",
             &[&["--from", "members"], &sources[..]].concat(),
-            "nothing of realm \"other\"",
+            "does not list realm \"other\"",
         ),
     ] {
         let none = run(&[&["sub", filter], more].concat());
-        let said = stderr(&none);
-        assert_eq!(none.status.code(), Some(2), "{said}");
-        assert!(said.contains(part), "{said}");
+        let log = stderr(&none);
+        assert_eq!(none.status.code(), Some(2), "{log}");
+        assert!(log.contains(part), "{log}");
     }
 }

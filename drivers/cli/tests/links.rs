@@ -1,29 +1,26 @@
-//! What a link on which nothing happens costs a station, with the station and the nodes in two processes.
+//! Measures what an idle link costs a station process.
 //!
-//! `TIDINGS_LINKS` (200) and `TIDINGS_LINKS_SECONDS` (3) make it more of them and longer; ten thousand need `ulimit -n 20000`.
+//! `TIDINGS_LINKS` (200) and `TIDINGS_LINKS_SECONDS` (3) set the size of the run. Ten thousand
+//! links need `ulimit -n 20000`.
 #![cfg(target_os = "linux")]
 
 mod common;
 
 use std::time::Duration;
 
-use common::Station;
+use common::{Station, setting};
 use tidings::crypto::SecretKey;
 use tidings_tokio::Node;
 
-/// The most a station may hold for each.
+/// The most memory that a station may use per link.
 const EACH_KIB: u64 = 40;
-/// Links before the first that is counted: a process takes its own share first.
+/// Links opened before the measurement, to exclude one-time allocations.
 const WARM: u64 = 100;
 /// Handshakes at a time.
 const TOGETHER: usize = 64;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn setting(name: &str, usual: u64) -> u64 {
-    std::env::var(name).map_or(usual, |text| text.parse().unwrap())
-}
-
-/// What a process has resident, in KiB.
+/// The resident memory of a process, in KiB.
 fn resident(process: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -31,7 +28,7 @@ fn resident(process: u32) -> u64 {
     words.unwrap().parse().unwrap()
 }
 
-/// Its processor time so far, in ticks of 10 ms.
+/// The processor time of a process, in ticks of 10 ms.
 fn ticks(process: u32) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     // The name before it may hold spaces; user and system time are the 12th and 13th field after it.
@@ -40,7 +37,7 @@ fn ticks(process: u32) -> u64 {
     times.map(|field| field.parse::<u64>().unwrap()).sum()
 }
 
-/// So many more nodes, all of them up.
+/// Connects `more` further nodes.
 async fn join(nodes: &mut Vec<Node>, station: &str, more: u64) {
     for n in 0..more {
         let mut seed = [7; 32];
@@ -49,7 +46,7 @@ async fn join(nodes: &mut Vec<Node>, station: &str, more: u64) {
         nodes.push(node.station(station).unwrap().start().unwrap());
         if n % TOGETHER as u64 == 0 || n + 1 == more {
             for node in nodes.iter().rev().take(TOGETHER) {
-                node.connected(1, PATIENCE).await.unwrap();
+                node.connected(1, TIMEOUT).await.unwrap();
             }
         }
     }
@@ -84,7 +81,7 @@ fn an_idle_plain_link_takes_at_most_40_kib_of_a_station_and_next_to_no_time() {
         for resident in [joined, after] {
             assert!(resident - before.min(resident) <= links * EACH_KIB, "{before} {joined} {after}");
         }
-        // A twentieth of a core for ten thousand: two frames for each and 30 s.
+        // Ten thousand links may use 5 % of a core. Each exchanges two frames every 30 s.
         assert!(spent <= 20 * seconds + links * seconds / 200, "{spent} ms");
         for node in nodes {
             assert_eq!(node.status().links.len(), 1);

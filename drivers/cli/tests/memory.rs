@@ -1,16 +1,15 @@
-//! What lies in memory: nothing of a sealed topic that could be read at its station, and no key that is over at a member.
+//! Searches process memory. A station must hold no sealed plaintext, and a member no expired key.
 #![cfg(target_os = "linux")]
 
 mod common;
 
 use std::fs::File;
-use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use common::byhand::{Keys, Publisher, wall};
-use common::{Running, Station, Subscriber, folder, tidings};
+use common::{Running, Station, Subscriber, folder, publish_to};
 use hkdf::Hkdf;
 use sha2::Sha384;
 use tidings::keyring::ACCEPT_MS;
@@ -18,9 +17,8 @@ use tidings::wire::SKEW_MS;
 use tidings::{NodeId, WallMs};
 
 const CHUNK: usize = 1 << 20;
-const LONG: Duration = Duration::from_secs(60);
 
-/// Whether the bytes searched for are in these.
+/// Whether `bytes` contains `wanted`.
 fn is_in(wanted: &[u8], bytes: &[u8]) -> bool {
     let mut at = 0;
     while let Some(next) = bytes[at..].iter().position(|byte| *byte == wanted[0]) {
@@ -33,7 +31,7 @@ fn is_in(wanted: &[u8], bytes: &[u8]) -> bool {
     false
 }
 
-/// Which of these the memory of a process holds: all of it that was ever written to.
+/// For each wanted byte string, whether the writable memory of the process contains it.
 fn search(process: &Running, wanted: &[Vec<u8>]) -> Vec<bool> {
     let id = process.0.id();
     let maps = std::fs::read_to_string(format!("/proc/{id}/maps")).unwrap();
@@ -68,21 +66,15 @@ fn search(process: &Running, wanted: &[Vec<u8>]) -> Vec<bool> {
 }
 
 fn publish(station: &Station, topic: &str, more: &[&str], line: &str) {
-    let args = ["pub", topic, "--station", &station.address];
-    let mut command = tidings(&[&args, more].concat());
-    command.stdin(Stdio::piped()).stderr(Stdio::null());
-    let mut process = Running::start(&mut command);
-    let mut stdin = process.0.stdin.take().unwrap();
-    stdin.write_all(line.as_bytes()).unwrap();
-    drop(stdin);
-    assert_eq!(process.wait(LONG), 0);
+    let args = [&["--station", &station.address], more].concat();
+    assert_eq!(publish_to(topic, &args, line.as_bytes()).0, 0);
 }
 
 #[test]
 fn a_station_holds_nothing_of_a_sealed_topic_that_could_be_read() {
     let keys = Keys::make("acme.keys", 900_000);
     let station = Station::start(&[]);
-    // What nobody subscribes to is not kept.
+    // A station retains only topics that have a subscriber.
     let args = ["sub", "demo/**", "--from", "open"];
     let args = [&args[..], &["--station", &station.address]].concat();
     let _kept = Subscriber::start(&args, Stdio::null(), 1);
@@ -105,7 +97,7 @@ fn a_station_holds_nothing_of_a_sealed_topic_that_could_be_read() {
     assert!(found[2..].iter().all(|found| !found), "{found:?}");
 }
 
-/// What this publisher's facts are opened with in a period of that key (WIRE.md section 6.1).
+/// Derives a publisher's subkey from a period's key (WIRE.md section 6.1).
 fn subkey(key: &[u8; 32], publisher: NodeId) -> Vec<u8> {
     let label = b"TIDINGS-EVENT-KEY-V1";
     let info = [b"\x82\x74", &label[..], b"\x58\x20", publisher.as_bytes()].concat();
@@ -115,7 +107,7 @@ fn subkey(key: &[u8; 32], publisher: NodeId) -> Vec<u8> {
     subkey
 }
 
-/// How long keys must change so that those of one period are over about then, and when exactly.
+/// Finds a rotation interval whose key expires near `about`. Returns it with the exact expiry.
 fn over_at(about: u64) -> (u64, u64) {
     let opens = ACCEPT_MS + SKEW_MS;
     let sealed_until = about - opens;
@@ -124,7 +116,7 @@ fn over_at(about: u64) -> (u64, u64) {
     (rotation, about - sealed_until % rotation)
 }
 
-/// What a member holds of a fact it has opened while its key may be used, and when that is over; `None` where it came too late to be opened.
+/// Searches a member's memory before and after a key expires. `None` if the fact arrived too late.
 fn opened_then_over(patience: u64) -> Option<[Vec<bool>; 2]> {
     let (rotation_ms, over) = over_at(wall() + patience);
     let keys = Keys::make("acme.keys", rotation_ms);
@@ -142,14 +134,14 @@ fn opened_then_over(patience: u64) -> Option<[Vec<bool>; 2]> {
     let member = Subscriber::start(&[&args[..], &more].concat(), file.into(), 1);
     let mut publisher = Publisher::connect(&station);
     publisher.publish(Some(&period), "nobody else may know");
-    let heard = loop {
-        let heard = std::fs::read_to_string(&out).unwrap();
-        if heard.ends_with('\n') {
-            break heard;
+    let received = loop {
+        let received = std::fs::read_to_string(&out).unwrap();
+        if received.ends_with('\n') {
+            break received;
         }
         std::thread::sleep(Duration::from_millis(10));
     };
-    if !heard.contains("nobody else may know") {
+    if !received.contains("nobody else may know") {
         return None;
     }
     let wanted = [
@@ -165,7 +157,7 @@ fn opened_then_over(patience: u64) -> Option<[Vec<bool>; 2]> {
     while wall() <= over {
         std::thread::sleep(Duration::from_millis(10));
     }
-    // Its timer may come a little late.
+    // The member's timer may fire late.
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let after = search(&member.process, &wanted);
@@ -177,14 +169,14 @@ fn opened_then_over(patience: u64) -> Option<[Vec<bool>; 2]> {
 }
 
 #[test]
-fn a_members_memory_holds_no_key_that_is_over_and_never_the_text_of_its_file() {
-    // On a machine that has much else to do the fact may come too late.
+fn a_member_holds_no_expired_key_and_no_text_of_its_keys_file() {
+    // On a busy machine the fact may arrive after the key has expired.
     let patience = [6_000, 24_000, 96_000].into_iter();
     let [before, after] = patience
         .filter_map(opened_then_over)
         .next()
         .expect("the fact is opened in time");
-    // The secret of the group is not over: the keys to come are made of it.
+    // The group's secret stays, because future keys are derived from it.
     assert_eq!(before, [true, true, true, false]);
     assert_eq!(after, [true, false, false, false]);
 }

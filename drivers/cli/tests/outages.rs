@@ -1,6 +1,6 @@
-//! Outages over real sockets, and what `sub --json` says of them.
+//! Outages over real sockets, as `sub --json` reports them.
 //!
-//! `TIDINGS_OUTAGE_SECONDS` (10) and `TIDINGS_OUTAGE_RATE` (500 a second) make them longer and faster.
+//! `TIDINGS_OUTAGE_SECONDS` (8) and `TIDINGS_OUTAGE_RATE` (500 a second) set their length and load.
 #![cfg(unix)]
 
 mod common;
@@ -9,32 +9,20 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::{Running, Station, Subscriber, folder, numbers, publish, run, tidings};
+use common::byhand::wall;
+use common::{Running, Station, Subscriber, folder, numbers, publish, run, setting, tidings};
 use serde_json::Value;
 
 const PROBE: [&str; 2] = ["--probe", "2s"];
-/// A node says how far it is every 10 s; an interruption begins there at the earliest.
+/// Progress is sent every 10 s, so a gap's window can start that long before the outage.
 const PROGRESS_MS: u64 = 12_000;
 
-fn setting(name: &str, usual: u64) -> u64 {
-    std::env::var(name).map_or(usual, |text| text.parse().unwrap())
-}
-
 fn outage() -> Duration {
-    Duration::from_secs(setting("TIDINGS_OUTAGE_SECONDS", 10))
+    Duration::from_secs(setting("TIDINGS_OUTAGE_SECONDS", 8))
 }
 
 fn rate() -> u64 {
     setting("TIDINGS_OUTAGE_RATE", 500)
-}
-
-#[allow(
-    clippy::disallowed_types,
-    reason = "windows are compared with the host's date"
-)]
-fn wall() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
-    since.unwrap().as_millis() as u64
 }
 
 /// `sub --json` into a file.
@@ -75,50 +63,50 @@ impl Reader {
     }
 
     /// Waits for the fact with this number, and ends the run.
-    fn end(self, last: u64) -> Heard {
+    fn end(self, last: u64) -> Received {
         self.wait_for(&format!("\"payload\":\"{last}\""));
         self.subscriber.process.signal("-TERM");
         let text = self.text();
-        let (code, said) = self.subscriber.end(Duration::from_secs(30));
-        let (mut heard, mut facts) = (
-            Heard {
+        let (code, log) = self.subscriber.end(Duration::from_secs(30));
+        let (mut received, mut facts) = (
+            Received {
                 code,
-                said,
-                ..Heard::default()
+                log,
+                ..Received::default()
             },
             Vec::new(),
         );
         for line in text.lines() {
             let item: Value = serde_json::from_str(line).unwrap();
             match item["notice"].as_str() {
-                Some(notice) => heard.notices.push((notice.to_owned(), item)),
+                Some(notice) => received.notices.push((notice.to_owned(), item)),
                 None => {
                     let number: u64 = item["payload"].as_str().unwrap().parse().unwrap();
                     facts.push((number, item["published_at"].as_u64().unwrap()));
                 }
             }
         }
-        heard.facts = facts;
-        heard
+        received.facts = facts;
+        received
     }
 }
 
 #[derive(Debug, Default)]
-struct Heard {
+struct Received {
     code: i32,
-    said: String,
-    /// Number and time of each.
+    log: String,
+    /// The number and publication time of each fact.
     facts: Vec<(u64, u64)>,
     notices: Vec<(String, Value)>,
 }
 
-impl Heard {
+impl Received {
     fn of(&self, kind: &str) -> Vec<&Value> {
         let found = self.notices.iter().filter(|(notice, _)| notice == kind);
         found.map(|(_, item)| item).collect()
     }
 
-    /// All of them, once and in order.
+    /// Whether all facts arrived once and in order.
     fn is_whole(&self, all: u64) -> bool {
         self.facts.iter().map(|(number, _)| *number).eq(0..all)
     }
@@ -149,13 +137,14 @@ impl Heard {
                 );
             }
         }
-        assert_eq!(self.code, 1, "{}", self.said);
+        assert_eq!(self.code, 1, "{}", self.log);
         holes
     }
 }
 
-/// A subscriber is stopped while a publisher goes on; what it heard, and when it was stopped and came back.
-fn a_stopped_subscriber(ring: &str) -> (Heard, u64, u64, u64) {
+/// Suspends a subscriber during publishing. Returns its output, the number published, and the start
+/// and end of the suspension.
+fn a_stopped_subscriber(ring: &str) -> (Received, u64, u64, u64) {
     let station = Station::start(&[&PROBE[..], &["--ring", ring]].concat());
     let reader = Reader::start(&station, &folder("stopped"));
     let all = rate() * (outage().as_secs() + 4);
@@ -175,8 +164,8 @@ fn a_stopped_subscriber(ring: &str) -> (Heard, u64, u64, u64) {
         std::thread::sleep(outage());
         reader.subscriber.process.signal("-CONT");
         let ended = wall();
-        let (code, said) = publisher.join().unwrap();
-        assert!(said.contains(", refused 0, unknown 0"), "{code}: {said}");
+        let (code, log) = publisher.join().unwrap();
+        assert!(log.contains(", refused 0, unknown 0"), "{code}: {log}");
         (began, ended)
     });
     (reader.end(all - 1), all, began, ended)
@@ -184,26 +173,36 @@ fn a_stopped_subscriber(ring: &str) -> (Heard, u64, u64, u64) {
 
 #[test]
 fn a_subscriber_that_was_stopped_recovers_everything() {
-    let (heard, all, ..) = a_stopped_subscriber("1000000");
-    assert!(heard.is_whole(all), "{}: {:?}", heard.said, heard.notices);
-    assert_eq!(heard.of("interrupted").len(), 1, "{:?}", heard.notices);
-    let resumed = heard.of("resumed");
-    assert_eq!(resumed.len(), 1, "{:?}", heard.notices);
+    let (received, all, ..) = a_stopped_subscriber("1000000");
+    assert!(
+        received.is_whole(all),
+        "{}: {:?}",
+        received.log,
+        received.notices
+    );
+    assert_eq!(
+        received.of("interrupted").len(),
+        1,
+        "{:?}",
+        received.notices
+    );
+    let resumed = received.of("resumed");
+    assert_eq!(resumed.len(), 1, "{:?}", received.notices);
     assert!(resumed[0]["recovered"].as_u64().unwrap() > 0, "{resumed:?}");
     assert_eq!(
-        heard.of("gap").len() + heard.of("skipped").len(),
+        received.of("gap").len() + received.of("skipped").len(),
         0,
         "{:?}",
-        heard.notices
+        received.notices
     );
-    assert_eq!(heard.code, 0, "{}", heard.said);
+    assert_eq!(received.code, 0, "{}", received.log);
 }
 
 #[test]
 fn a_subscriber_that_was_stopped_until_the_ring_expired_has_one_gap() {
     // A second of facts.
-    let (heard, _, began, ended) = a_stopped_subscriber(&rate().to_string());
-    let holes = heard.has_one_right_gap(began, ended + 15_000);
+    let (received, _, began, ended) = a_stopped_subscriber(&rate().to_string());
+    let holes = received.has_one_right_gap(began, ended + 15_000);
     assert!(holes > 0, "nothing was missing");
 }
 
@@ -217,19 +216,24 @@ fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
     station.process.signal("-STOP");
     std::thread::sleep(outage());
     station.process.signal("-CONT");
-    let (code, said) = publish(&station, &["--wait", "1m"], &numbers(all, 2 * all));
-    assert_eq!(code, 0, "{said}");
-    let heard = reader.end(2 * all - 1);
+    let (code, log) = publish(&station, &["--wait", "1m"], &numbers(all, 2 * all));
+    assert_eq!(code, 0, "{log}");
+    let received = reader.end(2 * all - 1);
     assert!(
-        heard.is_whole(2 * all),
+        received.is_whole(2 * all),
         "{}: {:?}",
-        heard.said,
-        heard.notices
+        received.log,
+        received.notices
     );
-    assert_eq!(heard.of("interrupted").len(), 1, "{:?}", heard.notices);
-    assert_eq!(heard.of("resumed").len(), 1, "{:?}", heard.notices);
-    assert_eq!(heard.of("gap").len(), 0, "{:?}", heard.notices);
-    assert_eq!(heard.code, 0, "{}", heard.said);
+    assert_eq!(
+        received.of("interrupted").len(),
+        1,
+        "{:?}",
+        received.notices
+    );
+    assert_eq!(received.of("resumed").len(), 1, "{:?}", received.notices);
+    assert_eq!(received.of("gap").len(), 0, "{:?}", received.notices);
+    assert_eq!(received.code, 0, "{}", received.log);
 }
 
 #[test]
@@ -241,8 +245,8 @@ fn a_station_that_was_killed_and_started_again_is_one_gap() {
     let mut station = Station::start(&["--key", key]);
     let reader = Reader::start(&station, &folder);
     let at = station.address.rsplit_once('@').unwrap().1.to_owned();
-    let all = rate() * 8;
-    // Lines it cannot have taken are answered `unknown`.
+    let all = rate() * 6;
+    // Publications in flight during the crash may settle as `unknown`.
     let every = rate().to_string();
     let mut command = tidings(&["pub", "demo/lines", "--rate", &every, "--wait", "1m"]);
     command
@@ -260,7 +264,7 @@ fn a_station_that_was_killed_and_started_again_is_one_gap() {
     let again = Station::start_at(&format!("tcp://{at}"), &["--key", key]);
     assert_eq!(again.address, station.address);
     publisher.wait(Duration::from_secs(120));
-    let heard = reader.end(all - 1);
-    // What the publisher had no answer for it handed over again: there may be nothing in the gap.
-    heard.has_one_right_gap(began, wall());
+    let received = reader.end(all - 1);
+    // The publisher resends unanswered publications, so the gap may be empty.
+    received.has_one_right_gap(began, wall());
 }

@@ -10,7 +10,7 @@ use common::{Running, Station, Subscriber, folder, run, stderr, tidings};
 
 const LONG: Duration = Duration::from_secs(120);
 
-/// `sub` until `count` facts, with what it printed.
+/// Starts `sub` and returns the file that it writes to.
 fn subscribe(stations: &[&Station], more: &[&str]) -> (Subscriber, std::path::PathBuf) {
     let file = folder("out").join("out");
     let out = std::fs::File::create(&file).unwrap();
@@ -27,27 +27,12 @@ fn start(stations: &[&Station], more: &[&str], out: Stdio) -> Subscriber {
 }
 
 fn publish(stations: &[&Station], more: &[&str], input: &[u8]) -> (i32, String) {
-    let mut args = vec!["pub", "demo/lines"];
+    let mut args = Vec::new();
     for station in stations {
         args.extend(["--station", &station.address]);
     }
     args.extend(more);
-    let mut command = tidings(&args);
-    command.stdin(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = Running::start(&mut command);
-    let mut stdin = process.0.stdin.take().unwrap();
-    // A publisher that refused the first line reads no more.
-    stdin.write_all(input).ok();
-    drop(stdin);
-    let mut said = String::new();
-    process
-        .0
-        .stderr
-        .take()
-        .unwrap()
-        .read_to_string(&mut said)
-        .unwrap();
-    (process.wait(LONG), said)
+    common::publish_to("demo/lines", &args, input)
 }
 
 #[test]
@@ -62,7 +47,7 @@ fn every_line_once_and_in_order_though_a_station_dies() {
         )
         .unwrap();
     }
-    let (published, said) = std::thread::scope(|scope| {
+    let (published, log) = std::thread::scope(|scope| {
         let stations = [first.address.clone(), second.address.clone()];
         let input = &lines;
         let publisher = scope.spawn(move || {
@@ -72,7 +57,7 @@ fn every_line_once_and_in_order_though_a_station_dies() {
                 input,
             )
         });
-        // In the middle: some of it came, most of it did not.
+        // Kill the station partway through.
         let deadline = Instant::now() + LONG;
         while std::fs::metadata(&file).unwrap().len() < 200_000 {
             assert!(Instant::now() < deadline, "nothing comes");
@@ -82,15 +67,15 @@ fn every_line_once_and_in_order_though_a_station_dies() {
         publisher.join().unwrap()
     });
     let (code, ledger) = subscriber.end(LONG);
-    assert_eq!(std::fs::read(&file).unwrap(), lines, "{ledger}\n{said}");
+    assert_eq!(std::fs::read(&file).unwrap(), lines, "{ledger}\n{log}");
     assert_eq!(code, 0, "{ledger}");
     assert!(
         ledger.contains("delivered 20,000") && ledger.contains("silently lost: 0"),
         "{ledger}"
     );
     assert!(ledger.contains("carried by 1 of 2"), "{ledger}");
-    assert!(said.contains("published 20,000"), "{said}");
-    assert_eq!(published, 0, "{said}");
+    assert!(log.contains("published 20,000"), "{log}");
+    assert_eq!(published, 0, "{log}");
 }
 
 #[test]
@@ -135,8 +120,8 @@ fn a_closed_pipe_is_no_failure() {
     let mut first = String::new();
     out.read_line(&mut first).unwrap();
     drop(out);
-    let (code, said) = subscriber.end(LONG);
-    assert_eq!((code, first.as_str()), (0, "0\n"), "{said}");
+    let (code, log) = subscriber.end(LONG);
+    assert_eq!((code, first.as_str()), (0, "0\n"), "{log}");
     publisher.join().unwrap();
 }
 
@@ -161,9 +146,9 @@ fn a_full_disk_ends_the_run_with_one_line() {
         .unwrap();
     let subscriber = start(&[&station], &[], full.into());
     assert_eq!(publish(&[&station], &[], b"one\n").0, 0);
-    let (code, said) = subscriber.end(LONG);
-    assert_eq!(code, 2, "{said}");
-    assert!(said.contains("cannot write to standard output"), "{said}");
+    let (code, log) = subscriber.end(LONG);
+    assert_eq!(code, 2, "{log}");
+    assert!(log.contains("cannot write to standard output"), "{log}");
 }
 
 #[test]
@@ -172,8 +157,8 @@ fn json_goes_through_and_comes_out() {
     let (subscriber, file) = subscribe(&[&station], &["--json", "--count", "4"]);
     let input =
         "{\"b\":[1,-2,3.5,null,true],\"a\":\"é\\n\"}\n\n9223372036854775807\n\"text\"\nfalse\n";
-    let (code, said) = publish(&[&station], &["--json"], input.as_bytes());
-    assert_eq!(code, 0, "{said}");
+    let (code, log) = publish(&[&station], &["--json"], input.as_bytes());
+    assert_eq!(code, 0, "{log}");
     let (code, ledger) = subscriber.end(LONG);
     assert_eq!(code, 0, "{ledger}");
     let text = std::fs::read_to_string(&file).unwrap();
@@ -215,29 +200,29 @@ fn a_whole_file_goes_through_as_bytes() {
 }
 
 #[test]
-fn a_bad_line_is_named_and_what_came_before_stands() {
+fn a_bad_line_is_named_and_earlier_lines_are_published() {
     let station = Station::start(&[]);
     let (subscriber, file) = subscribe(&[&station], &["--count", "2"]);
-    let (code, said) = publish(&[&station], &["--json"], b"1\n2\n9223372036854775808\n4\n");
-    assert_eq!(code, 2, "{said}");
+    let (code, log) = publish(&[&station], &["--json"], b"1\n2\n9223372036854775808\n4\n");
+    assert_eq!(code, 2, "{log}");
     assert!(
-        said.contains("cannot publish line 3: the integer 9223372036854775808"),
-        "{said}"
+        log.contains("cannot publish line 3: the integer 9223372036854775808"),
+        "{log}"
     );
-    assert!(said.contains("published 2: routed 2"), "{said}");
+    assert!(log.contains("published 2: routed 2"), "{log}");
     assert_eq!(subscriber.end(LONG).0, 0);
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "1\n2\n");
-    let (code, said) = publish(&[&station], &[], b"good\n\xff\xfe\n");
-    assert_eq!(code, 2, "{said}");
-    assert!(said.contains("line 2: it is not UTF-8"), "{said}");
+    let (code, log) = publish(&[&station], &[], b"good\n\xff\xfe\n");
+    assert_eq!(code, 2, "{log}");
+    assert!(log.contains("line 2: it is not UTF-8"), "{log}");
 }
 
 #[test]
-fn nobody_listening_is_said_and_is_no_failure() {
+fn having_no_subscriber_is_reported_and_is_no_failure() {
     let station = Station::start(&[]);
-    let (code, said) = publish(&[&station], &[], b"one\ntwo\n");
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("no subscriber 2"), "{said}");
+    let (code, log) = publish(&[&station], &[], b"one\ntwo\n");
+    assert_eq!(code, 0, "{log}");
+    assert!(log.contains("no subscriber 2"), "{log}");
 }
 
 #[test]
@@ -266,20 +251,20 @@ fn lines_go_over_tls_to_the_station_that_is_named_and_to_no_other() {
     let named = format!("tls://{}@", id.trim());
     assert!(station.address.starts_with(&named), "{}", station.address);
     let (mut reader, out) = subscribe(&[&station], &["--count", "2"]);
-    let (code, said) = publish(&[&station], &[], b"one\ntwo\n");
-    assert_eq!(code, 0, "{said}");
+    let (code, log) = publish(&[&station], &[], b"one\ntwo\n");
+    assert_eq!(code, 0, "{log}");
     assert_eq!(reader.process.wait(LONG), 0);
     assert_eq!(std::fs::read_to_string(out).unwrap(), "one\ntwo\n");
     let (_, at) = station.address.rsplit_once('@').unwrap();
     let wrong = format!("tls://{}@{at}", "ab".repeat(32));
     let output = run(&["pub", "demo/x", "--station", &wrong, "--wait", "2s"]);
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(3), "{said}");
+    let log = stderr(&output);
+    assert_eq!(output.status.code(), Some(3), "{log}");
     assert!(
-        said.contains("another key than the one that was named. compare the node id"),
-        "{said}"
+        log.contains("another key than the one that was named. compare the node id"),
+        "{log}"
     );
-    // In plain it is not there at all.
+    // Plain TCP does not reach a TLS station.
     let plain = format!("tcp://{at}");
     let output = run(&["pub", "demo/x", "--station", &plain, "--wait", "500ms"]);
     assert_eq!(output.status.code(), Some(3), "{}", stderr(&output));
@@ -313,7 +298,7 @@ fn only_wanted_publishers_are_shown() {
     assert_eq!(code, 0, "{ledger}");
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "wanted\n");
     assert!(ledger.contains("refused by source 1"), "{ledger}");
-    // The epoch is kept beside the key, a little more than was used.
+    // The epoch is recorded beside the key.
     assert!(
         std::fs::read_to_string(key.with_extension("epoch"))
             .unwrap()
@@ -326,12 +311,12 @@ fn only_wanted_publishers_are_shown() {
 
 #[cfg(unix)]
 #[test]
-fn an_interrupt_or_being_told_to_end_prints_the_ledger() {
+fn sigint_and_sigterm_print_the_ledger() {
     let station = Station::start(&[]);
     for signal in ["-INT", "-TERM"] {
-        let (subscriber, _) = subscribe(&[&station], &[]);
+        let (subscriber, file) = subscribe(&[&station], &[]);
         assert_eq!(publish(&[&station], &[], b"one\ntwo\n").0, 0);
-        std::thread::sleep(Duration::from_millis(300));
+        common::wait_until(|| std::fs::read(&file).unwrap() == b"one\ntwo\n");
         subscriber.process.signal(signal);
         let (code, ledger) = subscriber.end(LONG);
         assert_eq!(code, 0, "{ledger}");
@@ -352,15 +337,15 @@ fn an_interrupt_before_a_station_answered_prints_the_ledger() {
         std::thread::sleep(Duration::from_millis(500));
         process.signal("-INT");
         assert_eq!(process.wait(LONG), 3, "{args:?}");
-        let mut said = String::new();
+        let mut log = String::new();
         let mut stderr = process.0.stderr.take().unwrap();
-        std::io::Read::read_to_string(&mut stderr, &mut said).unwrap();
-        assert!(said.starts_with(ledger), "{said}");
-        assert_eq!(said.lines().count(), 1, "{said}");
+        std::io::Read::read_to_string(&mut stderr, &mut log).unwrap();
+        assert!(log.starts_with(ledger), "{log}");
+        assert_eq!(log.lines().count(), 1, "{log}");
     }
 }
 
-/// A figure of a result.
+/// One figure from the JSON output of `bench`.
 fn figure(line: &[u8], name: &str) -> f64 {
     let result: serde_json::Value = serde_json::from_slice(line).unwrap();
     result[name].as_f64().unwrap()
@@ -397,17 +382,17 @@ fn bench_sub_fails_when_something_went_missing() {
     ];
     assert_eq!(run(&fact).status.code(), Some(0));
     assert_eq!(reader.wait(LONG), 1);
-    let mut said = Vec::new();
+    let mut log = Vec::new();
     let mut stdout = reader.0.stdout.take().unwrap();
-    std::io::Read::read_to_end(&mut stdout, &mut said).unwrap();
-    assert_eq!(figure(&said, "missing"), 1.0);
+    std::io::Read::read_to_end(&mut stdout, &mut log).unwrap();
+    assert_eq!(figure(&log, "missing"), 1.0);
 }
 
 #[test]
-fn a_key_that_stands_twice_in_a_json_object_is_refused() {
+fn a_duplicate_json_key_is_refused() {
     let station = Station::start(&[]);
-    let (code, said) = publish(&[&station], &["--json"], b"{\"a\":1}\n{\"a\":1,\"a\":2}\n");
-    assert_eq!(code, 2, "{said}");
-    assert!(said.contains("cannot publish line 2: "), "{said}");
-    assert!(said.contains("\"a\" stands twice"), "{said}");
+    let (code, log) = publish(&[&station], &["--json"], b"{\"a\":1}\n{\"a\":1,\"a\":2}\n");
+    assert_eq!(code, 2, "{log}");
+    assert!(log.contains("cannot publish line 2: "), "{log}");
+    assert!(log.contains("\"a\" appears twice"), "{log}");
 }

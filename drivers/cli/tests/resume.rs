@@ -1,4 +1,4 @@
-//! `sub --resume FILE` across runs: what was written is not written again, and what was missed comes.
+//! `sub --resume FILE` across runs: no fact is repeated, and missed facts are replayed.
 #![cfg(unix)]
 
 mod common;
@@ -10,7 +10,7 @@ use common::{Station, Subscriber, folder, numbers, publish, run, stderr};
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// A run of `sub` that goes on from `positions` and writes to a new file in `folder`.
+/// A run of `sub` that resumes from `positions` and writes to a new file.
 struct Run {
     subscriber: Subscriber,
     out: std::path::PathBuf,
@@ -35,28 +35,28 @@ impl Run {
 
     fn end(self) -> (String, String) {
         let out = self.out.clone();
-        let (code, said) = self.subscriber.end(LONG);
-        assert_eq!(code, 0, "{said}");
-        (std::fs::read_to_string(out).unwrap(), said)
+        let (code, log) = self.subscriber.end(LONG);
+        assert_eq!(code, 0, "{log}");
+        (std::fs::read_to_string(out).unwrap(), log)
     }
 }
 
 #[test]
-fn a_run_goes_on_behind_the_last_fact_of_the_one_before() {
+fn a_run_resumes_after_the_last_fact_of_the_previous_run() {
     let (station, folder) = (Station::start(&[]), folder("behind"));
     let first = Run::start(&station, &folder, "first", &["--count", "3"]);
     assert_eq!(publish(&station, &[], &numbers(0, 5)).0, 0);
     assert_eq!(first.end().0, numbers(0, 3));
-    // Nobody listens.
+    // No subscriber is running.
     publish(&station, &[], &numbers(5, 8));
     let second = Run::start(&station, &folder, "second", &["--count", "5"]);
-    let (wrote, said) = second.end();
-    assert_eq!(wrote, numbers(3, 8), "{said}");
-    assert!(said.contains("resumed: "), "{said}");
+    let (wrote, log) = second.end();
+    assert_eq!(wrote, numbers(3, 8), "{log}");
+    assert!(log.contains("resumed: "), "{log}");
 }
 
 #[test]
-fn runs_that_are_told_to_end_write_every_fact_once() {
+fn runs_stopped_by_signals_write_every_fact_once() {
     let (station, folder) = (Station::start(&[]), folder("once"));
     let all = 4000;
     let mut wrote = String::new();
@@ -102,11 +102,11 @@ fn a_run_that_was_killed_loses_nothing_and_kept_what_it_wrote() {
         std::thread::sleep(Duration::from_millis(10));
     }
     second.subscriber.process.signal("-TERM");
-    let (again, said) = second.end();
-    // Positions are kept once a second, behind what was written: it begins within that, never above.
+    let (again, log) = second.end();
+    // Positions are saved once a second, so the second run may repeat facts but skips none.
     let begins: u64 = again.lines().next().unwrap().parse().unwrap();
-    assert!(begins <= last && begins > 0, "{begins} of {last}: {said}");
-    assert!(again == numbers(begins, all), "{said}");
+    assert!(begins <= last && begins > 0, "{begins} of {last}: {log}");
+    assert!(again == numbers(begins, all), "{log}");
 }
 
 #[test]
@@ -115,14 +115,17 @@ fn a_file_that_cannot_be_used_is_one_line_that_says_what_to_do() {
     let file = folder.join("positions");
     std::fs::write(&file, "{\"form\":1}").unwrap();
     for (file, part) in [
-        (file.to_str().unwrap(), "remove it to begin anew"),
-        ("/no/such/folder/positions", "make its folder writable"),
-        (folder.to_str().unwrap(), "cannot go on from"),
+        (file.to_str().unwrap(), "remove it to start over"),
+        (
+            "/no/such/folder/positions",
+            "its folder exists, is writable",
+        ),
+        (folder.to_str().unwrap(), "not a regular file"),
     ] {
         let output = run(&["sub", "demo/**", "--from", "open", "--resume", file]);
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert_eq!(said.lines().count(), 1, "{said}");
-        assert!(said.contains(part), "{said}");
+        let log = stderr(&output);
+        assert_eq!(output.status.code(), Some(2), "{log}");
+        assert_eq!(log.lines().count(), 1, "{log}");
+        assert!(log.contains(part), "{log}");
     }
 }

@@ -1,20 +1,10 @@
-//! Wrong command lines, files and addresses: exit 2 and one line that says what to do.
+//! Invalid command lines, files and addresses give exit code 2 and one line with the next step.
 
 mod common;
 
 use std::process::Stdio;
 
-use common::{Station, Subscriber, folder, numbers, publish_with, run, stderr, stdout};
-
-/// Exit code 2, nothing on standard output, one line on standard error that holds `part`.
-fn refused(args: &[&str], part: &str) {
-    let output = run(args);
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(2), "{args:?}: {said}");
-    assert_eq!(stdout(&output), "", "{args:?}");
-    assert_eq!(said.lines().count(), 1, "{args:?}: {said}");
-    assert!(said.contains(part), "{args:?}: {said}");
-}
+use common::{Station, Subscriber, folder, numbers, publish_with, refused, run, stderr, stdout};
 
 #[test]
 fn bad_flags_are_one_line() {
@@ -63,7 +53,7 @@ fn bad_topics_and_filters_are_one_line() {
     refused(&["pub", "demo//x"], "empty_segment");
     refused(&["pub", "demo/*"], "wildcard");
     refused(&["pub", ""], "empty");
-    // At once, not when a station has answered.
+    // These are refused before connecting.
     refused(&["pub", "_sys/x"], "belong to the system");
     refused(&["sub", "_sys/x", "--from", "open"], "belong to the system");
     refused(&["sub", "demo/**/x", "--from", "open"], "wildcard");
@@ -82,7 +72,7 @@ fn bad_addresses_are_one_line() {
             part,
         )
     };
-    sub("127.0.0.1:7400", "tcp://");
+    sub("http://127.0.0.1:7400", "tcp://");
     sub("tcp://127.0.0.1", "port");
     sub("tcp://127.0.0.1:70000", "65535");
     sub("tcp://abc@127.0.0.1:7400", "64 hex digits");
@@ -108,9 +98,9 @@ fn a_port_in_use_is_one_line() {
         key("taken").to_str().unwrap(),
     ]);
     assert_eq!(output.status.code(), Some(2));
-    let said = stderr(&output);
+    let log = stderr(&output);
     assert_eq!(
-        said,
+        log,
         format!(
             "cannot listen on {listen}: the port is in use. name another one with --listen; 0 takes any\n"
         )
@@ -131,37 +121,34 @@ fn no_station_is_exit_3() {
         ];
         let output = run(&[args, &rest].concat());
         assert_eq!(output.status.code(), Some(3), "{}", stderr(&output));
-        let said = stderr(&output);
-        assert!(
-            said.starts_with("cannot reach tcp://127.0.0.1:1: "),
-            "{said}"
-        );
-        assert_eq!(said.lines().count(), 1, "{said}");
+        let log = stderr(&output);
+        assert!(log.starts_with("cannot reach tcp://127.0.0.1:1: "), "{log}");
+        assert_eq!(log.lines().count(), 1, "{log}");
     }
 }
 
 #[test]
-fn a_name_that_means_nothing_yet_is_dialled_again_and_told() {
+fn a_failed_lookup_is_reported_and_retried() {
     let at = format!("tls://{}@nowhere.invalid:7400", "ab".repeat(32));
     let sub = ["sub", "demo/x", "--from", "open", "--wait", "1s"];
     let output = run(&[&sub[..], &["--station", &at]].concat());
     assert_eq!(output.status.code(), Some(3), "{}", stderr(&output));
-    let said = stderr(&output);
-    assert!(said.contains("its name does not resolve here"), "{said}");
-    // Beside a station that is there, nothing is in its way.
+    let log = stderr(&output);
+    assert!(log.contains("its name does not resolve here"), "{log}");
+    // The unresolved name does not block a reachable station.
     let station = Station::start(&[]);
     let both = ["--station", &at, "--station", &station.address];
-    let (code, said) = publish_with(&both, &numbers(0, 1));
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("connected to 1 of 2 stations"), "{said}");
+    let (code, log) = publish_with(&both, &numbers(0, 1));
+    assert_eq!(code, 0, "{log}");
+    assert!(log.contains("connected to 1 of 2 stations"), "{log}");
     let twice = ["--station", &station.address, "--station", &station.address];
-    let (code, said) = publish_with(&twice, &numbers(0, 1));
-    assert_eq!(code, 2, "{said}");
-    assert!(said.contains("one station counts once"), "{said}");
+    let (code, log) = publish_with(&twice, &numbers(0, 1));
+    assert_eq!(code, 2, "{log}");
+    assert!(log.contains("one station counts once"), "{log}");
 }
 
 #[test]
-fn a_station_that_closes_the_door_is_not_told_as_nobody() {
+fn a_connection_closed_before_the_handshake_is_reported() {
     let full = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let at = full.local_addr().unwrap();
     std::thread::spawn(move || full.incoming().for_each(drop));
@@ -169,13 +156,13 @@ fn a_station_that_closes_the_door_is_not_told_as_nobody() {
     let sub = ["sub", "demo/x", "--from", "open", "--wait", "1s"];
     let output = run(&[&sub[..], &["--station", &at]].concat());
     assert_eq!(output.status.code(), Some(3), "{}", stderr(&output));
-    let said = stderr(&output);
+    let log = stderr(&output);
     let words = "the station closed the connection before the handshake. it may be full";
-    assert!(said.contains(words), "{said}");
+    assert!(log.contains(words), "{log}");
 }
 
 #[test]
-fn a_station_that_is_full_is_told_as_that_over_plain_tcp_too() {
+fn a_full_station_is_reported_over_plain_tcp() {
     let limits = folder("full").join("station.toml");
     std::fs::write(&limits, "[station.limits]\nlinks = 1\n").unwrap();
     let station = Station::start(&["--config", limits.to_str().unwrap()]);
@@ -183,16 +170,16 @@ fn a_station_that_is_full_is_told_as_that_over_plain_tcp_too() {
     let args = [&args[..], &["--station", &station.address]].concat();
     let _inside = Subscriber::start(&args, Stdio::null(), 1);
     let output = run(&[&args[..], &["--wait", "2s"]].concat());
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(3), "{said}");
+    let log = stderr(&output);
+    assert_eq!(output.status.code(), Some(3), "{log}");
     assert!(
-        said.ends_with("full. try another station, or later\n"),
-        "{said}"
+        log.ends_with("full. try another station, or later\n"),
+        "{log}"
     );
 }
 
 #[test]
-fn a_node_with_the_key_of_its_station_is_told_so() {
+fn sharing_a_key_with_the_station_is_reported() {
     let key = key("own");
     let key = key.to_str().unwrap();
     let station = Station::start_at("tls://127.0.0.1:0", &["--key", key]);
@@ -200,8 +187,8 @@ fn a_node_with_the_key_of_its_station_is_told_so() {
     let sub = ["sub", "demo/x", "--from", "open", "--key", key];
     let output = run(&[&sub[..], &["--station", at, "--wait", "5s"]].concat());
     assert_eq!(output.status.code(), Some(3), "{}", stderr(&output));
-    let said = stderr(&output);
-    assert!(said.contains("this node's own key"), "{said}");
+    let log = stderr(&output);
+    assert!(log.contains("this node's own key"), "{log}");
 }
 
 /// A fresh key file.
@@ -229,7 +216,7 @@ fn keygen_writes_for_its_owner_alone_and_never_twice() {
     let before = std::fs::read(&file).unwrap();
     refused(&["keygen", name], "never overwritten");
     assert_eq!(std::fs::read(&file).unwrap(), before);
-    // Beside it stands that it was never used.
+    // The epoch file marks the key as unused.
     let epochs = std::fs::read_to_string(file.with_extension("epoch")).unwrap();
     assert_eq!(epochs, "0\n");
     // A station with that key has that id.
@@ -273,7 +260,7 @@ fn bad_key_files_are_one_line() {
     );
     station(&write("binary", &[0xff; 40]), "not a tidings key");
     station(&folder("folder"), "not a file");
-    // Nobody writes into it: whoever opened it would wait for ever.
+    // Opening a FIFO without a writer would block.
     let pipe = folder("pipe").join("key");
     let made = std::process::Command::new("mkfifo").arg(&pipe).status();
     assert!(made.expect("mkfifo").success());
@@ -344,7 +331,7 @@ fn explain_finds_codes_by_text_and_number() {
         all.contains("write_stalled") && all.contains("integer_range"),
         "{all}"
     );
-    // A code of the wire and a reason of this side may have one text.
+    // A wire code and a local link error can share a name.
     let both = stdout(&run(&["explain", "unsupported_version"]));
     assert_eq!(both.matches("means: ").count(), 2, "{both}");
     refused(&["explain", "own_lnk"], "did you mean own_link");

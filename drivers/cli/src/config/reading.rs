@@ -1,7 +1,5 @@
-//! A TOML table read key by key, so that whatever is wrong is told with its key and its line.
-//!
-//! Decides: the form of numbers, sizes, spans and lists, and that no key goes unread. Leaves to others: what the values mean. Believes:
-//! no clock. Bounded by: the file, which is at most 1 MiB.
+//! Reads TOML tables key by key, and reports each error with its key and line. Unknown keys are
+//! errors.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,15 +11,15 @@ use serde_json::json;
 use strsim::osa_distance;
 use toml::de::{DeTable, DeValue};
 
-use crate::human;
+use crate::parse;
 
-/// Something wrong, and where.
+/// An error in a file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub(crate) file: PathBuf,
-    /// From 1; 0 is the whole file.
+    /// The line, counted from 1. Zero means the whole file.
     pub(crate) line: usize,
-    /// Dotted; empty where it is about no key.
+    /// The dotted key. Empty if the error concerns no key.
     pub(crate) key: String,
     pub(crate) what: String,
 }
@@ -39,7 +37,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// All that is wrong in a file as one line: the first of it, and how much more there is.
+/// One line with the first error and the number of further errors.
 pub(crate) fn first(faults: &[Fault]) -> String {
     let first = faults.first().map_or_else(String::new, Fault::to_string);
     match faults.len() {
@@ -48,34 +46,34 @@ pub(crate) fn first(faults: &[Fault]) -> String {
     }
 }
 
-/// Reads a file's text with `read`, or tells everything that is wrong in it.
+/// Parses `text` and passes its top-level table to `read`. Returns all errors, sorted by line.
 pub(crate) fn parse<T>(
     file: &Path,
     text: &str,
-    read: impl FnOnce(&mut Section<'_>, &mut Place<'_>) -> T,
+    read: impl FnOnce(&mut Section<'_>, &mut Context<'_>) -> T,
 ) -> Result<T, Vec<Fault>> {
-    let mut place = Place::new(file, text);
+    let mut context = Context::new(file, text);
     let (table, errors) = DeTable::parse_recoverable(text);
     for error in errors {
-        let line = error.span().map_or(0, |span| place.line(span.start));
-        place.wrong_at(line, "", error.message());
+        let line = error.span().map_or(0, |span| context.line(span.start));
+        context.report_at(line, "", error.message());
     }
-    if !place.faults.is_empty() {
-        return Err(place.faults);
+    if !context.faults.is_empty() {
+        return Err(context.faults);
     }
-    let mut top = Section::new(String::new(), table.into_inner(), &mut place);
-    let found = read(&mut top, &mut place);
-    top.end(&mut place);
-    match place.faults.is_empty() {
+    let mut top = Section::new(String::new(), table.into_inner(), &mut context);
+    let found = read(&mut top, &mut context);
+    top.end(&mut context);
+    match context.faults.is_empty() {
         true => Ok(found),
         false => {
-            place.faults.sort_by_key(|fault| fault.line);
-            Err(place.faults)
+            context.faults.sort_by_key(|fault| fault.line);
+            Err(context.faults)
         }
     }
 }
 
-/// What was found in `file`, as one object.
+/// The result of checking `file`, as a JSON object.
 pub(crate) fn json(file: &Path, faults: &[Fault]) -> String {
     let faults: Vec<_> = faults
         .iter()
@@ -86,16 +84,16 @@ pub(crate) fn json(file: &Path, faults: &[Fault]) -> String {
     format!("{found}\n")
 }
 
-/// What is wrong in one file, and where each key of it stands.
+/// The errors found in one file, and the line of each key.
 #[derive(Debug)]
-pub(crate) struct Place<'t> {
+pub(crate) struct Context<'t> {
     file: &'t Path,
     text: &'t str,
     lines: BTreeMap<String, usize>,
     pub(crate) faults: Vec<Fault>,
 }
 
-impl<'t> Place<'t> {
+impl<'t> Context<'t> {
     pub(crate) fn new(file: &'t Path, text: &'t str) -> Self {
         Self {
             file,
@@ -105,14 +103,19 @@ impl<'t> Place<'t> {
         }
     }
 
-    /// The line of a byte, from 1.
+    /// The line that contains byte offset `at`, counted from 1.
     pub(crate) fn line(&self, at: usize) -> usize {
         let before = self.text.as_bytes().iter().take(at);
         1 + before.filter(|byte| **byte == b'\n').count()
     }
 
-    /// Something is wrong with a key, at its line if it is there, else at that of the table it is missing in.
-    pub(crate) fn wrong(&mut self, key: &str, what: impl Into<String>) {
+    /// Whether the file sets this dotted key in a table that has been read.
+    pub(crate) fn has_key(&self, key: &str) -> bool {
+        self.lines.contains_key(key)
+    }
+
+    /// Records an error at the key's line. A missing key is reported at the line of its table.
+    pub(crate) fn report(&mut self, key: &str, what: impl Into<String>) {
         let mut named = key;
         let line = loop {
             if let Some(line) = self.lines.get(named) {
@@ -123,10 +126,10 @@ impl<'t> Place<'t> {
                 None => break 0,
             }
         };
-        self.wrong_at(line, key, what);
+        self.report_at(line, key, what);
     }
 
-    pub(crate) fn wrong_at(&mut self, line: usize, key: &str, what: impl Into<String>) {
+    pub(crate) fn report_at(&mut self, line: usize, key: &str, what: impl Into<String>) {
         self.faults.push(Fault {
             file: self.file.to_owned(),
             line,
@@ -136,17 +139,17 @@ impl<'t> Place<'t> {
     }
 }
 
-/// One table, of which what was asked for is taken out.
+/// A TOML table. Reading a key removes it, so only unknown keys remain at the end.
 #[derive(Debug)]
 pub(crate) struct Section<'t> {
-    /// Its dotted name; empty is the file.
+    /// The dotted name. Empty for the top level.
     name: String,
     values: BTreeMap<String, (Range<usize>, DeValue<'t>)>,
     known: Vec<&'static str>,
 }
 
 impl<'t> Section<'t> {
-    pub(crate) fn new(name: String, table: DeTable<'t>, place: &mut Place<'_>) -> Self {
+    pub(crate) fn new(name: String, table: DeTable<'t>, context: &mut Context<'_>) -> Self {
         let mut section = Self {
             name,
             values: BTreeMap::new(),
@@ -154,14 +157,14 @@ impl<'t> Section<'t> {
         };
         for (key, value) in table {
             let (span, key) = (key.span(), key.into_inner().into_owned());
-            let line = place.line(span.start);
-            place.lines.insert(section.key(&key), line);
+            let line = context.line(span.start);
+            context.lines.insert(section.key(&key), line);
             section.values.insert(key, (span, value.into_inner()));
         }
         section
     }
 
-    /// The dotted name of a key in here.
+    /// The dotted name of `key` in this table.
     pub(crate) fn key(&self, key: &str) -> String {
         match self.name.is_empty() {
             true => key.to_owned(),
@@ -174,95 +177,114 @@ impl<'t> Section<'t> {
         self.values.remove(key).map(|(_, value)| value)
     }
 
-    /// What `read` makes of a key's value; what it says instead becomes a fault.
+    /// Converts a key's value with `read`, and records the error if that fails.
     fn read<T>(
         &mut self,
         key: &'static str,
-        place: &mut Place<'_>,
+        context: &mut Context<'_>,
         read: impl FnOnce(&DeValue<'t>) -> Result<T, String>,
     ) -> Option<T> {
         let value = self.take(key)?;
         read(&value)
-            .map_err(|what| place.wrong(&self.key(key), what))
+            .map_err(|what| context.report(&self.key(key), what))
             .ok()
     }
 
-    /// A table in here. One that is missing is none.
-    pub(crate) fn section(&mut self, key: &'static str, place: &mut Place<'_>) -> Option<Self> {
+    /// Reads an optional sub-table.
+    pub(crate) fn section(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<Self> {
         let name = self.key(key);
         match self.take(key)? {
-            DeValue::Table(table) => Some(Self::new(name, table, place)),
+            DeValue::Table(table) => Some(Self::new(name, table, context)),
             other => {
-                place.wrong(&name, expected("a table", &other));
+                context.report(&name, expected("a table", &other));
                 None
             }
         }
     }
 
-    /// The tables of a list. One that is missing is empty.
-    pub(crate) fn sections(&mut self, key: &'static str, place: &mut Place<'_>) -> Vec<Self> {
+    /// Reads an array of tables. A missing key gives an empty list.
+    pub(crate) fn sections(&mut self, key: &'static str, context: &mut Context<'_>) -> Vec<Self> {
         let name = self.key(key);
         let values = match self.take(key) {
             None => return Vec::new(),
             Some(DeValue::Array(values)) => values,
             Some(other) => {
-                place.wrong(&name, expected("a list of tables", &other));
+                context.report(&name, expected("a list of tables", &other));
                 return Vec::new();
             }
         };
         let mut all = Vec::new();
         for (n, value) in values.into_iter().enumerate() {
             let name = format!("{name}[{n}]");
-            let line = place.line(value.span().start);
-            place.lines.insert(name.clone(), line);
+            let line = context.line(value.span().start);
+            context.lines.insert(name.clone(), line);
             match value.into_inner() {
-                DeValue::Table(table) => all.push(Self::new(name, table, place)),
-                other => place.wrong(&name, expected("a table", &other)),
+                DeValue::Table(table) => all.push(Self::new(name, table, context)),
+                other => context.report(&name, expected("a table", &other)),
             }
         }
         all
     }
 
-    /// What `read` makes of a text that must be there.
-    pub(crate) fn must<T>(
+    /// Reads a required string and converts it with `read`.
+    pub(crate) fn required<T>(
         &mut self,
         key: &'static str,
-        place: &mut Place<'_>,
+        context: &mut Context<'_>,
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<T> {
+        self.require(key, context);
+        self.read(key, context, |value| read(text(value)?))
+    }
+
+    /// Reports `key` if it is missing.
+    pub(crate) fn require(&self, key: &str, context: &mut Context<'_>) {
         if !self.values.contains_key(key) {
-            self.known.push(key);
-            place.wrong(&self.key(key), "it is missing");
-            return None;
+            context.report(&self.key(key), "it is missing");
         }
-        self.read(key, place, |value| read(text(value)?))
     }
 
-    pub(crate) fn text(&mut self, key: &'static str, place: &mut Place<'_>) -> Option<String> {
-        self.read(key, place, |value| text(value).map(str::to_owned))
+    pub(crate) fn text(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<String> {
+        self.read(key, context, |value| text(value).map(str::to_owned))
     }
 
-    pub(crate) fn span(&mut self, key: &'static str, place: &mut Place<'_>) -> Option<Duration> {
-        self.read(key, place, |value| human::parse_span(text(value)?))
+    /// Reads a duration. A bare number means seconds, as it does on the command line.
+    pub(crate) fn duration(
+        &mut self,
+        key: &'static str,
+        context: &mut Context<'_>,
+    ) -> Option<Duration> {
+        self.read(key, context, |value| match value {
+            DeValue::Integer(seconds) if seconds.radix() == 10 => parse::duration(seconds.as_str()),
+            DeValue::Float(seconds) => parse::duration(seconds.as_str()),
+            other => parse::duration(text(other)?),
+        })
     }
 
-    pub(crate) fn truth(&mut self, key: &'static str, place: &mut Place<'_>) -> Option<bool> {
-        self.read(key, place, |value| {
+    pub(crate) fn boolean(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<bool> {
+        self.read(key, context, |value| {
             value
                 .as_bool()
                 .ok_or_else(|| expected("true or false", value))
         })
     }
 
-    /// A whole number, or bytes as `64KiB`, `256MiB`, `1GiB`.
-    pub(crate) fn number(&mut self, key: &'static str, place: &mut Place<'_>) -> Option<usize> {
+    /// Reads a whole number. Keys for bytes and milliseconds also accept a string with a unit.
+    pub(crate) fn number(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<usize> {
         let sized = key.ends_with("_bytes") || key == "max_frame";
-        self.read(key, place, |value| match value {
+        self.read(key, context, |value| match value {
             DeValue::Integer(digits) => {
                 usize::from_str_radix(&digits.as_str().replace('_', ""), digits.radix())
                     .map_err(|_| "a whole number of 0 or more is expected".to_owned())
             }
-            DeValue::String(size) if sized => human::parse_size(size),
+            DeValue::String(text) => {
+                let number = match parse::count(text) {
+                    Err(_) if sized => parse::size(text)?,
+                    Err(_) if key.ends_with("_ms") => parse::duration(text)?.as_millis() as u64,
+                    count => count?,
+                };
+                usize::try_from(number).map_err(|_| "more than this machine can address".to_owned())
+            }
             other => Err(expected(
                 if sized {
                     "a number or a size such as \"64MiB\""
@@ -274,11 +296,11 @@ impl<'t> Section<'t> {
         })
     }
 
-    /// A list of texts, each of which `read` understands.
+    /// Reads an array of strings and converts each with `read`.
     pub(crate) fn list<T>(
         &mut self,
         key: &'static str,
-        place: &mut Place<'_>,
+        context: &mut Context<'_>,
         mut read: impl FnMut(&str) -> Result<T, String>,
     ) -> Vec<T> {
         let name = self.key(key);
@@ -286,22 +308,22 @@ impl<'t> Section<'t> {
             return Vec::new();
         };
         let DeValue::Array(values) = value else {
-            place.wrong(&name, expected("a list of texts", &value));
+            context.report(&name, expected("a list of strings", &value));
             return Vec::new();
         };
         let mut all = Vec::new();
         for (n, value) in values.into_iter().enumerate() {
-            let line = place.line(value.span().start);
+            let line = context.line(value.span().start);
             match text(value.get_ref()).and_then(&mut read) {
                 Ok(one) => all.push(one),
-                Err(what) => place.wrong_at(line, &format!("{name}[{n}]"), what),
+                Err(what) => context.report_at(line, &format!("{name}[{n}]"), what),
             }
         }
         all
     }
 
-    /// Nothing more is asked for: what is left was never known.
-    pub(crate) fn end(self, place: &mut Place<'_>) {
+    /// Reports the remaining keys as unknown.
+    pub(crate) fn end(self, context: &mut Context<'_>) {
         let all: Vec<&String> = self.values.keys().collect();
         for key in all {
             let near = self
@@ -310,9 +332,9 @@ impl<'t> Section<'t> {
                 .min_by_key(|known| osa_distance(known, key));
             let what = match near.filter(|known| osa_distance(known, key) <= 2) {
                 Some(known) => format!("no such key. did you mean {known}?"),
-                None => format!("no such key. there are: {}", self.known.join(", ")),
+                None => format!("no such key. the keys are: {}", self.known.join(", ")),
             };
-            place.wrong(&self.key(key), what);
+            context.report(&self.key(key), what);
         }
     }
 }
@@ -320,7 +342,7 @@ impl<'t> Section<'t> {
 fn text<'v>(value: &'v DeValue<'_>) -> Result<&'v str, String> {
     value
         .as_str()
-        .ok_or_else(|| expected("a text in quotes", value))
+        .ok_or_else(|| expected("a quoted string", value))
 }
 
 fn expected(what: &str, found: &DeValue<'_>) -> String {

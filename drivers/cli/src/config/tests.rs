@@ -4,29 +4,29 @@ fn parse(text: &str) -> Result<Config, Vec<Fault>> {
     Config::parse(Path::new("t.toml"), text)
 }
 
-/// What is wrong in a text, a line for each.
-fn wrong(text: &str) -> Vec<String> {
+/// The errors in `text`, one line each.
+fn errors(text: &str) -> Vec<String> {
     let faults = parse(text).expect_err("something is wrong");
     faults.iter().map(Fault::to_string).collect()
 }
 
 #[test]
 fn the_example_is_valid_and_says_the_defaults() {
-    let said = parse(example::TEXT).expect("valid");
+    let parsed = parse(example::TEXT).expect("valid");
     let plain = Config::default();
-    // Every key of it without its default says so.
-    assert_eq!(said.station.limits, plain.station.limits);
-    assert_eq!(said.station.doors, plain.station.doors);
-    assert_eq!(said.node.limits, plain.node.limits);
-    let core = |part: &StationPart| format!("{:?}", part.core(StationConfig::new(nobody())));
-    assert_eq!(core(&said.station), core(&plain.station));
-    let core = |part: &NodePart| format!("{:?}", part.core(ClientConfig::new(nobody())));
-    assert_eq!(core(&said.node), core(&plain.node));
+    assert_eq!(parsed.station.limits, plain.station.limits);
+    assert_eq!(parsed.station.doors, plain.station.doors);
+    assert_eq!(parsed.node.limits, plain.node.limits);
+    let core =
+        |part: &StationPart| format!("{:?}", part.core(StationConfig::new(placeholder_key())));
+    assert_eq!(core(&parsed.station), core(&plain.station));
+    let core = |part: &NodePart| format!("{:?}", part.core(ClientConfig::new(placeholder_key())));
+    assert_eq!(core(&parsed.node), core(&plain.node));
     assert_eq!(
-        said.station.listen.as_deref(),
+        parsed.station.listen.as_deref(),
         Some(crate::args::DEFAULT_LISTEN)
     );
-    assert_eq!(said.node.stations, [crate::args::DEFAULT_LISTEN]);
+    assert_eq!(parsed.node.stations, [crate::args::DEFAULT_LISTEN]);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn the_example_names_every_bound_of_the_core() {
             .filter_map(|word| word.strip_suffix(':'));
         parts.map(str::to_owned).collect()
     };
-    let mut listed: Vec<&str> = STATION_BOUNDS.iter().map(|(name, _)| *name).collect();
+    let mut listed: Vec<&str> = STATION_LIMITS.iter().map(|(name, _)| *name).collect();
     let mut known = fields(format!("{:?}", StationLimits::default()));
     known.sort();
     assert_eq!(listed, known);
@@ -49,9 +49,9 @@ fn the_example_names_every_bound_of_the_core() {
             "{name}"
         );
     }
-    listed = DOOR_BOUNDS.iter().map(|(name, _)| *name).collect();
+    listed = CONNECTION_LIMITS.iter().map(|(name, _)| *name).collect();
     listed.push("bound_loopback");
-    let mut known = fields(format!("{:?}", DoorLimits::default()));
+    let mut known = fields(format!("{:?}", ConnectionLimits::default()));
     known.sort();
     listed.sort_unstable();
     assert_eq!(listed, known);
@@ -61,8 +61,8 @@ fn the_example_names_every_bound_of_the_core() {
             "{name}"
         );
     }
-    listed = NODE_BOUNDS.iter().map(|(name, _)| *name).collect();
-    listed.extend(SOURCE_BOUNDS.iter().map(|(name, _)| *name));
+    listed = NODE_LIMITS.iter().map(|(name, _)| *name).collect();
+    listed.extend(SOURCE_LIMITS.iter().map(|(name, _)| *name));
     listed.push("sources");
     listed.sort_unstable();
     known = fields(format!("{:?}", ClientLimits::default()));
@@ -80,152 +80,157 @@ fn the_example_names_every_bound_of_the_core() {
 #[test]
 fn bounds_are_kept_under_their_own_names() {
     let mut limits = StationLimits::default();
-    for (n, (_, kept)) in STATION_BOUNDS.iter().enumerate() {
-        *kept(&mut limits) = n;
+    for (n, (_, field)) in STATION_LIMITS.iter().enumerate() {
+        *field(&mut limits) = n;
     }
     let debug = format!("{limits:?}");
-    for (n, (name, _)) in STATION_BOUNDS.iter().enumerate() {
+    for (n, (name, _)) in STATION_LIMITS.iter().enumerate() {
         assert!(debug.contains(&format!("{name}: {n}")), "{name}: {debug}");
     }
     let mut limits = ClientLimits::default();
-    for (n, (_, kept)) in NODE_BOUNDS.iter().enumerate() {
-        *kept(&mut limits) = n;
+    for (n, (_, field)) in NODE_LIMITS.iter().enumerate() {
+        *field(&mut limits) = n;
     }
     let debug = format!("{limits:?}");
-    for (n, (name, _)) in NODE_BOUNDS.iter().enumerate() {
+    for (n, (name, _)) in NODE_LIMITS.iter().enumerate() {
         assert!(debug.contains(&format!("{name}: {n}")), "{name}: {debug}");
     }
-    for (n, (_, keep)) in SOURCE_BOUNDS.iter().enumerate() {
-        keep(&mut limits, n as u64);
+    for (n, (_, set)) in SOURCE_LIMITS.iter().enumerate() {
+        set(&mut limits, n as u64);
     }
     let debug = format!("{:?}", limits.sources);
-    for (n, (name, _)) in SOURCE_BOUNDS.iter().enumerate() {
+    for (n, (name, _)) in SOURCE_LIMITS.iter().enumerate() {
         assert!(debug.contains(&format!("{name}: {n}")), "{name}: {debug}");
     }
 }
 
 #[test]
-fn everything_wrong_is_told_with_file_line_and_key() {
+fn every_error_names_file_line_and_key() {
     let text = "[station]\nlisten = \"tls://nowhere\"\nprobe_evry = \"30s\"\nmax_frame = true\n\
         pin = [\n  \"good\",\n  \"\",\n]\n\n[node]\nstations = \"tcp://127.0.0.1:1\"\norder_timeout = \"soon\"\n[nod]\n";
-    let wrong = wrong(text);
+    let errors = errors(text);
     let starts = [
         "t.toml:2: station.listen: ",
         "t.toml:3: station.probe_evry: no such key. did you mean probe_every?",
         "t.toml:4: station.max_frame: a number or a size such as \"64MiB\" is expected, not a boolean",
         "t.toml:7: station.pin[1]: a realm's name has 1 to 255 bytes",
-        "t.toml:11: node.stations: a list of texts is expected, not a string",
+        "t.toml:11: node.stations: a list of strings is expected, not a string",
         "t.toml:12: node.order_timeout: write it as 500ms, 30s, 10m or 1h",
         "t.toml:13: nod: no such key. did you mean node?",
     ];
-    assert_eq!(wrong.len(), starts.len(), "{wrong:#?}");
-    for (line, start) in wrong.iter().zip(starts) {
+    assert_eq!(errors.len(), starts.len(), "{errors:#?}");
+    for (line, start) in errors.iter().zip(starts) {
         assert!(line.starts_with(start), "{line} is not {start}");
     }
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_told_at_the_line_of_the_one_that_must_change() {
-    let told = wrong("[station]\nprobe_every = \"10ms\"\n");
-    assert_eq!(told, ["t.toml:2: station.probe_every: 1 s to 1 h"]);
-    let told = wrong("[station.limits]\nring_bytes = 10\nlinks = 5\n");
+fn a_conflict_is_reported_at_the_key_that_must_change() {
+    let found = errors("[station]\nprobe_every = \"10ms\"\n");
+    assert_eq!(found, ["t.toml:2: station.probe_every: 1 s to 1 h"]);
+    let found = errors("[station.limits]\nring_bytes = 10\nlinks = 5\n");
     assert_eq!(
-        told,
+        found,
         ["t.toml:2: station.limits.ring_bytes: at least `limits.publication_bytes`"]
     );
-    // The bound that is too small for what was raised is not in the file: its table is.
-    let told = wrong("[node]\n\nmax_frame = 16777215\n[node.limits]\nheld_bytes = \"1MiB\"\n");
+    // Both keys are set, so neither follows the other.
+    let found = errors("[node]\n\nmax_frame = 16777215\n[node.limits]\nheld_bytes = \"1MiB\"\n");
     assert_eq!(
-        told,
+        found,
         ["t.toml:5: node.limits.held_bytes: at least four times `max_frame`"]
     );
-    let told = wrong("[station.doors]\nhandshakes = 10\nbound_loopback = 1\n");
+    let found = errors(
+        "[station.doors]\nhandshakes = 10\nbound_loopback = 1\nhandshakes_per_address = 11\n",
+    );
     let two = [
-        "t.toml:1: station.doors.handshakes_per_address: 1 to `doors.handshakes`",
         "t.toml:3: station.doors.bound_loopback: true or false is expected, not an integer",
+        "t.toml:4: station.doors.handshakes_per_address: 1 to `doors.handshakes`",
     ];
-    assert_eq!(told, two);
-    let told = wrong(
+    assert_eq!(found, two);
+    let found = errors(
         "[node]\nrealm = \"\"\nstations = [\"tcp://127.0.0.1:1\", \"tcp://127.0.0.1:2\"]\nlimits.links = 1\n",
     );
     let two = [
         "t.toml:2: node.realm: a realm's name has 1 to 255 bytes",
         "t.toml:3: node.stations: at most `limits.links` stations",
     ];
-    assert_eq!(told, two);
-    let told = wrong("[node.limits.sources]\nwindow_ms = 1000\nheld_per_key = 0\n");
+    assert_eq!(found, two);
+    let found = errors("[node.limits.sources]\nwindow_ms = 1000\nheld_per_key = 0\n");
     assert_eq!(
-        told,
+        found,
         ["t.toml:3: node.limits.sources.held_per_key: at least 1"]
     );
-    let told = wrong("[station]\nmax_frame = 600\n");
+    let found = errors("[station]\nmax_frame = 600\nlimits.publication_bytes = 600\n");
     assert_eq!(
-        told,
-        ["t.toml:1: station.limits.publication_bytes: at most `max_frame` less 128"]
+        found,
+        ["t.toml:3: station.limits.publication_bytes: at most `max_frame` less 128"]
     );
 }
 
 #[test]
-fn a_station_is_named_once_and_its_name_may_mean_nothing_yet() {
+fn duplicate_stations_are_refused_and_unresolved_names_are_not() {
     let id = "ab".repeat(32);
     let text = format!(
         "[node]\nstations = [\n  \"tls://{id}@nowhere.invalid:1\",\n  \"tcp://127.0.0.1:2\",\n  \"tls://{id}@192.0.2.1:1\",\n  \"tcp://127.0.0.1:2\",\n]\n"
     );
-    let told = wrong(&text);
-    assert_eq!(told.len(), 2, "{told:#?}");
+    let found = errors(&text);
+    assert_eq!(found.len(), 2, "{found:#?}");
     let twice = "is the station that tls://";
-    assert!(told[0].starts_with("t.toml:5: node.stations[2]: ") && told[0].contains(twice));
+    assert!(found[0].starts_with("t.toml:5: node.stations[2]: ") && found[0].contains(twice));
     assert!(
-        told[1].starts_with("t.toml:6: node.stations[3]: "),
-        "{told:#?}"
+        found[1].starts_with("t.toml:6: node.stations[3]: "),
+        "{found:#?}"
     );
 }
 
 #[test]
-fn an_empty_name_of_a_key_file_is_told_as_that() {
+fn an_empty_key_file_name_is_reported() {
     for part in ["station", "node"] {
-        let told = wrong(&format!("[{part}]\nkey = \"\"\n"));
+        let found = errors(&format!("[{part}]\nkey = \"\"\n"));
         let wanted = format!(
-            "t.toml:2: {part}.key: a file's name is expected. leave the key out to go without a file"
+            "t.toml:2: {part}.key: a file name is expected. omit the key if there is no file"
         );
-        assert_eq!(told, [wanted]);
+        assert_eq!(found, [wanted]);
     }
 }
 
 #[test]
 fn bounds_beyond_what_a_process_can_hold_are_refused_by_name() {
     let names = |bounds: Vec<&'static str>| bounds.into_iter();
-    let station = names(STATION_BOUNDS.iter().map(|(name, _)| *name).collect());
-    let node = names(NODE_BOUNDS.iter().map(|(name, _)| *name).collect());
+    let station = names(STATION_LIMITS.iter().map(|(name, _)| *name).collect());
+    let node = names(NODE_LIMITS.iter().map(|(name, _)| *name).collect());
     let both = station.map(|name| ("station", name));
     for (part, name) in both.chain(node.map(|name| ("node", name))) {
-        let told = wrong(&format!("[{part}.limits]\n{name} = {}\n", 1u64 << 60));
+        let found = errors(&format!("[{part}.limits]\n{name} = {}\n", 1u64 << 60));
         let start = format!("t.toml:2: {part}.limits.{name}: ");
-        assert!(told.len() == 1 && told[0].starts_with(&start), "{told:?}");
+        assert!(
+            found.len() == 1 && found[0].starts_with(&start),
+            "{found:?}"
+        );
     }
-    for (name, _) in SOURCE_BOUNDS {
+    for (name, _) in SOURCE_LIMITS {
         let text = format!("[node.limits.sources]\n{name} = {}\n", 1u64 << 60);
-        let beyond = parse(&text).err().map(|told| told[0].to_string());
+        let beyond = parse(&text).err().map(|found| found[0].to_string());
         let start = format!("t.toml:2: node.limits.sources.{name}: ");
-        // What counts in 32 bits, and is no table, has no other bound.
+        // These two saturate at 32 bits and allocate nothing.
         let has_none = ["held_per_key", "lookups_per_window"].contains(name);
         assert_eq!(
-            beyond.is_some_and(|told| told.starts_with(&start)),
+            beyond.is_some_and(|found| found.starts_with(&start)),
             !has_none,
             "{name}"
         );
     }
-    let told = wrong("[node.limits]\nlinks = 1073741825\n");
-    assert_eq!(told, ["t.toml:2: node.limits.links: at most 1073741824"]);
+    let found = errors("[node.limits]\nlinks = 1073741825\n");
+    assert_eq!(found, ["t.toml:2: node.limits.links: at most 1073741824"]);
     assert!(parse("[node.limits]\nlinks = 1073741824\nheld_bytes = \"1GiB\"\n").is_ok());
 }
 
 #[test]
-fn text_that_is_no_toml_is_told_with_its_line() {
-    let told = wrong("[station]\nlisten = \n");
-    assert!(told[0].starts_with("t.toml:2: "), "{told:?}");
-    let told = wrong("[station]\nlinks = 1\nlinks = 2\n");
-    assert!(told[0].starts_with("t.toml:3: "), "{told:?}");
+fn invalid_toml_is_reported_with_its_line() {
+    let found = errors("[station]\nlisten = \n");
+    assert!(found[0].starts_with("t.toml:2: "), "{found:?}");
+    let found = errors("[station]\nlinks = 1\nlinks = 2\n");
+    assert!(found[0].starts_with("t.toml:3: "), "{found:?}");
 }
 
 #[test]
@@ -243,7 +248,7 @@ fn numbers_and_sizes_are_read_as_they_are_written() {
         "links = -1",
         "links = \"1KiB\"",
         "links = 1.5",
-        "ring_bytes = \"2 GB\"",
+        "ring_bytes = \"2,5 GB\"",
         "links = 99999999999999999999",
     ] {
         assert!(
@@ -255,19 +260,19 @@ fn numbers_and_sizes_are_read_as_they_are_written() {
 
 #[test]
 fn a_key_file_is_looked_for_beside_the_configuration() {
-    let told = Config::parse(
+    let found = Config::parse(
         Path::new("/no/such/folder/t.toml"),
         "[node]\nkey = \"node.key\"\n",
     );
-    let told = told.expect_err("missing");
+    let found = found.expect_err("missing");
     assert!(
-        told[0].to_string().contains("/no/such/folder/node.key"),
-        "{told:?}"
+        found[0].to_string().contains("/no/such/folder/node.key"),
+        "{found:?}"
     );
     assert!(
-        told[0]
+        found[0]
             .to_string()
             .starts_with("/no/such/folder/t.toml:2: node.key: "),
-        "{told:?}"
+        "{found:?}"
     );
 }

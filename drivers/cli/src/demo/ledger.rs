@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidings::{Mode, Notice, WallMs};
 
 use crate::args::Sabotage;
-use crate::human::count;
+use crate::format::count;
 
 /// One received fact.
 #[derive(Clone, Debug)]

@@ -24,8 +24,10 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::args::DemoArgs;
-use crate::exit::{Exit, Failure, output_failed, print, say};
-use crate::human;
+use crate::exit::{Exit, Failure, output_failed, print};
+use crate::format;
+use crate::signals::Shutdown;
+use crate::stderr::log;
 use data::Day;
 use ledger::Row;
 use scene::{Scene, broken};
@@ -69,21 +71,20 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         published: 0,
         pending: Vec::new(),
     };
-    let (played, interrupted) = tokio::select! {
-        played = play(&mut publisher, &mut scene, &mut told, pace) => (played, false),
-        _ = tokio::signal::ctrl_c() => (Ok(()), true),
-    };
-    played?;
+    Shutdown::cancels(play(&mut publisher, &mut scene, &mut told, pace))
+        .await
+        .transpose()?;
     let published = publisher.published;
     // Nobody looks any more, or all of it is to be seen.
-    let (mortal, sealed) = if interrupted || told.failed.is_some() {
+    let (mortal, sealed) = if told.failed.is_some() {
         trouble.abort();
         vault.abort();
         (None, None)
     } else {
         let mortal = told.until(&mut trouble, &mut scene, published).await?;
-        let sealed = told.until(&mut vault, &mut scene, published).await?;
-        (Some(mortal), Some(sealed))
+        let sealed = Shutdown::cancels(told.until(&mut vault, &mut scene, published)).await;
+        vault.abort();
+        (Some(mortal), sealed.transpose()?)
     };
     let outcomes = publisher.settle().await;
     scene.settle(published).await;
@@ -127,10 +128,10 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     } else {
         let answers = format!(
             "{} routed of {} published, {} second copies dropped, {}",
-            human::count(outcomes.routed),
-            human::count(published as u64),
-            human::count(totals.duplicates),
-            human::span(began.elapsed()),
+            format::count(outcomes.routed),
+            format::count(published as u64),
+            format::count(totals.duplicates),
+            format::duration(began.elapsed()),
         );
         let next = next_steps(spoilt.as_deref());
         let sealed = sealed.as_ref().map_or_else(String::new, Report::lines);
@@ -144,7 +145,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         None if balances => Ok(Exit::Done),
         None => {
             if args.json {
-                say(format_args!(
+                log(format_args!(
                     "the ledger does not balance: {}",
                     findings.join("; ")
                 ));
@@ -155,7 +156,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
 }
 
 fn next_steps(spoilt: Option<&str>) -> String {
-    let program = human::program();
+    let program = format::program();
     match spoilt {
         Some(spoilt) => format!("sabotage: {spoilt}\n"),
         None => format!("try next: {program} demo --sabotage drop; {program} explain gap\n"),

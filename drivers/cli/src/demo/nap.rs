@@ -11,6 +11,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 
+use crate::signals::Shutdown;
+
 /// A runtime of one thread. It ends when this is dropped.
 #[derive(Debug)]
 pub(super) struct Napper {
@@ -26,7 +28,10 @@ impl Napper {
         std::thread::Builder::new().spawn(move || {
             runtime.block_on(async {
                 while let Some(nap) = due.recv().await {
-                    std::thread::sleep(nap);
+                    let start = std::time::Instant::now();
+                    while start.elapsed() < nap && !Shutdown::is_requested() {
+                        std::thread::sleep(Duration::from_millis(20));
+                    }
                 }
             });
         })?;

@@ -21,7 +21,8 @@ use super::trouble::{self, Mortal, Trouble};
 use super::wire::Wire;
 use super::{REALM, SLOWED_BY};
 use crate::exit::{Exit, Failure};
-use crate::{human, keyfile};
+use crate::signals::Shutdown;
+use crate::{format, keyfile};
 
 /// How long a link, and the last copies, may take.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
@@ -119,7 +120,7 @@ impl Scene {
     pub(super) fn attach(&self) -> String {
         let [address, ..] = self.addresses();
         let line = format!("sub 'demo/**' --from open --station {address}");
-        let program = human::program();
+        let program = format::program();
         if program.len() + 1 + line.len() <= 80 {
             format!("{program} {line}")
         } else {
@@ -172,14 +173,18 @@ impl Scene {
             let have_last = |one: &Subscriber| {
                 let up = one.node.status().links;
                 let up = up.iter().filter(|link| link.state == LinkState::Up);
-                up.count() == one.stations
-                    && one
-                        .account()
-                        .facts
-                        .iter()
-                        .rev()
-                        .take(64)
-                        .any(|fact| fact.day.is_some_and(|day| day + 1 == published))
+                // After a signal, the last day may lie in a gap and never arrive.
+                let in_gap = Shutdown::is_requested()
+                    && matches!(one.account().notices.last(), Some(Notice::Gap { .. }));
+                in_gap
+                    || up.count() == one.stations
+                        && one
+                            .account()
+                            .facts
+                            .iter()
+                            .rev()
+                            .take(64)
+                            .any(|fact| fact.day.is_some_and(|day| day + 1 == published))
             };
             let items = self
                 .subscribers
@@ -236,7 +241,7 @@ fn headline(name: &str, notice: &Notice) -> Option<String> {
         Notice::Interrupted { reason, .. } => format!("interrupted ({reason})"),
         Notice::Resumed { recovered } => {
             // Each station counts all it had; the ledger counts what came of that.
-            format!("resumed, {} replayed", human::count(*recovered))
+            format!("resumed, {} replayed", format::count(*recovered))
         }
         Notice::Gap { reason, .. } => format!("gap ({reason})"),
         _ => return None,
@@ -304,7 +309,7 @@ impl Subscriber {
                         let day = payload.and_then(|payload| data::which(&days, &payload));
                         account.receive(day, fact.late(), fact.published_at());
                     }
-                    Item::Notice(notice) => account.notice(*notice, human::now()),
+                    Item::Notice(notice) => account.notice(*notice, format::now()),
                     _ => {}
                 }
             }

@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use super::ledger::Row;
-use crate::human::{self, count};
+use crate::blocking::Blocking;
+use crate::format::{self, count};
 
 /// How far everybody is.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +38,7 @@ const NARROW: usize = 39;
 impl Screen {
     pub(crate) fn new(quiet: bool) -> Self {
         let out = (!quiet).then(io::stdout);
-        let in_place = human::stdout_is_screen();
+        let in_place = format::stdout_is_screen();
         Self {
             out,
             in_place,
@@ -48,7 +49,7 @@ impl Screen {
     fn write(&self, text: &str) -> io::Result<()> {
         match &self.out {
             Some(out) => {
-                let mut out = out.lock();
+                let mut out = Blocking(out.lock());
                 out.write_all(text.as_bytes())?;
                 out.flush()
             }

@@ -15,7 +15,8 @@ use zeroize::Zeroizing;
 
 use super::scene::broken;
 use crate::exit::Failure;
-use crate::{human, keyfile};
+use crate::signals::Shutdown;
+use crate::{format, keyfile};
 
 /// Long enough for two probes to be missed and for a while after.
 const NAP: Duration = Duration::from_millis(4500);
@@ -69,22 +70,30 @@ impl Trouble {
     /// Makes all of it within about the time publishing takes, and gives the station back.
     pub(super) async fn make(mut self, pace: Duration) -> Result<Mortal, Failure> {
         let began = Instant::now();
-        let at = |share: f64| tokio::time::sleep_until(began + pace.mul_f64(share));
-        at(0.12).await;
+        // A signal cancels the faults that have not begun. A killed station is still restarted.
+        let at =
+            |share: f64| Shutdown::cancels(tokio::time::sleep_until(began + pace.mul_f64(share)));
+        if at(0.12).await.is_none() {
+            return Ok(self.mortal);
+        }
         self.cut.notify_waiters();
         self.tell("latest_only is cut from station A");
-        at(0.2).await;
+        if at(0.2).await.is_none() {
+            return Ok(self.mortal);
+        }
         let woken = Instant::now() + NAP;
         self.naps.try_send(NAP).ok();
-        self.tell(&format!("ordered sleeps for {}", human::span(NAP)));
-        at(0.72).await;
+        self.tell(&format!("ordered sleeps for {}", format::duration(NAP)));
+        if at(0.72).await.is_none() {
+            return Ok(self.mortal);
+        }
         let address = self.mortal.server.local_addr();
         self.mortal.server.kill().await;
         self.tell("station C is killed");
         tokio::time::sleep(DOWN).await;
         self.mortal.start_again(address).await?;
         self.tell("station C is back, with nothing kept");
-        tokio::time::sleep_until(woken).await;
+        Shutdown::cancels(tokio::time::sleep_until(woken)).await;
         Ok(self.mortal)
     }
 

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::scene::{WITHIN, broken};
 use super::wire::Tap;
 use crate::exit::Failure;
-use crate::human::{self, count};
+use crate::format::{self, count};
 use crate::keyfile;
 
 /// A realm of its own, so that whoever attaches to the demonstration sees the weather alone.
@@ -53,7 +53,7 @@ struct Keeper {
 impl Answers for Keeper {
     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
         let ahead = self.ahead.load(Ordering::Relaxed);
-        let wall = WallMs::new(human::now()).saturating_add(ahead);
+        let wall = WallMs::new(format::now()).saturating_add(ahead);
         let given = self.keys.periods(question.which, wall);
         reply.answer(given.map(|mut given| {
             for period in &mut given.periods {
@@ -202,7 +202,7 @@ impl Vault {
             connected.map_err(|error| broken(&error))?;
         }
         // From here on it goes fast.
-        let change = human::now() + pace.mul_f64(0.4).as_millis() as u64 + 300;
+        let change = format::now() + pace.mul_f64(0.4).as_millis() as u64 + 300;
         ahead.store(ROTATION_MS - change % ROTATION_MS, Ordering::Relaxed);
         let group = join(&publisher)?;
         let opened = subscribe(&member, wanted().group(join(&member)?)).await?;
@@ -227,7 +227,7 @@ impl Vault {
             let share = n as f64 / FACTS as f64;
             tokio::time::sleep_until(began + pace.mul_f64(0.8 * share)).await;
             // However long the pace: half of it under one key, half under the next.
-            while n == FACTS / 2 && human::now() <= self.change {
+            while n == FACTS / 2 && format::now() <= self.change {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             let sealed = said(SECRET, n)?.group(self.group);

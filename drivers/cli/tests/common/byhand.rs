@@ -1,4 +1,4 @@
-//! A publisher by hand, and the keys of a group worked out beside the command: for what the command itself does not do.
+//! A frame-level publisher and independent group keys, for cases that the command cannot produce.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings::code::SealPolicy;
 use tidings::crypto::{Profile, Seal, SecretKey, Signer, Subkey};
-use tidings::keyring::{KeyPeriod, Which, write_answer};
+use tidings::keyring::{KeyPeriod, KeySelector, write_answer};
 use tidings::link::{Binding, Link, LinkSettings, Step};
 use tidings::wire::{self, Body, Draft, Frame, Phase, Role, Route};
 use tidings::{NodeId, Now, RealmId, WallMs};
@@ -27,10 +27,10 @@ fn demo() -> RealmId {
     RealmId::of_name("demo")
 }
 
-/// A file of keys, and what its holders make of it.
+/// A group keys file and the values in it.
 pub(crate) struct Keys {
     pub(crate) file: String,
-    /// The secret as it is written there.
+    /// The secret as hex digits.
     pub(crate) digits: Vec<u8>,
     pub(crate) secret: [u8; 32],
     rotation_ms: u64,
@@ -56,11 +56,13 @@ impl Keys {
         }
     }
 
-    /// The period of that time, and its key.
+    /// The key period at time `wall`, and its key.
     pub(crate) fn at(&self, wall: u64) -> (KeyPeriod, [u8; 32]) {
         let policy = SealPolicy::Required;
         let shared = SharedKeys::new(demo(), PREFIX, policy, self.rotation_ms, &self.secret);
-        let given = shared.unwrap().periods(Which::Current, WallMs::new(wall));
+        let given = shared
+            .unwrap()
+            .periods(KeySelector::Current, WallMs::new(wall));
         let mut periods = given.unwrap().periods;
         periods.truncate(1);
         let mut answer = Vec::new();
@@ -74,7 +76,7 @@ impl Keys {
     }
 }
 
-/// A publisher by hand, which may seal under a period that no honest one seals under any more.
+/// A frame-level publisher that can seal under an outdated period.
 pub(crate) struct Publisher {
     stream: TcpStream,
     link: Link,
@@ -102,14 +104,14 @@ impl Publisher {
             epoch: wall() * 1000,
             seq: 0,
         };
-        publisher.say();
+        publisher.transmit();
         while !publisher.link.is_up() {
             let body = publisher.read();
             let step = publisher.link.handle_frame(now(), &body, &publisher.key);
             if let Step::Verified(_) = step.unwrap() {
                 publisher.link.admit(&publisher.key).unwrap();
             }
-            publisher.say();
+            publisher.transmit();
         }
         publisher
     }
@@ -118,7 +120,7 @@ impl Publisher {
         self.link.id()
     }
 
-    fn say(&mut self) {
+    fn transmit(&mut self) {
         let mut out = Vec::new();
         while self.link.poll_transmit(&mut out) {}
         self.stream.write_all(&out).unwrap();

@@ -9,6 +9,18 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+/// The timeout for an expected event, generous enough for a busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+
+#[track_caller]
+pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
 /// The command, ready for arguments.
 pub(crate) fn tidings(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
@@ -29,17 +41,34 @@ pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// A folder of this test's own, empty.
+/// Asserts exit code 2, no standard output, and one line on standard error that contains `part`.
+pub(crate) fn refused(args: &[&str], part: &str) {
+    let output = run(args);
+    let log = stderr(&output);
+    assert_eq!(output.status.code(), Some(2), "{args:?}: {log}");
+    assert_eq!(stdout(&output), "", "{args:?}");
+    assert_eq!(log.lines().count(), 1, "{args:?}: {log}");
+    assert!(log.contains(part), "{args:?}: {log}");
+}
+
+/// The number in the environment variable `name`, or `default`.
+pub(crate) fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
+/// Creates an empty folder for one test.
 pub(crate) fn folder(name: &str) -> PathBuf {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
         .join(format!("{name}-{}-{number}", std::process::id()));
+    // An earlier test process may have had the same id.
+    std::fs::remove_dir_all(&path).ok();
     std::fs::create_dir_all(&path).unwrap();
     path
 }
 
-/// A child that ends with its test.
+/// A child process that is killed when dropped.
 pub(crate) struct Running(pub(crate) Child);
 
 impl Running {
@@ -55,7 +84,7 @@ impl Running {
         assert!(sent.unwrap().success(), "{signal}");
     }
 
-    /// Waits for its end.
+    /// Waits for the exit and returns its code.
     pub(crate) fn wait(&mut self, within: Duration) -> i32 {
         let deadline = Instant::now() + within;
         loop {
@@ -90,7 +119,7 @@ impl Station {
         Self::start_with(&[&["--listen", listen], args].concat())
     }
 
-    /// With these arguments alone.
+    /// Starts a station with exactly these arguments.
     pub(crate) fn start_with(args: &[&str]) -> Self {
         let mut command = tidings(&["station"]);
         command
@@ -125,54 +154,59 @@ impl Subscriber {
         let mut process = Running::start(&mut command);
         let mut stderr = BufReader::new(process.0.stderr.take().unwrap());
         let wanted = format!("carried by {carriers} of");
-        let (mut line, mut said) = (String::new(), String::new());
+        let (mut line, mut log) = (String::new(), String::new());
         while !line.starts_with(&wanted) {
             line.clear();
             assert!(
                 stderr.read_line(&mut line).unwrap() > 0,
                 "it ended before {wanted}"
             );
-            said.push_str(&line);
+            log.push_str(&line);
         }
-        // Whom it hears is said before anything else of the stream.
-        let hears = said.lines().any(|line| {
+        // The filter and sources are logged before any status line.
+        let hears = log.lines().any(|line| {
             line.strip_prefix("hears ")
                 .is_some_and(|line| line.contains(" from "))
         });
-        assert!(hears, "{said}");
+        assert!(hears, "{log}");
         Self { process, stderr }
     }
 
-    /// Its exit code and the rest of what it said.
+    /// Returns the exit code and the rest of standard error.
     pub(crate) fn end(mut self, within: Duration) -> (i32, String) {
         let code = self.process.wait(within);
-        let mut said = String::new();
-        self.stderr.read_to_string(&mut said).unwrap();
-        (code, said)
+        let mut log = String::new();
+        self.stderr.read_to_string(&mut log).unwrap();
+        (code, log)
     }
 }
 
-/// Publishes lines to `demo/lines`, with its exit code and what it said.
+/// Publishes lines to `demo/lines`. Returns the exit code and standard error.
 pub(crate) fn publish(station: &Station, more: &[&str], lines: &str) -> (i32, String) {
     publish_with(&[&["--station", &station.address], more].concat(), lines)
 }
 
-/// The same, with these arguments alone.
+/// Like [`publish`], with exactly these flags.
 pub(crate) fn publish_with(args: &[&str], lines: &str) -> (i32, String) {
-    let mut command = tidings(&[&["pub", "demo/lines"], args].concat());
+    publish_to("demo/lines", args, lines.as_bytes())
+}
+
+/// Publishes `input` to `topic`. Returns the exit code and standard error.
+pub(crate) fn publish_to(topic: &str, args: &[&str], input: &[u8]) -> (i32, String) {
+    let mut command = tidings(&[&["pub", topic], args].concat());
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = Running::start(&mut command);
     let mut stdin = process.0.stdin.take().unwrap();
-    let input = lines.to_owned();
+    let input = input.to_owned();
     let writer = std::thread::spawn(move || {
-        // One that ended early reads no more.
-        std::io::Write::write_all(&mut stdin, input.as_bytes()).ok();
+        // A publisher that fails stops reading.
+        std::io::Write::write_all(&mut stdin, &input).ok();
     });
-    let mut said = String::new();
+    let mut log = String::new();
     let mut stderr = process.0.stderr.take().unwrap();
-    stderr.read_to_string(&mut said).unwrap();
+    stderr.read_to_string(&mut log).unwrap();
     writer.join().unwrap();
-    (process.wait(Duration::from_secs(60)), said)
+    (process.wait(Duration::from_secs(60)), log)
 }
 
 /// The numbers `from` to `to`, a line each.

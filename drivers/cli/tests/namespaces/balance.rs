@@ -1,6 +1,5 @@
-//! What each reader heard, held against all that was published.
-//!
-//! The reader's own ledger (`audit.rs`) has to say the same: nothing lost in silence.
+//! Compares each subscriber's output with what was published. The subscriber's own ledger must
+//! agree that nothing was lost silently.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ struct Row {
     late: u64,
     /// Missing, and published in the window of a gap.
     in_gaps: u64,
-    /// Missing elsewhere, and told by its number.
+    /// Missing outside any gap, and reported by number.
     skipped: u64,
     silently_lost: u64,
 }
@@ -23,7 +22,7 @@ struct Row {
 /// Numbers of one publisher, and when they were published.
 type Facts = BTreeMap<u64, u64>;
 
-/// Holds it against the publishers' own counts and answers what has to be said of it.
+/// Checks a subscriber against the publishers' counts and returns a summary.
 pub(crate) fn check(heard: &Heard, written: &[Written]) {
     let items: Vec<Value> = heard
         .lines
@@ -77,7 +76,7 @@ pub(crate) fn check(heard: &Heard, written: &[Written]) {
         let told = row.delivered + row.in_gaps + row.skipped;
         assert_eq!(told, written.published, "the ledger balances");
         assert_eq!(row.silently_lost, 0);
-        // What a station took while it was held there was heard.
+        // Publications that a station accepted while it carried the subscription were received.
         assert!(
             row.skipped <= written.unknown,
             "missing outside of every window"
@@ -90,7 +89,7 @@ pub(crate) fn check(heard: &Heard, written: &[Written]) {
     );
 }
 
-/// What came of one publisher: each number once, in order or marked late, each under its own seq.
+/// Checks one publisher's facts: each number once, in order or marked late, with the right seq.
 fn facts(name: &str, written: &Written, items: &[Value]) -> (Facts, u64) {
     let (mut facts, mut late, mut newest) = (Facts::new(), 0, None);
     for item in items.iter().filter(|item| item["topic"] == written.topic) {
@@ -118,7 +117,7 @@ fn row(facts: &Facts, published: u64, gaps: &[(u64, u64)], skipped: &[(u64, u64)
             row.delivered += 1;
             continue;
         }
-        // When it was published is known from its neighbours.
+        // The neighbouring facts bound its publication time.
         let before = facts.range(..number).next_back().map(|(_, at)| *at);
         let after = facts.range(number..).next().map(|(_, at)| *at);
         let inside = gaps.iter().any(|(from, to)| {
@@ -136,7 +135,7 @@ fn row(facts: &Facts, published: u64, gaps: &[(u64, u64)], skipped: &[(u64, u64)
     row
 }
 
-/// The account itself notices what it is for.
+/// Checks that the accounting itself detects a loss.
 pub(crate) fn bites() {
     let facts: Facts = [0, 1, 4, 5].map(|n| (n, 1000 + n * 10)).into();
     let row = |gaps, skipped| {

@@ -1,10 +1,12 @@
-//! Six parties in network namespaces, everything over TLS, and one trouble of real networks after the other while publishers publish.
+//! Runs six parties in network namespaces over TLS, and applies one network fault after another.
 //!
-//! A station, a publisher and a subscriber of either driver, each with an address of its own. Each trouble is seen to bite, and the
-//! next one begins when everybody is carried by both stations again and up to date. At the end each subscriber's ledger balances.
+//! Each driver provides a station, a publisher and a subscriber. The test confirms that each fault
+//! takes effect, and waits for full recovery before the next one. At the end, each subscriber's
+//! ledger must balance.
 //!
-//! It needs Linux, root and iproute2. Where it cannot run it says why in one line; with `TIDINGS_NAMESPACES=required` that is a failure
-//! for root, and with `TIDINGS_NAMESPACES=later` it leaves itself to somebody else.
+//! The test needs Linux, root and iproute2, and otherwise prints why it is skipped.
+//! `TIDINGS_NAMESPACES=required` makes that a failure for root. `TIDINGS_NAMESPACES=later` always
+//! skips it.
 
 #[path = "../../src/audit.rs"]
 #[allow(dead_code, reason = "a part of the command, of which a part is used")]
@@ -12,15 +14,15 @@ mod audit;
 mod balance;
 #[path = "../common/mod.rs"]
 mod common;
-#[path = "../../src/holes.rs"]
-#[allow(unused_imports, reason = "its tests are run where it belongs")]
-mod holes;
 mod mio;
+#[path = "../../src/missing.rs"]
+#[allow(unused_imports, reason = "its tests are run where it belongs")]
+mod missing;
 mod net;
 mod party;
 
-/// What the ledger needs of the command's words.
-mod human {
+/// The part of the command's `format` module that the ledger needs.
+mod format {
     pub(crate) fn count(number: u64) -> String {
         number.to_string()
     }
@@ -33,11 +35,11 @@ use net::{Net, address};
 use party::{Driver, Reader, Station, Writer};
 
 const NAME: &str = "every_trouble_of_a_network_is_on_the_ledger";
-/// How long anything that must happen may take, on a busy machine.
+/// The timeout for any expected event, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// Longer than two probes without an answer.
 const OUTAGE: Duration = Duration::from_secs(5);
-/// Who is where, by the last part of the address.
+/// The parties, in the order of their addresses.
 const PARTIES: [&str; 6] = ["s1", "s2", "n1", "n2", "n3", "n4"];
 
 fn main() -> ExitCode {
@@ -53,7 +55,7 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What a runner of tests expects.
+/// Behaves like the standard test harness towards test runners.
 fn as_a_test(args: &[String]) -> ExitCode {
     if args.iter().any(|arg| arg == "--list") {
         println!("{NAME}: test");
@@ -105,7 +107,7 @@ impl Scene<'_> {
         }
     }
 
-    /// Each of these readers is carried by at most so many stations: the trouble bites.
+    /// Waits until the fault has reduced each reader's carriers to the given number.
     fn fall(&self, readers: &[usize], carriers: u64) {
         self.until("a link ends", || {
             let carried = |reader: &usize| self.readers[*reader].carried();
@@ -115,13 +117,13 @@ impl Scene<'_> {
         });
     }
 
-    /// A node has given all but so many of its connections up: the trouble bites.
+    /// Waits until the fault has reduced a node's connections to the given number.
     fn cut(&self, node: &str, left: usize) {
         let what = format!("{node} gives its links up");
         self.until(&what, || self.net.connections(node) <= left);
     }
 
-    /// Everybody is carried by both stations and has heard what was published until now.
+    /// Waits until both stations carry every subscriber and all subscribers have caught up.
     fn settle(&self) {
         let fed = self.writers.each_ref().map(Writer::fed);
         self.until("everybody is back", || {
@@ -195,7 +197,7 @@ fn every_trouble_of_a_network_is_on_the_ledger(net: &Net) {
     std::fs::remove_dir_all(folder).ok();
 }
 
-/// A station's cable, then both subscribers' at once, then that of a publisher.
+/// Unplugs a station, then both subscribers at once, then a publisher.
 fn cables(scene: &Scene<'_>) {
     for (parties, readers, carriers) in [
         (&["s1"][..], &[0, 1][..], 1),
@@ -233,20 +235,20 @@ fn loss_and_delay(scene: &Scene<'_>) {
     scene.settle();
 }
 
-/// As when a machine comes to another network: no goodbye can be sent from the old address.
+/// Simulates a move to another network: the old address cannot send a goodbye.
 fn another_address(scene: &Scene<'_>) {
     for (party, number, reader) in [("n4", 6, 1), ("n2", 4, 0)] {
         let (from, to) = (address(number), address(number + 20));
         scene.say(&format!("{party} has another address, {to} for {from}"));
         let said = scene.readers[reader].words().len();
         scene.net.readdress(party, &from, &to);
-        // It may be back before anybody looks.
+        // The link may recover before the next check.
         scene.until("a link ends", || scene.readers[reader].fell(said, 1));
         scene.settle();
     }
 }
 
-/// What a station sends to one party vanishes, while it hears all that party says; nobody closes anything.
+/// Drops traffic from a station to one party. The other direction works, and no socket closes.
 fn half_open(scene: &Scene<'_>) {
     let (reader, writer) = (address(24), address(3));
     scene.say("s1 hears n1 and n2 and is not heard by them");
@@ -261,7 +263,7 @@ fn half_open(scene: &Scene<'_>) {
     scene.settle();
 }
 
-/// Short packets pass and long ones vanish, so that links are up and nothing comes through.
+/// Drops long packets only, so links stay up while publications stall.
 fn narrow_path(scene: &Scene<'_>) {
     scene.say("packets above 400 bytes to s1 and n4 vanish");
     scene.net.narrow("s1", 400);

@@ -1,4 +1,4 @@
-//! The programs of the mio driver: what `tidings station`, `pub` and `sub --json` are for the tokio one, as far as this test needs it.
+//! Minimal versions of `tidings station`, `pub` and `sub --json` on the mio driver.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, Read, Write};
@@ -19,7 +19,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 const PROBE: tidings::Duration = tidings::Duration::from_secs(1);
 
-/// Serves until it is killed. Where, it says as the command does.
+/// Prints its address like the command, and serves until it is killed.
 pub(crate) fn station(listen: &str) {
     let settings = StationSettings::new(SecretKey::from_seed([0x53; 32]));
     let settings = settings.configure(|config| config.probe_every(PROBE));
@@ -103,7 +103,7 @@ impl Counts {
     }
 }
 
-/// Writes what comes to its standard output, until its standard input ends.
+/// Prints items until standard input ends.
 pub(crate) fn subscribe(filter: &str, stations: &[String]) {
     let node = node(0x52, stations);
     let ended = Arc::new(AtomicBool::new(false));
@@ -141,10 +141,10 @@ pub(crate) fn subscribe(filter: &str, stations: &[String]) {
     node.close();
 }
 
-/// As `sub --json` writes it.
+/// Formats an item like `sub --json`.
 fn of_fact(fact: &Delivery) -> String {
     let payload: String = fact.decode().expect("a text");
-    // The payload last, as the reader of this file looks for it there.
+    // The test expects the payload last.
     format!(
         "{{\"topic\":\"{}\",\"seq\":{},\"published_at\":{},\"late\":{},\"payload\":{}}}",
         fact.topic(),

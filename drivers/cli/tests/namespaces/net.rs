@@ -1,24 +1,21 @@
-//! A network of namespaces: a bridge in one, a party with an address of its own in each of the others.
+//! A network of namespaces: one for a bridge, and one for each party.
 //!
-//! Everything is named after this process and goes with it, also when it panics. What is broken is broken from outside: at the bridge's
-//! end of a cable, or in the kernel of a party, never in the programs.
+//! The namespaces are removed when the test ends or panics. Faults are applied at the bridge or in
+//! a party's network stack, never in the programs.
 
 use std::process::{Command, Stdio};
 
-/// The names of all spaces begin with this, and go on with the id of the process that made them.
+/// The prefix of all namespace names. The id of the test process follows it.
 const PREFIX: &str = "tidings-";
 const HUB: &str = "hub";
 
-/// The spaces of this process.
+/// The namespaces of this process.
 pub(crate) struct Net {
     spaces: Vec<String>,
     netem: bool,
 }
 
-/// Runs `ip` or `tc`.
-///
-/// # Errors
-/// What it said.
+/// Runs `ip` or `tc`. The error is the tool's message.
 fn run(program: &str, args: &[&str]) -> Result<String, String> {
     let output = Command::new(program)
         .args(args)
@@ -41,10 +38,8 @@ fn space(name: &str) -> String {
 }
 
 impl Net {
-    /// A bridge, and a party at each of its ports: the n-th has the address 10.77.0.n, counted from 1.
-    ///
-    /// # Errors
-    /// Why there are no namespaces to be had here.
+    /// Creates a bridge and the parties. Party n has the address 10.77.0.n, counted from 1. Fails
+    /// if namespaces are unavailable.
     pub(crate) fn make(parties: &[&str]) -> Result<Self, String> {
         let mut net = Self {
             spaces: Vec::new(),
@@ -75,7 +70,7 @@ impl Net {
         Ok(net)
     }
 
-    /// Runs `ip` in a party's space.
+    /// Runs `ip` in a party's namespace.
     fn ip(&self, name: &str, command: &str) -> Result<String, String> {
         let at = space(name);
         let words: Vec<&str> = ["-n", &at].into_iter().chain(command.split(' ')).collect();
@@ -88,19 +83,19 @@ impl Net {
         run("tc", &words)
     }
 
-    /// What has been seen to work before.
+    /// Runs a command that is expected to succeed.
     fn must(&self, name: &str, command: &str) {
         self.ip(name, command).unwrap();
     }
 
-    /// A program at a party.
+    /// A command that runs in a party's namespace.
     pub(crate) fn within(&self, name: &str, program: &str) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &space(name), program]);
         command
     }
 
-    /// Connections a party holds for good, as its kernel sees it: one that was given up and waits for its end is none.
+    /// The number of established connections, according to the party's network stack.
     pub(crate) fn connections(&self, name: &str) -> usize {
         let at = space(name);
         let words = ["netns", "exec", &at, "ss", "-Htn", "state", "established"];
@@ -113,25 +108,25 @@ impl Net {
         self.must(HUB, &format!("link set dev {name} {state}"));
     }
 
-    /// What a party sends to an address vanishes, with no word to anybody, or does so no longer.
+    /// Starts or stops silently dropping a party's packets to an address.
     pub(crate) fn blackhole(&self, name: &str, to: &str, there: bool) {
         let verb = if there { "add" } else { "del" };
         self.must(name, &format!("route {verb} blackhole {to}/32"));
     }
 
-    /// A party loses one address and has another.
+    /// Replaces a party's address.
     pub(crate) fn readdress(&self, name: &str, from: &str, to: &str) {
         self.must(name, &format!("addr del {from}/24 dev eth"));
         self.must(name, &format!("addr add {to}/24 dev eth"));
     }
 
-    /// Longer packets than this vanish on their way to and from a party. Nobody is told, as behind a filter that drops every ICMP.
+    /// Silently drops longer packets to and from a party, like a path that filters ICMP.
     pub(crate) fn narrow(&self, name: &str, mtu: u32) {
-        // The bridge drops what is too long for the port; the party's own end still believes in 1500.
+        // The bridge port drops long packets, while the party's MTU stays 1500.
         self.must(HUB, &format!("link set dev {name} mtu {mtu}"));
     }
 
-    /// Loses and delays packets on their way to a party, and says how.
+    /// Drops and delays packets to a party, and returns a description of the fault.
     pub(crate) fn worsen(&self, name: &str) -> &'static str {
         let (how, said) = match self.netem {
             true => (
@@ -148,7 +143,7 @@ impl Net {
         said
     }
 
-    /// Takes that back and says how many packets were lost.
+    /// Removes that fault and returns the number of dropped packets.
     pub(crate) fn better(&self, name: &str) -> u64 {
         let shown = self
             .tc(HUB, &format!("-s qdisc show dev {name} root"))
@@ -168,7 +163,7 @@ pub(crate) fn address(number: u8) -> String {
 impl Drop for Net {
     fn drop(&mut self) {
         for space in &self.spaces {
-            // What still runs there would keep its end of a cable.
+            // A running process would keep its interface alive.
             for id in run("ip", &["netns", "pids", space])
                 .unwrap_or_default()
                 .split_whitespace()

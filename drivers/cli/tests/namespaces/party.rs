@@ -1,6 +1,7 @@
-//! The programs at the parties: stations, those who publish and those who subscribe, of either driver.
+//! The stations, publishers and subscribers of the test.
 //!
-//! The tokio ones are the command itself. The mio ones are this test once more (`mio.rs`), and say the same in the same words.
+//! The tokio parties are the command itself. The mio parties are this test binary (`mio.rs`), with
+//! the same output.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
@@ -14,9 +15,9 @@ use std::time::Duration;
 use crate::common::{Running, run};
 use crate::net::Net;
 
-/// How often each publisher has something to say.
+/// The interval between two publications.
 const EVERY: Duration = Duration::from_millis(10);
-/// Links are probed so often; two probes without an answer end one.
+/// The keepalive interval. Two unanswered probes close a link.
 pub(crate) const PROBE: &str = "1s";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub(crate) struct Station {
     at: String,
     key: PathBuf,
     process: Running,
-    /// As nodes name it.
+    /// The address that nodes connect to.
     pub(crate) address: String,
 }
 
@@ -94,7 +95,7 @@ impl Station {
         (process, address.expect("it says where it is"))
     }
 
-    /// Ends it as a crash does, and starts it again.
+    /// Kills and restarts the station.
     pub(crate) fn crash(&mut self, net: &Net, down: Duration) {
         self.process.0.kill().unwrap();
         self.process.0.wait().unwrap();
@@ -109,7 +110,7 @@ fn own((left, right): (&str, &str)) -> (String, String) {
     (left.to_owned(), right.to_owned())
 }
 
-/// Somebody who publishes a number every few milliseconds, counted from 0.
+/// A publisher that sends a number every few milliseconds, starting at 0.
 pub(crate) struct Writer {
     pub(crate) topic: &'static str,
     process: Running,
@@ -119,11 +120,11 @@ pub(crate) struct Writer {
     feeder: Option<JoinHandle<()>>,
 }
 
-/// What became of a publisher's numbers, as it says itself.
+/// The counts in a publisher's ledger.
 pub(crate) struct Written {
     pub(crate) topic: &'static str,
     pub(crate) published: u64,
-    /// Those no station answered for.
+    /// Publications without an answer.
     pub(crate) unknown: u64,
 }
 
@@ -175,7 +176,7 @@ impl Writer {
         self.fed.load(Ordering::Relaxed)
     }
 
-    /// Nothing more to say: waits until every number has its answer.
+    /// Ends the input and waits for all outcomes.
     pub(crate) fn end(mut self) -> Written {
         self.stop.store(true, Ordering::Relaxed);
         self.feeder.take().unwrap().join().unwrap();
@@ -216,7 +217,7 @@ fn feed(mut stdin: ChildStdin, fed: Arc<AtomicU64>, stop: Arc<AtomicBool>) -> Jo
     })
 }
 
-/// The number behind a word, which may have commas in it.
+/// Parses the number after a word, ignoring thousands separators.
 fn number_after(text: &str, word: &str) -> u64 {
     let (_, rest) = text
         .split_once(word)
@@ -228,7 +229,7 @@ fn number_after(text: &str, word: &str) -> u64 {
     digits.replace(',', "").parse().unwrap()
 }
 
-/// Somebody who subscribes to all of it and writes down what comes, as `sub --json` does.
+/// A subscriber to all topics, whose output is that of `sub --json`.
 pub(crate) struct Reader {
     pub(crate) name: &'static str,
     driver: Driver,
@@ -237,7 +238,7 @@ pub(crate) struct Reader {
     said: PathBuf,
 }
 
-/// All a reader heard and said.
+/// A subscriber's complete output and log.
 pub(crate) struct Heard {
     pub(crate) name: &'static str,
     pub(crate) lines: String,
@@ -285,7 +286,7 @@ impl Reader {
         }
     }
 
-    /// Whether so few stations carried it at some time since it had said so much.
+    /// Whether the log shows at most this many carriers after the given offset.
     pub(crate) fn fell(&self, since: usize, carriers: u64) -> bool {
         let words = self.words();
         let said = words.get(since..).unwrap_or_default();
@@ -293,14 +294,14 @@ impl Reader {
         carried.any(|line| number_after(line, "carried by ") <= carriers)
     }
 
-    /// How many stations carry it now, as it says.
+    /// The number of carriers that was logged last.
     pub(crate) fn carried(&self) -> Option<u64> {
         let said = std::fs::read_to_string(&self.said).unwrap();
         let line = said.lines().rfind(|line| line.starts_with("carried by "))?;
         Some(number_after(line, "carried by "))
     }
 
-    /// Whether it has heard this number of a topic, or a later one, lately.
+    /// Whether the recent output contains this number of a topic, or a later one.
     pub(crate) fn has_heard(&self, topic: &str, number: u64) -> bool {
         let mut file = File::open(&self.out).unwrap();
         let length = file.metadata().unwrap().len();
@@ -316,7 +317,7 @@ impl Reader {
             .any(|payload| payload.parse().is_ok_and(|heard: u64| heard >= number))
     }
 
-    /// Ends it, as its user would.
+    /// Stops the subscriber gracefully.
     pub(crate) fn end(mut self) -> Heard {
         drop(self.process.0.stdin.take());
         if self.driver == Driver::Tokio {
@@ -330,7 +331,7 @@ impl Reader {
         }
     }
 
-    /// What it said so far, for a test that goes wrong.
+    /// The log so far, for failure messages.
     pub(crate) fn words(&self) -> String {
         std::fs::read_to_string(&self.said).unwrap()
     }

@@ -1,37 +1,34 @@
-//! Numbers of one lane that neither came nor were spoken of.
-//!
-//! Decides: which they are. Leaves to others: what that means. Believes: no clock. Bounded by: [`MOST`] ranges; numbers of further ones are counted,
-//! and stay missing whatever is said of them later.
+//! The sequence numbers of one lane that neither arrived nor were reported.
 
 use std::collections::BTreeMap;
 
-/// Ranges told apart.
-const MOST: usize = 512;
+/// The most ranges that are stored. Numbers of further ranges are counted and stay missing.
+const MAX_RANGES: usize = 512;
 
 /// A set of numbers.
 #[derive(Debug, Default)]
-pub(crate) struct Holes {
-    /// The last number of each range, by its first. Disjoint.
+pub(crate) struct MissingNumbers {
+    /// Disjoint inclusive ranges, as first number to last number.
     ranges: BTreeMap<u64, u64>,
-    /// Numbers of ranges there was no room for.
-    more: u64,
+    /// How many numbers were in ranges that did not fit.
+    overflow: u64,
 }
 
-impl Holes {
-    /// A range that has no number in common with those that are here. One that is upside down is empty.
-    pub(crate) fn open(&mut self, first: u64, last: u64) {
+impl MissingNumbers {
+    /// Adds a range that overlaps no stored range. The range is empty if `first > last`.
+    pub(crate) fn insert(&mut self, first: u64, last: u64) {
         if first > last {
             return;
         }
-        if self.ranges.len() < MOST {
+        if self.ranges.len() < MAX_RANGES {
             self.ranges.insert(first, last);
         } else {
-            self.more = self.more.saturating_add(last - first + 1);
+            self.overflow = self.overflow.saturating_add(last - first + 1);
         }
     }
 
-    /// Takes out what is here of a range.
-    pub(crate) fn fill(&mut self, first: u64, last: u64) {
+    /// Removes the numbers `first..=last`.
+    pub(crate) fn remove(&mut self, first: u64, last: u64) {
         if first > last {
             return;
         }
@@ -43,18 +40,18 @@ impl Holes {
         for (from, to) in touched {
             self.ranges.remove(&from);
             if from < first {
-                self.open(from, first - 1);
+                self.insert(from, first - 1);
             }
             if last < to {
-                self.open(last + 1, to);
+                self.insert(last + 1, to);
             }
         }
     }
 
-    /// How many numbers are in it.
+    /// The size of the set.
     pub(crate) fn count(&self) -> u64 {
         let ranges = self.ranges.iter().map(|(first, last)| last - first + 1);
-        ranges.fold(self.more, u64::saturating_add)
+        ranges.fold(self.overflow, u64::saturating_add)
     }
 }
 
@@ -63,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_filled_is_exactly_what_was_named() {
+    fn removal_matches_a_plain_set() {
         for first in 0..=12 {
             for last in first..=12 {
-                let mut holes = Holes::default();
+                let mut holes = MissingNumbers::default();
                 let mut model: std::collections::BTreeSet<u64> = (3..=5).chain(8..=10).collect();
-                holes.open(3, 5);
-                holes.open(8, 10);
-                holes.fill(first, last);
+                holes.insert(3, 5);
+                holes.insert(8, 10);
+                holes.remove(first, last);
                 model.retain(|n| !(first..=last).contains(n));
                 let kept = holes.ranges.iter();
                 let kept: Vec<u64> = kept.flat_map(|(first, last)| *first..=*last).collect();
@@ -80,14 +77,14 @@ mod tests {
     }
 
     #[test]
-    fn what_there_is_no_room_for_stays_missing() {
-        let mut holes = Holes::default();
-        for n in 0..MOST as u64 + 5 {
-            holes.open(2 * n, 2 * n);
+    fn ranges_beyond_the_limit_stay_missing() {
+        let mut holes = MissingNumbers::default();
+        for n in 0..MAX_RANGES as u64 + 5 {
+            holes.insert(2 * n, 2 * n);
         }
-        holes.fill(0, u64::MAX);
+        holes.remove(0, u64::MAX);
         assert_eq!(holes.count(), 5);
-        holes.open(7, 6);
+        holes.insert(7, 6);
         assert_eq!(holes.count(), 5);
     }
 }

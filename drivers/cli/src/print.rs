@@ -1,10 +1,7 @@
-//! How the items of a stream look.
+//! Formats the facts and notices that `sub` prints. Times are shown in UTC.
 //!
-//! Decides: one line per item. Leaves to others: what is missing. Believes: the wall times in notices, shown in UTC, and the host's date,
-//! for how long an interruption was. Bounded by: one item at a time.
-//!
-//! Without `--json`: a text as it is (on a terminal, control characters are shown instead of sent), anything else as one line of JSON;
-//! notices go to standard error. A text that holds line breaks spans lines: `--json` and `--raw` are exact.
+//! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
+//! lines unless `--json` is given.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -12,32 +9,38 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
-use tidings::{Delivery, Notice, Numbering, WallMs};
+use tidings::{Delivery, Notice, SequenceId, WallMs};
 
 use crate::args::SubArgs;
-use crate::exit::say;
-use crate::human::{self, clock, count, printable};
+use crate::format::{self, clock, count};
 use crate::payload;
+use crate::stderr::log;
+use crate::template::Template;
 
-/// The form of this run.
+/// Prints items in the format that the command line selects.
 #[derive(Debug)]
-pub(crate) struct Show {
+pub(crate) struct Printer {
     json: bool,
     raw: bool,
     terminal: bool,
+    template: Template,
     stations: Vec<String>,
-    /// Since when no station carries it.
+    /// The start of the current interruption.
     interrupted: Option<WallMs>,
-    /// Reasons for which it was said what to do.
+    /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
 }
 
-impl Show {
+impl Printer {
     pub(crate) fn new(args: &SubArgs, terminal: bool) -> Self {
         Self {
             json: args.json,
             raw: args.raw,
             terminal,
+            template: args
+                .format
+                .clone()
+                .unwrap_or_else(|| Template::plain(terminal && args.filter.contains('*'))),
             stations: args.node.stations.clone(),
             interrupted: None,
             advised: BTreeSet::new(),
@@ -51,18 +54,17 @@ impl Show {
         } else if self.json {
             write_fact(out, fact);
         } else {
-            payload::write_line(out, fact.payload(), self.terminal);
+            self.template.write(out, fact, self.terminal);
         }
     }
 
-    /// Appends a notice, or says it where people read.
+    /// Appends a notice with `--json`, and otherwise logs it to standard error.
     pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
         if self.json {
             out.extend_from_slice(self.notice_json(notice).as_bytes());
             out.push(b'\n');
         } else {
-            let line = self.notice_line(notice, human::now());
-            say(format_args!("{}", printable(&line)));
+            log(self.notice_line(notice, format::now()));
         }
     }
 
@@ -73,7 +75,8 @@ impl Show {
             .unwrap_or_else(|| format!("station {index}"))
     }
 
-    /// The line begins with the notice's text, which `tidings explain` knows. `now` is the host's date.
+    /// Describes a notice. The line starts with a code that `tidings explain` accepts. `now` is in
+    /// Unix milliseconds.
     fn notice_line(&mut self, notice: &Notice, now: u64) -> String {
         let code = notice.code();
         match notice {
@@ -81,21 +84,23 @@ impl Show {
                 of,
                 first,
                 last,
-                count: many,
+                count: total,
             } => {
-                let (many, of) = (count(*many), numbering(of));
-                format!("{code}: {many} not delivered, {of} {first} to {last} twice")
+                let (total, of) = (count(*total), sequence(of));
+                format!(
+                    "{code}: {total} not delivered, numbers {first} to {last} were used twice on {of}"
+                )
             }
             Notice::Dropped {
                 reason,
-                count: many,
+                count: total,
                 publishers,
                 from,
                 to,
             } => {
-                let (many, window) = (count(*many), window(*from, *to, now));
+                let (total, window) = (count(*total), window(*from, *to, now));
                 let why = means(reason.text(), reason.explain().means);
-                format!("{code} {window}: {many} of {publishers} publishers ({why})")
+                format!("{code} {window}: {total} from {publishers} publishers ({why})")
             }
             Notice::Ended { reason } => {
                 format!("{code} ({})", means(reason.text(), reason.explain().means))
@@ -105,28 +110,27 @@ impl Show {
             } => {
                 let explained = reason.explain();
                 let why = means(reason.text(), explained.means);
-                // What to do is said once.
                 let advice = match self.advised.insert(reason.text()) {
                     true => format!(". {}", advice(*reason, explained.advice)),
                     false => String::new(),
                 };
-                let (seq, of) = (count(*seq), numbering(of));
+                let (seq, of) = (count(*seq), sequence(of));
                 format!("{code}: {seq} of {of} ({why}){advice}")
             }
             Notice::Gap {
                 from,
                 to,
                 reason,
-                count: many,
+                count: total,
             } => {
                 self.interrupted = None;
-                let many = many.map_or_else(
+                let total = total.map_or_else(
                     || "some".to_owned(),
-                    |many| format!("up to {}", count(many)),
+                    |total| format!("up to {}", count(total)),
                 );
                 let window = window(*from, *to, now);
                 let why = means(reason.text(), reason.explain().means);
-                format!("{code} {window}: {many} may be missing ({why})")
+                format!("{code} {window}: {total} may be missing ({why})")
             }
             Notice::Interrupted { from, reason } => {
                 self.interrupted = Some(*from);
@@ -143,7 +147,7 @@ impl Show {
             } => {
                 let (missed, notices) = (count(*missed), count(*notices));
                 let window = window(*from, *to, now);
-                format!("{code} {window}: {missed} facts and {notices} notices given up")
+                format!("{code} {window}: {missed} facts and {notices} notices discarded")
             }
             Notice::Restarted { of, greater } => {
                 let which = if *greater {
@@ -151,32 +155,32 @@ impl Show {
                 } else {
                     "an older numbering"
                 };
-                format!("{code}: {which}, {}", numbering(of))
+                format!("{code}: {which}, {}", sequence(of))
             }
             Notice::Resumed { recovered } => {
                 let after = self.interrupted.take().map_or_else(String::new, |from| {
                     let lasted = now.saturating_sub(from.as_millis());
-                    format!(" after {}", human::span(Duration::from_millis(lasted)))
+                    format!(" after {}", format::duration(Duration::from_millis(lasted)))
                 });
                 format!("{code}{after}: {} recovered", count(*recovered))
             }
             Notice::Resynced { of } => {
-                format!("{code}: earlier numbers unknown, {}", numbering(of))
+                format!("{code}: earlier numbers unknown, {}", sequence(of))
             }
             Notice::Skipped { of, first, last } if first == last => {
-                let of = numbering(of);
-                format!("{code}: number {first} did not come in time, {of}")
+                let of = sequence(of);
+                format!("{code}: number {first} did not arrive in time, {of}")
             }
             Notice::Skipped { of, first, last } => {
-                let of = numbering(of);
-                format!("{code}: numbers {first} to {last} did not come in time, {of}")
+                let of = sequence(of);
+                format!("{code}: numbers {first} to {last} did not arrive in time, {of}")
             }
             Notice::SubscriptionRefused { station, reason } => {
                 let why = means(reason.text(), reason.explain().means);
                 format!("{code} by {} ({why})", self.station(station.0))
             }
             Notice::TwoCounters { of } => {
-                let of = numbering(of);
+                let of = sequence(of);
                 format!("{code}: two processes publish with one key, {of}")
             }
             Notice::Warning { table, fill } => format!("{code}: {table} is {fill} % full"),
@@ -201,7 +205,7 @@ impl Show {
                 last,
                 count,
             } => {
-                put_numbering(of, &mut put);
+                put_sequence(of, &mut put);
                 put("first", (*first).into());
                 put("last", (*last).into());
                 put("count", (*count).into());
@@ -245,19 +249,19 @@ impl Show {
                 put("missed", (*missed).into());
                 put("notices", (*notices).into());
                 if let Some(first) = first {
-                    put_numbering(&first.0, &mut put);
+                    put_sequence(&first.0, &mut put);
                     put("first", first.1.into());
                 }
                 put_window(*from, *to, &mut put);
             }
             Notice::Restarted { of, greater } => {
-                put_numbering(of, &mut put);
+                put_sequence(of, &mut put);
                 put("greater", (*greater).into());
             }
             Notice::Resumed { recovered } => put("recovered", (*recovered).into()),
-            Notice::Resynced { of } | Notice::TwoCounters { of } => put_numbering(of, &mut put),
+            Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(of, &mut put),
             Notice::Skipped { of, first, last } => {
-                put_numbering(of, &mut put);
+                put_sequence(of, &mut put);
                 put("first", (*first).into());
                 put("last", (*last).into());
             }
@@ -271,7 +275,7 @@ impl Show {
                 seal_key_id,
                 reason,
             } => {
-                put_numbering(of, &mut put);
+                put_sequence(of, &mut put);
                 put("seq", (*seq).into());
                 put("seal_key_id", key_id(seal_key_id).into());
                 put("reason", reason.text().into());
@@ -287,47 +291,43 @@ impl Show {
 }
 
 fn key_id(id: &[u8; 8]) -> String {
-    format!("{:016x}", u64::from_be_bytes(*id))
+    base16ct::lower::encode_string(id)
 }
 
-/// What this command can do about a fact that was not opened.
+/// Advice for an unopened fact, in terms of this command's flags.
 fn advice(reason: UnopenedReason, otherwise: &'static str) -> &'static str {
     match reason {
         UnopenedReason::NoGroup => "name its keys with --keys FILE",
         UnopenedReason::UnknownPeriod => {
-            "see whether its publisher has the same keys file and the same time"
+            "check that its publisher has the same keys file and the same time"
         }
         _ => otherwise,
     }
 }
 
-fn put_numbering(of: &Numbering, put: &mut impl FnMut(&str, serde_json::Value)) {
+fn put_sequence(of: &SequenceId, put: &mut impl FnMut(&str, serde_json::Value)) {
     put("publisher", of.publisher.to_string().into());
     put("topic", of.topic.as_str().into());
     put("epoch", of.epoch.into());
 }
 
-fn numbering(of: &Numbering) -> String {
-    let mut text = format!("{} of ", of.topic);
-    // Eight digits tell publishers apart on a screen; `--json` has all of them.
-    text.extend(of.publisher.to_string().chars().take(8));
-    text.push('…');
-    text
+fn sequence(of: &SequenceId) -> String {
+    format!("{} from {}", of.topic, of.publisher)
 }
 
-/// A code's text and what it means, without its remarks.
+/// A code and the first clause of its meaning.
 fn means(text: &str, means: &str) -> String {
     let short = means.split(';').next().unwrap_or_default();
     format!("{text}: {short}")
 }
 
-/// `03:12:07–03:12:48 UTC, 41.2 s`; `until 03:12:48 UTC` where nobody knows when it began.
+/// Formats `03:12:07–03:12:48 UTC, 41.2 s`, or `until 03:12:48 UTC` if the start is unknown.
 fn window(from: WallMs, to: WallMs, now: u64) -> String {
     let (from, to) = (from.as_millis(), to.as_millis());
     if from == 0 {
         return format!("until {} UTC", clock(to, now));
     }
-    let lasted = human::span(Duration::from_millis(to.saturating_sub(from)));
+    let lasted = format::duration(Duration::from_millis(to.saturating_sub(from)));
     format!("{}–{} UTC, {lasted}", clock(from, now), clock(to, now))
 }
 
@@ -350,6 +350,12 @@ fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
         let id = key_id(&id);
         write!(head, "\"sealed\":true,\"seal_key_id\":\"{id}\",").unwrap_or_default();
     }
+    let kind = payload::type_name(fact.payload());
+    write!(head, "\"payload_type\":\"{kind}\",").unwrap_or_default();
+    if payload::is_ambiguous_as_json(fact.payload()) {
+        let cbor = base16ct::lower::encode_string(fact.payload());
+        write!(head, "\"payload_cbor\":\"{cbor}\",").unwrap_or_default();
+    }
     head.push_str("\"payload\":");
     out.extend_from_slice(head.as_bytes());
     payload::write_json(out, fact.payload());
@@ -363,11 +369,12 @@ mod tests {
 
     const NOON: u64 = 1_796_040_000_000;
 
-    fn show() -> Show {
-        Show {
+    fn printer() -> Printer {
+        Printer {
             json: false,
             raw: false,
             terminal: false,
+            template: Template::plain(false),
             stations: Vec::new(),
             interrupted: None,
             advised: BTreeSet::new(),
@@ -375,55 +382,63 @@ mod tests {
     }
 
     #[test]
-    fn an_interruption_and_its_end_are_said_with_times() {
-        let mut show = show();
+    fn a_meaning_is_cut_at_its_first_remark() {
+        assert_eq!(means("io", "it failed; local only"), "io: it failed");
+    }
+
+    #[test]
+    fn an_interruption_and_its_end_show_their_times() {
+        let mut printer = printer();
         let interrupted = Notice::Interrupted {
             from: WallMs::new(NOON),
             reason: CloseReason::Io,
         };
         assert_eq!(
-            show.notice_line(&interrupted, NOON + 3000),
-            "interrupted at 12:00:00 UTC (io: the transport ended without a goodbye)"
+            printer.notice_line(&interrupted, NOON + 3000),
+            format!(
+                "interrupted at 12:00:00 UTC ({})",
+                means("io", CloseReason::Io.explain().means)
+            )
         );
         let resumed = Notice::Resumed { recovered: 20_512 };
         assert_eq!(
-            show.notice_line(&resumed, NOON + 41_000),
+            printer.notice_line(&resumed, NOON + 41_000),
             "resumed after 41.0 s: 20,512 recovered"
         );
-        // Of an earlier run, which this one did not see end.
+        // The interruption began in an earlier run, so its length is unknown.
         assert_eq!(
-            show.notice_line(&resumed, NOON + 41_000),
+            printer.notice_line(&resumed, NOON + 41_000),
             "resumed: 20,512 recovered"
         );
     }
 
     #[test]
-    fn a_gap_is_said_with_its_window_and_bound() {
+    fn a_gap_shows_its_window_and_bound() {
         let gap = |count| Notice::Gap {
             from: WallMs::new(NOON),
             to: WallMs::new(NOON + 41_200),
             reason: GapReason::Expired,
             count,
         };
-        let why = "(expired: the station's ring no longer holds what is missing)";
+        let why = format!("({})", means("expired", GapReason::Expired.explain().means));
         assert_eq!(
-            show().notice_line(&gap(Some(20_512)), NOON + 50_000),
+            printer().notice_line(&gap(Some(20_512)), NOON + 50_000),
             format!("gap 12:00:00–12:00:41 UTC, 41.2 s: up to 20,512 may be missing {why}")
         );
         assert_eq!(
-            show().notice_line(&gap(None), NOON + 50_000),
+            printer().notice_line(&gap(None), NOON + 50_000),
             format!("gap 12:00:00–12:00:41 UTC, 41.2 s: some may be missing {why}")
         );
         // Read on another day, after a weekend.
         assert!(
-            show()
+            printer()
                 .notice_line(&gap(None), NOON + 3 * 86_400_000)
                 .contains("2026-11-30 12:00:00–2026-11-30 12:00:41 UTC")
         );
     }
 
     #[test]
-    fn a_window_whose_beginning_nobody_knows_has_an_end_alone() {
+    fn a_window_with_an_unknown_start_shows_only_its_end() {
         let dropped = Notice::Dropped {
             reason: tidings::code::DropReason::BytesFull,
             count: 3,
@@ -431,9 +446,9 @@ mod tests {
             from: WallMs::new(0),
             to: WallMs::new(NOON),
         };
-        let line = show().notice_line(&dropped, NOON + 3000);
+        let line = printer().notice_line(&dropped, NOON + 3000);
         assert!(
-            line.starts_with("dropped until 12:00:00 UTC: 3 of"),
+            line.starts_with("dropped until 12:00:00 UTC: 3 from"),
             "{line}"
         );
     }
@@ -446,7 +461,7 @@ mod tests {
             reason: GapReason::StationSkipped,
             count: Some(3),
         };
-        let object: serde_json::Value = serde_json::from_str(&show().notice_json(&gap)).unwrap();
+        let object: serde_json::Value = serde_json::from_str(&printer().notice_json(&gap)).unwrap();
         let expected = serde_json::json!({
             "notice": "gap", "from": NOON, "to": NOON + 41_200, "reason": "station_skipped", "count": 3
         });

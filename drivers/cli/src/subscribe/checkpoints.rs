@@ -1,0 +1,65 @@
+//! Positions that wait until the output before them has been consumed.
+
+use std::collections::VecDeque;
+
+/// The least output between two checkpoints of a busy stream, in bytes. If a pipe's reader dies,
+/// the next run repeats about this much.
+const MIN_SPACING: usize = 1 << 10;
+/// The most memory that waiting positions take. Beyond it, checkpoints become sparser.
+const MAX_BYTES: usize = 16 << 20;
+
+/// A queue of positions, each with the output offset at which it was taken.
+#[derive(Debug, Default)]
+pub(super) struct Checkpoints {
+    waiting: VecDeque<(u64, Vec<u8>)>,
+    bytes: usize,
+    next_offset: u64,
+    /// The newest positions whose output has been consumed.
+    reached: Option<Vec<u8>>,
+}
+
+impl Checkpoints {
+    /// Whether enough output has been produced for another checkpoint.
+    pub(super) fn is_due(&self, produced: u64) -> bool {
+        produced >= self.next_offset
+    }
+
+    pub(super) fn push(&mut self, produced: u64, positions: Vec<u8>) {
+        // Large positions are spaced further apart, so their cost stays proportional to the output.
+        self.next_offset = produced + positions.len().max(MIN_SPACING) as u64;
+        let is_replaced =
+            |(offset, _): &mut (u64, _)| *offset == produced || self.bytes > MAX_BYTES;
+        if let Some((_, replaced)) = self.waiting.pop_back_if(is_replaced) {
+            self.bytes -= replaced.len();
+        }
+        self.bytes += positions.len();
+        self.waiting.push_back((produced, positions));
+    }
+
+    /// Returns the newest positions that cover no more than `consumed` bytes of output.
+    pub(super) fn advance(&mut self, consumed: u64) -> Option<&[u8]> {
+        while let Some((_, positions)) =
+            self.waiting.pop_front_if(|(offset, _)| *offset <= consumed)
+        {
+            self.bytes -= positions.len();
+            self.reached = Some(positions);
+        }
+        self.reached.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_never_pass_the_reader_even_when_memory_runs_out() {
+        let mut checkpoints = Checkpoints::default();
+        for n in 1..=6u8 {
+            checkpoints.push(u64::from(n) * 10, vec![n; MAX_BYTES / 2]);
+        }
+        let reached =
+            [9, 10, 29, 59, 60].map(|consumed| checkpoints.advance(consumed).map(|bytes| bytes[0]));
+        assert_eq!(reached, [None, Some(1), Some(2), Some(2), Some(6)]);
+    }
+}
