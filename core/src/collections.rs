@@ -2,6 +2,7 @@
 
 #[cfg(feature = "alloc")]
 pub(crate) mod arena;
+pub(crate) mod cache;
 pub(crate) mod growth;
 pub(crate) mod hash_index;
 #[cfg(feature = "alloc")]

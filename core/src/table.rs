@@ -1,29 +1,31 @@
-//! Bounded open addressing over slots the caller owns.
+//! A deprecated bounded hash table. Use [`collections`](crate::collections) or a general map
+//! instead.
 //!
-//! Decides: where an entry lies, and that a table is full. Leaves to others: what to do then, and when an entry's time is over. Believes: no
-//! clock. Bounded by: a number of entries, exact; a probe never looks at more slots than there are.
-//!
-//! Entries are placed by a keyed multiply of the first 16 bytes of their key, which suits ids: they are uniform already, and the secret
-//! key keeps a peer from choosing ids that collide. Robin Hood order makes a miss as cheap as a hit, and removal shifts back, so there are
-//! no tombstones and a table that churns for ever stays as it was. There is no iteration: no output can depend on the order of slots.
+//! The table uses Robin Hood probing with a keyed hash. Removal shifts entries back, so it leaves
+//! no tombstones.
+
+#![allow(deprecated, reason = "this module defines the deprecated items")]
 
 use core::fmt;
 
 pub use crate::collections::TableKey;
-use crate::collections::key::fold;
+use crate::collections::key::KeyedHash;
 #[cfg(feature = "alloc")]
 pub use crate::deprecated::table::*;
 use crate::rng::Rng;
 
-/// One place of a table's storage.
+/// One slot of a table's storage.
+#[deprecated(note = "use `collections::HashIndex` or a general-purpose map")]
 pub type Slot<K, V> = Option<(K, V)>;
 
 /// A table on the heap.
 #[cfg(feature = "alloc")]
+#[deprecated(note = "use `collections::HashIndex` or a general-purpose map")]
 pub type HeapTable<K, V> = Table<K, V, alloc::vec::Vec<Slot<K, V>>>;
 
-/// The table holds as many entries as it may. Carries what was to be inserted.
+/// The table is full. Contains the rejected entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[deprecated(note = "use `collections::HashIndex` or a general-purpose map")]
 pub struct Full<T>(pub T);
 
 impl<T> fmt::Display for Full<T> {
@@ -34,36 +36,23 @@ impl<T> fmt::Display for Full<T> {
 
 impl<T: fmt::Debug> core::error::Error for Full<T> {}
 
-/// Entries by key in a storage of slots. See the module's text.
-///
-/// ```
-/// use tidings::table::{Full, Slot, Table};
-/// use tidings::{NodeId, Seed};
-///
-/// let slots: [Slot<NodeId, u8>; 4] = [None; 4];
-/// let mut table = Table::new(slots, 3, &mut Seed::new([7; 32]).fork("nodes"));
-/// for n in 0..3 {
-///     assert_eq!(table.insert(NodeId::new([n; 32]), n), Ok(None));
-/// }
-/// assert_eq!(table.get(&NodeId::new([2; 32])), Some(&2));
-/// let fourth = (NodeId::new([3; 32]), 3);
-/// assert_eq!(table.insert(fourth.0, fourth.1), Err(Full(fourth)));
-/// ```
+/// A hash table with an exact capacity.
 #[derive(Debug)]
+#[deprecated(note = "use `collections::HashIndex` or a general-purpose map")]
 pub struct Table<K, V, S> {
     slots: S,
-    key: [u64; 2],
+    hash: KeyedHash,
     len: usize,
     capacity: usize,
-    /// Puts storage of another length in place and answers the old one, if the storage can change.
+    /// Swaps in storage of another length. `None` for fixed storage.
     replace: Option<fn(&mut S, usize) -> S>,
     entry: core::marker::PhantomData<fn() -> (K, V)>,
 }
 
 #[cfg(feature = "alloc")]
 impl<K: TableKey, V> HeapTable<K, V> {
-    /// At most `capacity` entries. Nothing is allocated until the first; then storage doubles when five eighths full and halves when a
-    /// quarter is left. One call in as many as there are entries moves them all; the others do bounded work.
+    /// Creates a table for at most `capacity` entries. Storage doubles when five eighths are used
+    /// and halves at a quarter. Each resize moves all entries.
     pub fn with_capacity(capacity: usize, rng: &mut Rng) -> Self {
         let mut table = Self::build(alloc::vec::Vec::new(), capacity, rng);
         table.replace = Some(|slots, len| {
@@ -77,8 +66,8 @@ impl<K: TableKey, V> HeapTable<K, V> {
 }
 
 impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S> {
-    /// At most `capacity` entries on `slots`, all of them empty. Give half more slots than entries: a table filled to its last slot is
-    /// correct and slow. With fewer slots than `capacity` their number is the capacity.
+    /// Creates a table for at most `capacity` entries, and at most one per slot. The slots must be
+    /// empty. For good speed, provide 1.5 slots per entry.
     pub fn new(slots: S, capacity: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.min(slots.as_ref().len());
         Self::build(slots, capacity, rng)
@@ -87,7 +76,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
     fn build(slots: S, capacity: usize, rng: &mut Rng) -> Self {
         Self {
             slots,
-            key: [rng.next_u64(), rng.next_u64()],
+            hash: KeyedHash::new(rng),
             len: 0,
             capacity,
             replace: None,
@@ -95,10 +84,10 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         }
     }
 
-    /// Puts a value under a key and answers the one it replaces.
+    /// Inserts a value and returns the one it replaces.
     ///
     /// # Errors
-    /// Key and value, when the key is not known and the table is full. Nothing has changed.
+    /// Returns the entry if the key is new and the table is full.
     pub fn insert(&mut self, key: K, value: V) -> Result<Option<V>, Full<(K, V)>> {
         if let Some(old) = self.get_mut(&key) {
             return Ok(Some(core::mem::replace(old, value)));
@@ -114,26 +103,24 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         Ok(None)
     }
 
-    /// The value under a key.
-    #[inline]
+    /// The value for `key`.
     pub fn get(&self, key: &K) -> Option<&V> {
         let index = self.find(key)?;
         self.slots.as_ref()[index].as_ref().map(|(_, value)| value)
     }
 
-    /// The value under a key, to change.
-    #[inline]
+    /// A mutable reference to the value for `key`.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let index = self.find(key)?;
         self.slots.as_mut()[index].as_mut().map(|(_, value)| value)
     }
 
-    /// Whether there is a value under a key.
+    /// Whether `key` is present.
     pub fn contains(&self, key: &K) -> bool {
         self.find(key).is_some()
     }
 
-    /// Takes an entry out.
+    /// Removes an entry and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let index = self.find(key)?;
         let value = self.remove_at(index);
@@ -141,9 +128,11 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         value
     }
 
-    /// Looks at slots from `hand` on, one round and `budget` looks at most, and removes the entries `keep` refuses; answers how many those
-    /// were. For lives that end: a budget of twice the slots comes by every entry, a smaller one when it is called again and again with the
-    /// same `hand`, also in a table that changes meanwhile, though one may be seen twice or only a round later. `hand` starts at 0.
+    /// Removes the entries that `keep` rejects and returns their number.
+    ///
+    /// The sweep starts at the cursor `hand` (initially 0) and stops after `budget` steps or one
+    /// round. A budget of twice the slots reaches every entry, and so do repeated calls. If the
+    /// table changes between calls, an entry may be visited twice or a round later.
     pub fn sweep(
         &mut self,
         hand: &mut usize,
@@ -166,7 +155,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
                 *hand += 1;
                 passed += 1;
             } else {
-                // What followed has moved to this slot: stay.
+                // The next entry may move into this slot, so the cursor stays.
                 self.remove_at(*hand);
             }
         }
@@ -177,7 +166,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         removed
     }
 
-    /// Entries held.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -187,67 +176,41 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         self.len == 0
     }
 
-    /// Entries it may hold.
+    /// The maximum number of entries.
     pub fn capacity(&self) -> usize {
         self.capacity
     }
 
-    /// Bytes of the slots, what values own elsewhere aside.
+    /// The size of the slots in bytes, excluding heap memory that entries own.
     pub fn memory(&self) -> usize {
         core::mem::size_of_val(self.slots.as_ref())
     }
 
-    /// The slot an entry wants.
-    #[inline]
     fn home(&self, key: &K) -> usize {
-        let [a, b] = key.prefix();
-        let hash = fold(a ^ self.key[0], b ^ self.key[1]);
-        ((u128::from(hash) * self.slots.as_ref().len() as u128) >> 64) as usize
+        self.hash.slot(key, self.slots.as_ref().len())
     }
 
     fn next(&self, index: usize) -> usize {
-        let next = index + 1;
-        if next == self.slots.as_ref().len() {
-            0
-        } else {
-            next
-        }
+        (index + 1) % self.slots.as_ref().len()
     }
 
-    /// How far the entry at `index` is from the slot it wants.
+    /// The distance of the entry at `index` from its home slot.
     fn displacement(&self, index: usize) -> Option<usize> {
         let (key, _) = self.slots.as_ref()[index].as_ref()?;
-        let home = self.home(key);
-        Some(if index >= home {
-            index - home
-        } else {
-            index + self.slots.as_ref().len() - home
-        })
+        let slots = self.slots.as_ref().len();
+        Some((index + slots - self.home(key)) % slots)
     }
 
-    #[inline]
     fn find(&self, key: &K) -> Option<usize> {
-        if self.len == 0 {
-            return None;
-        }
-        let home = self.home(key);
-        let (held, _) = self.slots.as_ref()[home].as_ref()?;
-        if held == key {
-            return Some(home);
-        }
-        self.find_behind(home, key)
-    }
-
-    fn find_behind(&self, home: usize, key: &K) -> Option<usize> {
         let slots = self.slots.as_ref();
-        let mut index = home;
-        for distance in 1..slots.len() {
-            index = self.next(index);
+        let home = self.home(key);
+        for distance in 0..slots.len() {
+            let index = (home + distance) % slots.len();
             let (held, _) = slots[index].as_ref()?;
             if held == key {
                 return Some(index);
             }
-            // An entry nearer to its own slot than we are to ours: ours would have taken its place.
+            // Insertion would have displaced an entry that is closer to its home.
             if self.displacement(index)? < distance {
                 return None;
             }
@@ -255,7 +218,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
         None
     }
 
-    /// Puts a new entry in its place. There is an empty slot.
+    /// Inserts a new entry. A slot must be free.
     fn place(&mut self, mut entry: (K, V)) {
         let mut index = self.home(&entry.0);
         let mut distance = 0;
@@ -288,7 +251,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
 
     fn shrink(&mut self) {
         let mut slots = self.slots.as_ref().len();
-        while slots > SMALLEST && self.len <= slots / 4 {
+        while slots > MIN_SLOTS && self.len <= slots / 4 {
             slots /= 2;
         }
         if slots < self.slots.as_ref().len() {
@@ -300,7 +263,7 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
     fn resize(&mut self, slots: usize) {
         let Some(replace) = self.replace else { return };
         let most = self.capacity.saturating_add(self.capacity / 5 * 3 + 1);
-        let slots = slots.max(SMALLEST).min(most);
+        let slots = slots.max(MIN_SLOTS).min(most);
         if slots == self.slots.as_ref().len() {
             return;
         }
@@ -311,8 +274,8 @@ impl<K: TableKey, V, S: AsRef<[Slot<K, V>]> + AsMut<[Slot<K, V>]>> Table<K, V, S
     }
 }
 
-/// Slots a heap table has at least, once it has any.
-const SMALLEST: usize = 8;
+/// The minimum number of slots of allocated heap storage.
+const MIN_SLOTS: usize = 8;
 
 #[cfg(test)]
 mod tests;

@@ -1,88 +1,71 @@
-//! Public keys kept decoded: the one place that checks a publication's signature.
-//!
-//! Decides: whether a publication is what its publisher signed, and whose key is kept. Leaves to others: freshness, who may speak.
-//! Believes: no clock. Bounded by: a capacity; at the bound a key not used lately makes room, which costs its publisher one decoding, and
-//! a key not used for twenty sweeps goes.
+//! Verifies the signatures of publications and caches the decoded public keys.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::NodeId;
 use crate::code::ObjectFault;
-use crate::collections::hash_index::{HashIndex, MOST};
-use crate::collections::key::TableKey;
+use crate::collections::cache::{Cache, CacheSlot, Links};
+use crate::collections::growth::Growth;
 use crate::crypto::{Profile, PublicKey};
 use crate::rng::Rng;
 use crate::wire::{Object, Publication};
 
+/// The number of sweeps that an unused key survives.
+const MAX_IDLE_SWEEPS: u8 = 20;
+
 #[derive(Debug)]
-struct Known<P> {
+struct CachedKey<P> {
     key: PublicKey,
     kept: P,
 }
 
-/// When a key was last used, in a byte: sweeps since, and whether it was since the hand last passed.
-#[derive(Clone, Copy, Debug)]
-struct Use(u8);
+#[derive(Debug, Default)]
+struct KeySlot<P> {
+    links: Links<3>,
+    idle_sweeps: u8,
+    /// Boxed, so that a free slot is small.
+    key: Option<Box<CachedKey<P>>>,
+}
 
-impl Use {
-    const MARK: u8 = 0x80;
-    const NOW: Self = Self(Self::MARK);
+impl<P: Default> CacheSlot<3> for KeySlot<P> {
+    type Key = NodeId;
 
-    /// Takes the hand's mark away, if there is one.
-    fn take_mark(&mut self) -> bool {
-        let marked = self.0 & Self::MARK != 0;
-        self.0 &= !Self::MARK;
-        marked
+    fn key(&self) -> Option<NodeId> {
+        self.key.as_ref().map(|known| known.key.node_id())
     }
 
-    /// One sweep more; whether it was used lately.
-    fn is_recent(&mut self) -> bool {
-        self.0 += 1;
-        self.0 & !Self::MARK <= OLDEST
+    fn vacate(&mut self) {
+        (self.key, self.idle_sweeps) = (None, 0);
+    }
+
+    fn links(&self) -> &Links<3> {
+        &self.links
+    }
+
+    fn links_mut(&mut self) -> &mut Links<3> {
+        &mut self.links
     }
 }
 
-/// Decoded keys by node, each with what its owner keeps for it.
+/// Decoded keys by publisher. An evicted key is decoded again with its next publication.
 #[derive(Debug)]
-pub(crate) struct Verifier<P> {
+pub(crate) struct Verifier<P = ()> {
     profile: Profile,
-    index: HashIndex,
-    /// Without a gap: the last one takes the place of one that goes.
-    known: Vec<Box<Known<P>>>,
-    /// Of each of them.
-    uses: Vec<Use>,
-    capacity: usize,
-    hand: usize,
+    keys: Cache<KeySlot<P>, Vec<KeySlot<P>>, 3>,
 }
-
-/// Entries looked at for one that can go.
-const LOOK_AT: usize = 64;
-
-/// Sweeps a key is kept without being used.
-const OLDEST: u8 = 20;
-
-/// Places that may be kept without being used.
-const SLACK: usize = 16;
 
 impl<P: Default> Verifier<P> {
     pub(crate) fn new(profile: Profile, capacity: usize, rng: &mut Rng) -> Self {
-        let capacity = capacity.min(MOST);
-        Self {
-            profile,
-            index: HashIndex::new(capacity, rng),
-            known: Vec::new(),
-            uses: Vec::new(),
-            capacity,
-            hand: 0,
-        }
+        let keys = Cache::new(Vec::new(), Growth::heap(capacity), rng);
+        Self { profile, keys }
     }
 
-    /// Checks key id, key form and signature. A key is kept once something it signed has verified, so that strangers who sign nothing
-    /// valid push nobody out.
+    /// Checks the key's form, its id and the signature. A key is cached only after a valid
+    /// signature, so forgeries cannot evict other keys.
     pub(crate) fn verify(&mut self, publication: &Publication<'_>) -> Result<(), ObjectFault> {
-        if let Some(known) = self.known(&publication.publisher) {
-            // An id is the hash of its key: another key under it is a lie.
+        if let Some(known) = self.get(&publication.publisher) {
+            // An id is the hash of its key, so a different key cannot be valid.
             if known.key.as_bytes() != publication.key {
                 return Err(ObjectFault::KeyIdMismatch);
             }
@@ -91,7 +74,7 @@ impl<P: Default> Verifier<P> {
                 false => Err(ObjectFault::SignatureInvalid),
             };
         }
-        // The form before the id: WIRE.md section 6 fixes the order of reasons.
+        // WIRE.md section 6 requires checking the form before the id.
         let key = PublicKey::decode(self.profile, publication.key)
             .map_err(|_| ObjectFault::BadKeyForm)?;
         if key.node_id() != publication.publisher {
@@ -104,35 +87,25 @@ impl<P: Default> Verifier<P> {
         Ok(())
     }
 
-    /// The key of a publisher heard from, as carried, where it is kept, and what is kept with it.
-    #[inline]
+    /// The encoded key of a publisher, if it is cached.
     pub(crate) fn heard(&mut self, publisher: &NodeId) -> Option<(&[u8; 32], &P)> {
-        let known = self.known(publisher)?;
+        let known = self.get(publisher)?;
         Some((known.key.as_bytes(), &known.kept))
     }
 
-    /// What is kept with a key, if that is.
     pub(crate) fn kept_mut(&mut self, publisher: &NodeId) -> Option<&mut P> {
-        let place = self.place(publisher)?;
-        Some(&mut self.known[place].kept)
+        let at = self.keys.find(publisher)?;
+        Some(&mut self.keys[at].key.as_mut()?.kept)
     }
 
-    /// One that is used.
-    #[inline]
-    fn known(&mut self, publisher: &NodeId) -> Option<&mut Known<P>> {
-        let place = self.place(publisher)?;
-        self.uses[place] = Use::NOW;
-        Some(&mut self.known[place])
+    /// Looks a key up and marks it as used.
+    fn get(&mut self, publisher: &NodeId) -> Option<&CachedKey<P>> {
+        let slot = self.keys.mark_used(self.keys.find(publisher)?);
+        slot.idle_sweeps = 0;
+        slot.key.as_deref()
     }
 
-    #[inline]
-    fn place(&self, publisher: &NodeId) -> Option<usize> {
-        let is_it = |place: u32| self.known[place as usize].key.node_id() == *publisher;
-        let place = self.index.find(publisher.prefix(), is_it)?;
-        Some(place as usize)
-    }
-
-    /// Keeps the key of an object whose signature was verified elsewhere, if it is that publisher's.
+    /// Caches the key of an object that was verified elsewhere, if the key belongs to `publisher`.
     pub(crate) fn keep_verified(
         &mut self,
         object: &[u8],
@@ -146,103 +119,40 @@ impl<P: Default> Verifier<P> {
         Ok(())
     }
 
-    /// Keeps a key whose signature was verified elsewhere.
+    /// Caches a key that has made a valid signature.
     pub(crate) fn keep(&mut self, key: PublicKey) {
-        let id = key.node_id();
-        let known = Known {
-            key,
-            kept: P::default(),
-        };
-        if let Some(place) = self.place(&id) {
-            self.uses[place] = Use::NOW;
-            *self.known[place] = known;
-            return;
-        }
-        if self.known.len() >= self.capacity {
-            self.make_room();
-        }
-        if self.known.len() >= self.capacity {
-            // The next publication of this publisher decodes its key again.
-            return;
-        }
-        if self.known.len() == self.known.capacity() {
-            let more = (self.known.len() / 32).max(SLACK / 4);
-            self.known.reserve_exact(more);
-            self.uses.reserve_exact(more);
-        }
-        let place = self.known.len() as u32;
-        self.known.push(Box::new(known));
-        self.uses.push(Use::NOW);
-        let known = &self.known;
-        self.index
-            .insert(id.prefix(), place, |place| prefix(known, place));
-    }
-
-    fn make_room(&mut self) {
-        for _ in 0..LOOK_AT.min(self.known.len()) {
-            if self.hand >= self.known.len() {
-                self.hand = 0;
-            }
-            if !self.uses[self.hand].take_mark() {
-                return self.remove(self.hand);
-            }
-            self.hand += 1;
+        if self.get(&key.node_id()).is_none() {
+            self.keys.evict_if_full(|_| true);
+            let key = CachedKey {
+                key,
+                kept: P::default(),
+            };
+            self.keys.insert(|slot| slot.key = Some(Box::new(key)));
         }
     }
 
-    fn remove(&mut self, place: usize) {
-        let (number, last) = (place as u32, self.known.len() as u32 - 1);
-        let gone = self.known[place].key.node_id();
-        if number != last {
-            // It goes from the end, where nothing follows it.
-            self.known.swap(place, last as usize);
-            self.uses.swap(place, last as usize);
-            self.index
-                .swap((gone.prefix(), number), (prefix(&self.known, number), last));
-        }
-        self.known.pop();
-        self.uses.pop();
-        let known = &self.known;
-        self.index
-            .remove(gone.prefix(), last, |place| prefix(known, place));
-    }
-
-    /// Lets keys go that were not used for a while. Called every so often.
+    /// Removes keys that have not been used for a while. The owner calls this periodically.
     pub(crate) fn sweep(&mut self) {
-        let mut place = 0;
-        while let Some(of) = self.uses.get_mut(place) {
-            match of.is_recent() {
-                true => place += 1,
-                false => self.remove(place),
-            }
-        }
-        let kept = self.known.len() + SLACK;
-        if self.known.capacity() > 2 * kept {
-            self.known.shrink_to(kept);
-            self.uses.shrink_to(kept);
-        }
+        self.keys.retain(|slot| {
+            slot.idle_sweeps += 1;
+            slot.idle_sweeps <= MAX_IDLE_SWEEPS
+        });
+        self.keys.shrink(|_| ());
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.known.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.known.len()
+        self.keys.len()
     }
 
     pub(crate) fn capacity(&self) -> usize {
-        self.capacity
+        self.keys.capacity()
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.index.memory()
-            + self.known.capacity() * size_of::<usize>()
-            + self.uses.capacity() * size_of::<Use>()
-            + self.known.len() * size_of::<Known<P>>()
+        self.keys.memory() + self.len() * size_of::<CachedKey<P>>()
     }
-}
-
-fn prefix<P>(known: &[Box<Known<P>>], place: u32) -> [u64; 2] {
-    known[place as usize].key.node_id().prefix()
 }

@@ -1,17 +1,14 @@
-//! Generational slots: handles that are never reused in a run.
-//!
-//! Decides: which slot a new value takes. Leaves to others: how many there may be. Believes: no clock. Bounded by: the capacity its
-//! owner checks before `insert`.
+//! Slots with generational handles. A handle is never reused. The owner limits the size.
 
 use alloc::vec::Vec;
 
-/// A handle of an [`Arena`]: a slot and the generation that lived in it.
+/// A handle of an [`Arena`]: a slot index and a generation.
 pub(crate) trait Handle: Copy {
     fn from_parts(index: u32, generation: u32) -> Self;
     fn parts(self) -> (u32, u32);
 }
 
-/// Makes a type of an index and a generation a handle.
+/// Implements [`Handle`] for a struct with the fields `index` and `generation`.
 macro_rules! arena_handle {
     ($name:ident) => {
         impl $crate::collections::arena::Handle for $name {
@@ -26,7 +23,7 @@ macro_rules! arena_handle {
     };
 }
 
-/// A handle that nobody outside a machine sees.
+/// Defines a private handle type.
 macro_rules! inner_handle {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -42,8 +39,8 @@ macro_rules! inner_handle {
 
 pub(crate) use {arena_handle, inner_handle};
 
-/// Slots that may stay empty unless its owner says otherwise, so that an arena that fills and empties all the time does not allocate all the time.
-const KEPT: usize = 16;
+/// The default number of spare slots. They avoid repeated allocation when the load fluctuates.
+const SPARE_SLOTS: usize = 16;
 
 #[derive(Debug)]
 struct Slot<T> {
@@ -57,31 +54,31 @@ pub(crate) struct Arena<H, T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
     len: usize,
-    /// Of slots that were given back: a slot in their place begins with this generation.
+    /// The initial generation of new slots. No deallocated slot had a greater one.
     generation: u32,
-    /// Removals until it is looked again whether slots can be given back.
-    patience: usize,
-    /// Slots that may stay empty.
-    kept: usize,
+    /// The number of removals until the next attempt to shrink.
+    shrink_countdown: usize,
+    /// The number of spare slots to keep.
+    spare: usize,
     handles: core::marker::PhantomData<fn() -> H>,
 }
 
 impl<H, T> Default for Arena<H, T> {
     fn default() -> Self {
-        Self::keeping(KEPT)
+        Self::keeping(SPARE_SLOTS)
     }
 }
 
 impl<H, T> Arena<H, T> {
-    /// One in which so many slots may stay empty.
-    pub(crate) fn keeping(kept: usize) -> Self {
+    /// Creates an arena that keeps `spare` spare slots when it shrinks.
+    pub(crate) fn keeping(spare: usize) -> Self {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
             len: 0,
             generation: 0,
-            patience: 0,
-            kept,
+            shrink_countdown: 0,
+            spare,
             handles: core::marker::PhantomData,
         }
     }
@@ -97,7 +94,7 @@ impl<H: Handle, T> Arena<H, T> {
         self.insert_with(|_| value)
     }
 
-    /// Inserts a value that wants to know its own handle.
+    /// Inserts a value that is built from its own handle.
     #[inline]
     pub(crate) fn insert_with(&mut self, make: impl FnOnce(H) -> T) -> H {
         self.len += 1;
@@ -111,7 +108,7 @@ impl<H: Handle, T> Arena<H, T> {
         let generation = self.generation;
         let handle = H::from_parts(index, generation);
         if self.slots.len() == self.slots.capacity() {
-            // A little more, not twice as many: most of what a machine holds may lie here.
+            // Grow in small steps, because an arena can hold most of a client's memory.
             self.slots.reserve_exact((self.slots.len() / 32).max(4));
         }
         self.slots.push(Slot {
@@ -130,7 +127,7 @@ impl<H: Handle, T> Arena<H, T> {
         slot.value.as_ref()
     }
 
-    /// What is in a slot, whatever its generation.
+    /// The current handle and value of a slot.
     #[inline]
     pub(crate) fn at(&self, index: u32) -> Option<(H, &T)> {
         let slot = self.slots.get(index as usize)?;
@@ -138,12 +135,12 @@ impl<H: Handle, T> Arena<H, T> {
         Some((H::from_parts(index, slot.generation), value))
     }
 
-    /// Slots, empty ones included.
+    /// The number of slots, including empty ones.
     pub(crate) fn slots(&self) -> usize {
         self.slots.len()
     }
 
-    /// Whether one more value fits, all of them in the first `slots` slots.
+    /// Whether another value fits within the first `slots` slots.
     pub(crate) fn has_room(&self, slots: usize) -> bool {
         !self.free.is_empty() || self.slots.len() < slots
     }
@@ -166,30 +163,30 @@ impl<H: Handle, T> Arena<H, T> {
             .filter(|slot| slot.generation == generation)?;
         let value = slot.value.take();
         if value.is_some() {
-            // A slot whose generations are used up is retired rather than handed out twice.
+            // A slot is retired when its generations are exhausted.
             if let Some(next) = slot.generation.checked_add(1) {
                 slot.generation = next;
                 self.free.push(index);
             }
-            self.removed();
+            self.after_removal();
         }
         value
     }
 
-    fn removed(&mut self) {
+    fn after_removal(&mut self) {
         self.len -= 1;
-        self.patience = self.patience.saturating_sub(1);
-        if self.patience == 0 {
-            self.give_back();
-            self.patience = (self.len / 8).max(1);
+        self.shrink_countdown = self.shrink_countdown.saturating_sub(1);
+        if self.shrink_countdown == 0 {
+            self.shrink();
+            self.shrink_countdown = (self.len / 8).max(1);
         }
     }
 
-    /// Gives empty slots at the end back when most are empty. Looked at again when an eighth of what is left has gone, so that an arena that empties
-    /// pays for each slot a few times.
-    fn give_back(&mut self) {
+    /// Frees empty trailing slots if the arena is mostly empty. This runs after an eighth of the
+    /// values were removed, which amortises its cost.
+    fn shrink(&mut self) {
         let before = self.slots.len();
-        if before <= self.kept || self.len > before / 4 {
+        if before <= self.spare || self.len > before / 4 {
             return;
         }
         while let Some(slot) = self
@@ -203,10 +200,10 @@ impl<H: Handle, T> Arena<H, T> {
             return;
         }
         self.free.retain(|index| (*index as usize) < slots);
-        // The lowest comes first, so that the end empties.
+        // Reuse the lowest slots first, so that the end can be freed.
         self.free.sort_unstable_by(|a, b| b.cmp(a));
-        self.slots.shrink_to(slots + self.kept);
-        self.free.shrink_to(self.free.len() + self.kept);
+        self.slots.shrink_to(slots + self.spare);
+        self.free.shrink_to(self.free.len() + self.spare);
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (H, &T)> {
@@ -240,7 +237,7 @@ mod tests {
     use crate::LinkId;
 
     #[test]
-    fn room_is_given_back_and_no_handle_names_two_values() {
+    fn shrinking_never_reuses_a_handle() {
         let mut arena: Arena<LinkId, u32> = Arena::default();
         let mut seen = alloc::collections::BTreeSet::new();
         for round in 0..5 {

@@ -1,20 +1,16 @@
-//! What the small machines ask of the storage they own.
-//!
-//! Decides: in what steps heap storage grows and shrinks. Leaves to others: when. Believes: no clock. Bounded by: the `max` a machine
-//! was built with; storage a caller handed in never changes its length.
+//! Lets one container work on both fixed and growable storage.
 
-/// How many slots a machine may come to use, and how it asks for another number of them. One machine serves every storage: for an
-/// array or a slice `resize` does nothing, for a heap vector it allocates.
+/// The limit of a storage and the way to resize it. Storage from the caller is never resized.
 #[derive(Debug)]
 pub(crate) struct Growth<S> {
     pub(crate) max: usize,
-    /// Whether asking can help.
+    /// Whether the storage can be resized.
     pub(crate) grows: bool,
     resize: fn(&mut S, usize),
 }
 
 impl<S> Growth<S> {
-    /// Storage that stays as it is.
+    /// For storage of a fixed length.
     pub(crate) fn fixed(slots: usize) -> Self {
         Self {
             max: slots,
@@ -23,15 +19,15 @@ impl<S> Growth<S> {
         }
     }
 
-    /// Asks for `slots` slots, at most `max`. The machine looks at the storage's length afterwards, not at this number.
-    pub(crate) fn ask(&self, storage: &mut S, slots: usize) {
+    /// Requests a length of `slots`, capped at `max`. The caller must check the resulting length.
+    pub(crate) fn resize(&self, storage: &mut S, slots: usize) {
         (self.resize)(storage, slots.min(self.max));
     }
 }
 
 #[cfg(feature = "alloc")]
 impl<T: Default> Growth<alloc::vec::Vec<T>> {
-    /// A vector of exactly as many slots as were asked for last.
+    /// For a vector that is resized exactly, without spare capacity.
     pub(crate) fn heap(max: usize) -> Self {
         Self {
             max,

@@ -1,35 +1,37 @@
-//! Indexes from a hash to a number: of the place where what is looked for lies.
+//! An index from hashes to slot numbers. The owner stores and compares the keys.
 //!
-//! Decides: in which cell a number lies. Leaves to others: comparing keys, and the hashes. Believes: no clock. Bounded by: its groups; a
-//! larger or smaller index takes over one group at a time, so no call moves more than a few entries.
+//! A bucket is one cache line with 15 cells. Each cell holds a slot number and a tag of 8 hash
+//! bits, so most misses read only that line. A bucket counts the entries that overflowed into later
+//! ones, so removal needs no tombstones.
 //!
-//! A group is one cache line of fifteen cells and a count of those that found it full and went on to the next. A cell holds a number and a tag, eight
-//! bits of the hash. The tags of a group lie side by side and are compared at once, so a miss costs one line and mostly no look at a place, and removal
-//! needs neither tombstones nor shifting. Several indexes, or ways, of the same numbers share one storage, group by group.
+//! Resizing migrates one bucket per call. Several indexes (*ways*) over the same slots can share a
+//! storage, in which their buckets alternate.
 
 #[cfg(feature = "alloc")]
-use crate::collections::key::fold;
+use crate::collections::key::KeyedHash;
 #[cfg(feature = "alloc")]
 use crate::rng::Rng;
 
-/// Cells of a group.
+/// Cells per bucket.
 const CELLS: usize = 15;
 
-/// Entries per group at most, on average: one cell in five stays free.
+/// The maximum average number of entries per bucket.
 pub(crate) const LOAD: usize = 12;
 
-/// Numbers are below this.
+/// The exclusive upper bound of slot numbers.
 pub(crate) const MOST: usize = 1 << 24;
 
-/// One line of an index, empty by default. A dedup has two for each twelve slots.
+/// One cache line of an index. A dedup table needs two for every twelve slots.
 #[derive(Clone, Debug, Default)]
 #[repr(align(64))]
 pub struct Bucket {
-    /// Of each cell, 0 while it is free and never 1, so that no free one is taken for one that is not. The last is no cell's and stays 0.
+    /// The tag of each cell, or 0 if it is free. No tag is 1, which [`match_tags`] could confuse
+    /// with 0. The last byte is padding.
     tags: [u8; CELLS + 1],
     numbers: [[u8; 3]; CELLS],
-    /// Entries that would be here but for want of a free cell: those of even tags, and those of odd ones. At its greatest a count stays what it is.
-    passed: [u8; 2],
+    /// The number of entries with even and with odd tags that overflowed this bucket. A saturated
+    /// count is never decremented.
+    overflow: [u8; 2],
 }
 
 /// The lowest bit of each byte of a word, and the highest.
@@ -37,32 +39,29 @@ const ONES: u64 = u64::from_ne_bytes([1; 8]);
 const HIGHEST: u64 = ONES << 7;
 
 impl Bucket {
-    /// A group that holds nothing.
+    /// An empty bucket.
     pub const EMPTY: Self = Self {
         tags: [0; CELLS + 1],
         numbers: [[0; 3]; CELLS],
-        passed: [0; 2],
+        overflow: [0; 2],
     };
 
-    /// Somebody with such a tag found it full and went on.
     #[inline]
-    fn was_passed(&self, tag: u8) -> bool {
-        self.passed[usize::from(tag % 2)] > 0
+    fn has_overflow(&self, tag: u8) -> bool {
+        self.overflow[usize::from(tag % 2)] > 0
     }
 
-    /// One more went on.
     #[inline]
-    fn pass(&mut self, tag: u8) {
-        let passed = &mut self.passed[usize::from(tag % 2)];
-        *passed = passed.saturating_add(1);
+    fn add_overflow(&mut self, tag: u8) {
+        let overflow = &mut self.overflow[usize::from(tag % 2)];
+        *overflow = overflow.saturating_add(1);
     }
 
-    /// One of those that went on is gone.
     #[inline]
-    fn unpass(&mut self, tag: u8) {
-        let passed = &mut self.passed[usize::from(tag % 2)];
-        if (1..u8::MAX).contains(passed) {
-            *passed -= 1;
+    fn remove_overflow(&mut self, tag: u8) {
+        let overflow = &mut self.overflow[usize::from(tag % 2)];
+        if (1..u8::MAX).contains(overflow) {
+            *overflow -= 1;
         }
     }
 
@@ -84,28 +83,12 @@ impl Bucket {
         true
     }
 
-    /// Whether any cell may have this tag: mostly none has, and one comparison of them all says so.
-    #[inline]
-    fn has_tagged(&self, tag: u8) -> bool {
-        let any = |any, held: &u8| any | (*held == tag);
-        self.tags.iter().fold(false, any)
-    }
-
-    /// What `known` makes of the first number under a tag that it knows; what is `RARE` mostly is not there.
+    /// The first `Some` that `accept` returns for a cell with this tag.
     #[inline(always)]
-    fn look<const RARE: bool, T>(&self, tag: u8, known: impl Fn(u32) -> Option<T>) -> Option<T> {
-        if RARE && !self.has_tagged(tag) {
-            return None;
-        }
-        self.find(tag, |cell| known(self.number(cell)))
-    }
-
-    /// What `known` makes of the first cell with a tag that it knows.
-    #[inline(always)]
-    fn find<T>(&self, tag: u8, known: impl Fn(usize) -> Option<T>) -> Option<T> {
-        let mut cells = equal(&self.tags, tag);
+    fn find<T>(&self, tag: u8, accept: impl Fn(usize) -> Option<T>) -> Option<T> {
+        let mut cells = match_tags(&self.tags, tag);
         while cells != 0 {
-            let found = known(cells.trailing_zeros() as usize / 8);
+            let found = accept(cells.trailing_zeros() as usize / 8);
             if found.is_some() {
                 return found;
             }
@@ -115,33 +98,33 @@ impl Bucket {
     }
 }
 
-/// In which cells a tag is, the highest bit of a byte for each. The first one of each half is right; behind it one that differs in the lowest bit may be
-/// among them.
+/// Sets the high bit of each byte whose cell has `tag`. After the first match in a half, a tag that
+/// differs only in its lowest bit can be a false positive.
 #[inline]
-fn equal(tags: &[u8; CELLS + 1], tag: u8) -> u128 {
+fn match_tags(tags: &[u8; CELLS + 1], tag: u8) -> u128 {
     let (halves, _) = tags.as_chunks();
-    let equal = |half: usize| {
+    let match_tags = |half: usize| {
         let differs = u64::from_le_bytes(halves[half]) ^ (u64::from(tag) * ONES);
         differs.wrapping_sub(ONES) & !differs
     };
-    let (low, high) = (equal(0) & HIGHEST, equal(1) & HIGHEST >> 8);
+    let (low, high) = (match_tags(0) & HIGHEST, match_tags(1) & HIGHEST >> 8);
     u128::from(low) | u128::from(high) << 64
 }
 
-/// Groups for as many slots of a dedup, both its indexes together.
+/// The number of buckets that a dedup table with this many slots needs.
 pub const fn buckets_for(slots: usize) -> usize {
     slots.div_ceil(LOAD) * 2
 }
 
-/// What a lookup goes by: which of the indexes, and a hash uniform in all bits.
+/// A way and a uniformly distributed hash.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HashKey {
-    pub(crate) which: usize,
+    pub(crate) way: usize,
     pub(crate) hash: u64,
 }
 
 impl HashKey {
-    /// What a cell keeps of its hash; [`home`] goes by the other end.
+    /// The low byte of the hash. [`home`] uses the high bits.
     #[inline]
     fn tag(self) -> u8 {
         (self.hash as u8).max(2)
@@ -150,155 +133,112 @@ impl HashKey {
 
 #[derive(Debug)]
 pub(crate) struct RawIndex<I, const WAYS: usize> {
-    groups: I,
-    /// What was the index before, and how many of its groups have moved.
+    buckets: I,
+    /// The previous storage during a resize. Its first `migrated` buckets per way are migrated.
     old: Option<I>,
-    moved: usize,
+    migrated: usize,
     max: usize,
-    /// So many slots it suits as it is.
-    suited: usize,
-    /// Puts storage of another length in place and answers the old one, if the storage can change.
+    /// The slot count for which the size was last found to be right.
+    sized_for: usize,
+    /// Swaps in storage of another length. `None` for fixed storage.
     replace: Option<fn(&mut I, usize) -> I>,
 }
 
 #[cfg(feature = "alloc")]
 impl<const WAYS: usize> RawIndex<alloc::vec::Vec<Bucket>, WAYS> {
-    /// For at most `max` slots, growing.
+    /// Creates a growing index for at most `max` slots.
     pub(crate) fn heap(max: usize) -> Self {
         let mut index = Self::new(alloc::vec::Vec::new(), max);
         index.replace =
-            Some(|groups, len| core::mem::replace(groups, alloc::vec![Bucket::EMPTY; len]));
+            Some(|buckets, len| core::mem::replace(buckets, alloc::vec![Bucket::EMPTY; len]));
         index
     }
 }
 
 impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> {
-    /// For at most `max` slots, [`MOST`] at most.
-    pub(crate) fn new(groups: I, max: usize) -> Self {
+    /// Creates an index for at most `max` slots, up to [`MOST`].
+    pub(crate) fn new(buckets: I, max: usize) -> Self {
         Self {
-            groups,
+            buckets,
             old: None,
-            moved: 0,
+            migrated: 0,
             max,
-            suited: usize::MAX,
+            sized_for: usize::MAX,
             replace: None,
         }
     }
 
-    /// What `known` makes of the first number under a hash that it knows.
-    #[inline(always)]
-    pub(crate) fn find<T>(&self, place: HashKey, known: impl Fn(u32) -> Option<T>) -> Option<T> {
-        self.search::<false, T>(place, known)
-    }
-
-    /// The same, of what mostly is not there.
-    #[inline(always)]
-    pub(crate) fn find_rare<T>(
-        &self,
-        place: HashKey,
-        known: impl Fn(u32) -> Option<T>,
-    ) -> Option<T> {
-        self.search::<true, T>(place, known)
-    }
-
-    #[inline(always)]
-    fn search<const RARE: bool, T>(
-        &self,
-        place: HashKey,
-        known: impl Fn(u32) -> Option<T>,
-    ) -> Option<T> {
-        let groups = self.side(place);
-        let at = home::<WAYS>(groups, place);
-        let (group, tag) = (groups.get(at)?, place.tag());
-        let found = group.look::<RARE, T>(tag, &known);
-        if found.is_some() {
-            return found;
-        }
-        match group.was_passed(tag) {
-            true => Self::search_behind(groups, at, tag, known),
-            false => None,
-        }
-    }
-
-    /// Among those that found the group at `at` full.
-    #[inline(never)]
-    fn search_behind<T>(
-        groups: &[Bucket],
-        mut at: usize,
-        tag: u8,
-        known: impl Fn(u32) -> Option<T>,
-    ) -> Option<T> {
-        for _ in 1..groups.len() / WAYS {
-            at = next::<WAYS>(groups, at);
-            let group = &groups[at];
-            let found = group.look::<true, T>(tag, &known);
-            if found.is_some() || !group.was_passed(tag) {
+    /// The first number under this hash that `matches` accepts.
+    #[inline]
+    pub(crate) fn find(&self, hash_key: HashKey, matches: impl Fn(u32) -> bool) -> Option<u32> {
+        let buckets = self.storage(hash_key);
+        let mut at = home::<WAYS>(buckets, hash_key);
+        for _ in 0..buckets.len() / WAYS {
+            let bucket = &buckets[at];
+            let accept = |cell| Some(bucket.number(cell)).filter(|number| matches(*number));
+            let found = bucket.find(hash_key.tag(), accept);
+            if found.is_some() || !bucket.has_overflow(hash_key.tag()) {
                 return found;
             }
+            at = next::<WAYS>(buckets, at);
         }
         None
     }
 
-    /// Something of the line where what has this hash is, or would be.
-    #[inline]
-    pub(crate) fn peek(&self, place: HashKey) -> u8 {
-        let groups = self.side(place);
-        let group = groups.get(home::<WAYS>(groups, place));
-        group.map_or(0, |group| group.passed[0])
+    /// Adds a slot number. The index must have room.
+    pub(crate) fn insert(&mut self, hash_key: HashKey, number: u32) {
+        put::<WAYS>(self.storage_mut(hash_key), hash_key, number);
     }
 
-    /// Adds a number. The owner never adds more than the index was made for.
-    pub(crate) fn insert(&mut self, place: HashKey, number: u32) {
-        put::<WAYS>(self.side_mut(place), place, number);
-    }
-
-    /// Takes a number out that is there.
-    pub(crate) fn remove(&mut self, place: HashKey, number: u32) {
-        let groups = self.side_mut(place);
-        let mut at = home::<WAYS>(groups, place);
-        for _ in 0..groups.len() / WAYS {
-            let group = &mut groups[at];
-            let is_it = |cell| (group.number(cell) == number).then_some(cell);
-            if let Some(cell) = group.find(place.tag(), is_it) {
-                group.tags[cell] = 0;
+    /// Removes a slot number, which must be present.
+    pub(crate) fn remove(&mut self, hash_key: HashKey, number: u32) {
+        let buckets = self.storage_mut(hash_key);
+        let mut at = home::<WAYS>(buckets, hash_key);
+        for _ in 0..buckets.len() / WAYS {
+            let bucket = &mut buckets[at];
+            let matches = |cell| (bucket.number(cell) == number).then_some(cell);
+            if let Some(cell) = bucket.find(hash_key.tag(), matches) {
+                bucket.tags[cell] = 0;
                 return;
             }
-            group.unpass(place.tag());
-            at = next::<WAYS>(groups, at);
+            bucket.remove_overflow(hash_key.tag());
+            at = next::<WAYS>(buckets, at);
         }
     }
 
-    /// Sees to it that the index suits `slots` slots, and moves one group if it is moving; answers whether there was anything to do. `hash` knows
-    /// the hash of a number. Called with each insertion at least, so that a larger index has taken over long before it is full.
+    /// Performs one step of resizing for `slots` slots and returns whether there was work.
+    /// `hash(way, number)` rehashes an entry.
+    ///
+    /// Call this on every insertion, so that a migration ends before the old storage is full.
     #[inline]
     pub(crate) fn adapt(&mut self, slots: usize, hash: impl Fn(usize, u32) -> u64) -> bool {
         if self.old.is_some() {
-            self.move_group(hash);
+            self.migrate_bucket(hash);
             return true;
         }
-        if self.suited != slots {
-            self.suited = if self.replace_for(slots) {
+        if self.sized_for != slots {
+            self.sized_for = if self.start_resize(slots) {
                 usize::MAX
             } else {
                 slots
             };
         }
-        self.suited != slots
+        self.sized_for != slots
     }
 
-    /// Begins an index that suits `slots` slots, unless this one does.
+    /// Starts a resize if the current size does not suit `slots`.
     #[inline(never)]
-    fn replace_for(&mut self, slots: usize) -> bool {
+    fn start_resize(&mut self, slots: usize) -> bool {
         let Some(replace) = self.replace else {
             return false;
         };
-        let len = self.groups.as_ref().len();
+        let len = self.buckets.as_ref().len();
         let for_slots = |slots: usize| slots.div_ceil(LOAD) * WAYS;
         let needed = for_slots(slots);
         let most = for_slots(self.max);
         let wanted = if needed > len {
             let wanted = for_slots(slots.saturating_add(slots / GROWTH));
-            // The last step is made early, so that it is over when the owner is full.
+            // Take the last step early, so that it is complete when the owner is full.
             let last = wanted.saturating_add(wanted / GROWTH) > most;
             if last { most } else { wanted }
         } else if needed <= len / 4 {
@@ -306,16 +246,16 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
         } else {
             return false;
         };
-        let wanted = wanted.max(for_slots(SMALLEST)).min(most);
-        // One group for each index.
+        let wanted = wanted.max(for_slots(MIN_SLOTS)).min(most);
+        // Every way needs the same number of buckets.
         let wanted = wanted.next_multiple_of(WAYS);
         if wanted == len {
             return false;
         }
-        let old = replace(&mut self.groups, wanted);
+        let old = replace(&mut self.buckets, wanted);
         if !old.as_ref().is_empty() {
             self.old = Some(old);
-            self.moved = 0;
+            self.migrated = 0;
         }
         true
     }
@@ -323,71 +263,76 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
     /// Bytes of both storages.
     pub(crate) fn memory(&self) -> usize {
         let old = self.old.as_ref().map_or(&[][..], AsRef::as_ref);
-        size_of_val(self.groups.as_ref()) + size_of_val(old)
+        size_of_val(self.buckets.as_ref()) + size_of_val(old)
     }
 
-    /// The storage in which what has this hash is, or would be.
+    /// The storage, old or new, that is responsible for this hash.
     #[inline]
-    fn side(&self, place: HashKey) -> &[Bucket] {
+    fn storage(&self, hash_key: HashKey) -> &[Bucket] {
         match &self.old {
-            Some(old) if home::<WAYS>(old.as_ref(), place) / WAYS >= self.moved => old.as_ref(),
-            _ => self.groups.as_ref(),
+            Some(old) if home::<WAYS>(old.as_ref(), hash_key) / WAYS >= self.migrated => {
+                old.as_ref()
+            }
+            _ => self.buckets.as_ref(),
         }
     }
 
-    fn side_mut(&mut self, place: HashKey) -> &mut [Bucket] {
+    fn storage_mut(&mut self, hash_key: HashKey) -> &mut [Bucket] {
         match &mut self.old {
-            Some(old) if home::<WAYS>(old.as_ref(), place) / WAYS >= self.moved => old.as_mut(),
-            _ => self.groups.as_mut(),
+            Some(old) if home::<WAYS>(old.as_ref(), hash_key) / WAYS >= self.migrated => {
+                old.as_mut()
+            }
+            _ => self.buckets.as_mut(),
         }
     }
 
-    /// Moves what belongs to the next group of the old storage, in both indexes.
+    /// Migrates the entries whose home is the next old bucket, in every way.
     #[inline(never)]
-    fn move_group(&mut self, hash: impl Fn(usize, u32) -> u64) {
+    fn migrate_bucket(&mut self, hash: impl Fn(usize, u32) -> u64) {
         let Some(old) = self.old.as_mut().map(AsMut::as_mut) else {
             return;
         };
-        for which in 0..WAYS {
-            let first = self.moved * WAYS + which;
+        for way in 0..WAYS {
+            let first = self.migrated * WAYS + way;
             let mut at = first;
             for _ in 0..old.len() / WAYS {
-                let passed = old[at].passed != [0; 2];
+                let overflow = old[at].overflow != [0; 2];
                 for cell in 0..CELLS {
                     if old[at].tags[cell] == 0 {
                         continue;
                     }
                     let number = old[at].number(cell);
-                    let place = HashKey {
-                        which,
-                        hash: hash(which, number),
+                    let hash_key = HashKey {
+                        way,
+                        hash: hash(way, number),
                     };
-                    if home::<WAYS>(old, place) != first {
+                    if home::<WAYS>(old, hash_key) != first {
                         continue;
                     }
                     old[at].tags[cell] = 0;
                     let mut before = first;
                     while before != at {
-                        old[before].unpass(place.tag());
+                        old[before].remove_overflow(hash_key.tag());
                         before = next::<WAYS>(old, before);
                     }
-                    put::<WAYS>(self.groups.as_mut(), place, number);
+                    put::<WAYS>(self.buckets.as_mut(), hash_key, number);
                 }
-                if !passed {
+                if !overflow {
                     break;
                 }
                 at = next::<WAYS>(old, at);
             }
         }
-        self.moved += 1;
-        if self.moved * WAYS >= old.len() {
+        self.migrated += 1;
+        if self.migrated * WAYS >= old.len() {
             self.old = None;
         }
     }
 }
 
-/// The numbers of places on the heap, found by 16 bytes of what lies there ([`TableKey::prefix`](crate::collections::TableKey::prefix)): six bytes for each,
-/// so that an index of a hundred thousand lies in a processor's cache. What has a place of its own anyway is looked up with one miss of memory.
+/// Finds the caller's slots by [`TableKey::prefix`](super::TableKey::prefix).
+///
+/// The index takes six bytes per entry, so 100,000 entries fit in a processor's cache.
 ///
 /// ```
 /// use tidings::collections::{HashIndex, TableKey};
@@ -405,51 +350,51 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
 #[derive(Debug)]
 pub struct HashIndex {
     index: RawIndex<alloc::vec::Vec<Bucket>, 1>,
-    /// Secret, so that no stranger chooses what collides.
-    secret: [u64; 2],
+    hash: KeyedHash,
     len: usize,
 }
 
 #[cfg(feature = "alloc")]
 impl HashIndex {
-    /// For at most `max` numbers, 2^24 at most, each below `max`: a greater one, or one inserted twice or removed without being there, is a defect of the
-    /// caller and breaks what this answers. Nothing is allocated until the first.
+    /// Creates an index for numbers below `max`, up to 2^24. It allocates on demand.
+    ///
+    /// Results are unspecified after the caller inserts a greater number, inserts one twice, or
+    /// removes one that is absent.
     pub fn new(max: usize, rng: &mut Rng) -> Self {
         Self {
             index: RawIndex::heap(max),
-            secret: [rng.next_u64(), rng.next_u64()],
+            hash: KeyedHash::new(rng),
             len: 0,
         }
     }
 
-    /// The number under these 16 bytes that `is_it` accepts.
+    /// The number under `key` that `matches` accepts.
     #[inline]
-    pub fn find(&self, key: [u64; 2], is_it: impl Fn(u32) -> bool) -> Option<u32> {
-        let known = |number| is_it(number).then_some(number);
-        self.index.find(self.place(key), known)
+    pub fn find(&self, key: [u64; 2], matches: impl Fn(u32) -> bool) -> Option<u32> {
+        self.index.find(self.hash_key(key), matches)
     }
 
-    /// Adds a number that is not there; `key_of` knows the keys of those that are.
+    /// Adds a new number. `key_of` returns the key of any number in the index.
     pub fn insert(&mut self, key: [u64; 2], number: u32, key_of: impl Fn(u32) -> [u64; 2]) {
         self.len += 1;
         self.adapt(key_of);
-        self.index.insert(self.place(key), number);
+        self.index.insert(self.hash_key(key), number);
     }
 
-    /// Takes a number out that is there; `key_of` knows the keys of those that stay.
+    /// Removes a number. `key_of` returns the key of any remaining number.
     pub fn remove(&mut self, key: [u64; 2], number: u32, key_of: impl Fn(u32) -> [u64; 2]) {
-        self.index.remove(self.place(key), number);
+        self.index.remove(self.hash_key(key), number);
         self.len -= 1;
         self.adapt(key_of);
     }
 
-    /// The places of two keys change.
+    /// Exchanges the numbers of two keys.
     pub fn swap(&mut self, one: ([u64; 2], u32), other: ([u64; 2], u32)) {
         for (key, number) in [one, other] {
-            self.index.remove(self.place(key), number);
+            self.index.remove(self.hash_key(key), number);
         }
         for (key, number) in [(one.0, other.1), (other.0, one.1)] {
-            self.index.insert(self.place(key), number);
+            self.index.insert(self.hash_key(key), number);
         }
     }
 
@@ -459,35 +404,32 @@ impl HashIndex {
     }
 
     fn adapt(&mut self, key_of: impl Fn(u32) -> [u64; 2]) {
-        let secret = self.secret;
-        self.index.adapt(self.len, |_, number| {
-            let [a, b] = key_of(number);
-            fold(a ^ secret[0], b ^ secret[1])
-        });
+        let rehash = |_, number| self.hash.of(key_of(number));
+        self.index.adapt(self.len, rehash);
     }
 
-    fn place(&self, [a, b]: [u64; 2]) -> HashKey {
-        let hash = fold(a ^ self.secret[0], b ^ self.secret[1]);
-        HashKey { which: 0, hash }
+    fn hash_key(&self, key: [u64; 2]) -> HashKey {
+        let hash = self.hash.of(key);
+        HashKey { way: 0, hash }
     }
 }
 
-/// A growing index grows by this part, half of which is enough to move it in, a group at a time.
+/// The index grows by a sixth. Migration ends when half of the added room is used.
 const GROWTH: usize = 6;
 
-/// Slots a growing index has room for at least.
-const SMALLEST: usize = 48;
+/// The minimum capacity of an allocated index.
+const MIN_SLOTS: usize = 48;
 
-/// Where a hash's first group lies; groups of the two indexes alternate.
+/// The first bucket to probe for a hash.
 #[inline]
-fn home<const WAYS: usize>(groups: &[Bucket], place: HashKey) -> usize {
-    let group = (u128::from(place.hash) * groups.len() as u128) >> 64;
-    group as usize / WAYS * WAYS + place.which
+fn home<const WAYS: usize>(buckets: &[Bucket], hash_key: HashKey) -> usize {
+    let bucket = (u128::from(hash_key.hash) * buckets.len() as u128) >> 64;
+    bucket as usize / WAYS * WAYS + hash_key.way
 }
 
 #[inline]
-fn next<const WAYS: usize>(groups: &[Bucket], at: usize) -> usize {
-    if at + WAYS < groups.len() {
+fn next<const WAYS: usize>(buckets: &[Bucket], at: usize) -> usize {
+    if at + WAYS < buckets.len() {
         at + WAYS
     } else {
         at % WAYS
@@ -495,26 +437,26 @@ fn next<const WAYS: usize>(groups: &[Bucket], at: usize) -> usize {
 }
 
 #[inline]
-fn put<const WAYS: usize>(groups: &mut [Bucket], place: HashKey, number: u32) {
-    let mut at = home::<WAYS>(groups, place);
-    for _ in 0..groups.len() / WAYS {
-        let group = &mut groups[at];
-        if group.fill(place.tag(), number) {
+fn put<const WAYS: usize>(buckets: &mut [Bucket], hash_key: HashKey, number: u32) {
+    let mut at = home::<WAYS>(buckets, hash_key);
+    for _ in 0..buckets.len() / WAYS {
+        let bucket = &mut buckets[at];
+        if bucket.fill(hash_key.tag(), number) {
             return;
         }
-        group.pass(place.tag());
-        at = next::<WAYS>(groups, at);
+        bucket.add_overflow(hash_key.tag());
+        at = next::<WAYS>(buckets, at);
     }
     unreachable!("an index has more cells than its owner has slots");
 }
 
 #[cfg(test)]
 impl<I: AsRef<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> {
-    /// Whether no cell is taken and nobody was sent on.
+    /// Whether all cells and overflow counts are zero.
     pub(crate) fn is_blank(&self) -> bool {
         let old = self.old.iter().flat_map(|old| old.as_ref());
-        let mut groups = self.groups.as_ref().iter().chain(old);
-        groups.all(|group| group.tags == [0; CELLS + 1] && group.passed == [0; 2])
+        let mut buckets = self.buckets.as_ref().iter().chain(old);
+        buckets.all(|bucket| bucket.tags == [0; CELLS + 1] && bucket.overflow == [0; 2])
     }
 }
 
@@ -526,14 +468,14 @@ mod tests {
     use crate::rng::Seed;
 
     #[test]
-    fn numbers_are_found_by_what_lies_at_their_places_through_growth_moves_and_shrinking() {
+    fn lookups_survive_growth_swaps_and_shrinking() {
         let mut rng = Seed::new([3; 32]).fork("numbers");
         let mut numbers = HashIndex::new(5000, &mut rng);
         let mut keys: Vec<[u64; 2]> = Vec::new();
         let check = |numbers: &HashIndex, keys: &[[u64; 2]]| {
-            for (place, key) in keys.iter().enumerate() {
+            for (hash_key, key) in keys.iter().enumerate() {
                 let found = numbers.find(*key, |number| keys[number as usize] == *key);
-                assert_eq!(found, Some(place as u32));
+                assert_eq!(found, Some(hash_key as u32));
             }
             assert_eq!(
                 numbers.find([1, 2], |number| keys[number as usize] == [1, 2]),
@@ -543,22 +485,22 @@ mod tests {
         for round in 0..4 {
             while keys.len() < 5000 {
                 let key = [rng.next_u64(), rng.next_u64()];
-                let place = keys.len() as u32;
+                let hash_key = keys.len() as u32;
                 keys.push(key);
-                numbers.insert(key, place, |number| keys[number as usize]);
-                if place % 500 == 7 {
+                numbers.insert(key, hash_key, |number| keys[number as usize]);
+                if hash_key % 500 == 7 {
                     check(&numbers, &keys);
                 }
             }
             check(&numbers, &keys);
-            // Any one goes, and the last takes its place.
+            // Remove an arbitrary entry and move the last one into its slot.
             while keys.len() > round {
-                let place = rng.next_u64() as usize % keys.len();
+                let hash_key = rng.next_u64() as usize % keys.len();
                 let last = keys.len() - 1;
-                let gone = keys[place];
-                if place != last {
-                    numbers.swap((gone, place as u32), (keys[last], last as u32));
-                    keys.swap(place, last);
+                let gone = keys[hash_key];
+                if hash_key != last {
+                    numbers.swap((gone, hash_key as u32), (keys[last], last as u32));
+                    keys.swap(hash_key, last);
                 }
                 keys.pop();
                 numbers.remove(gone, last as u32, |number| keys[number as usize]);

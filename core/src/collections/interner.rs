@@ -1,285 +1,199 @@
-//! Small numbers for numberings: what the memory of one publication says about whose it was.
+//! Maps each sequence (publisher, topic and epoch) to a 32-bit tag that dedup entries can store.
 //!
-//! Decides: which tag a numbering has, and whether the memory of one of its publications was given up early. Leaves to others: whether it
-//! may be (the station's contiguous admission, the client's lanes). Believes: both clocks, and of the two the one that says last that a
-//! numbering's last publication has expired. Bounded by: 65,536 numberings at most.
-//!
-//! A place that is used again has another tag, so that a tag never answers for another numbering. One whose tags are used up rests until
-//! nothing can be remembered under any of them. Where no place is left a numbering gets the tag that names none: its memory is whole and lasts
-//! as long as it should, it only is never given up early.
+//! A tag consists of a slot number and the slot's generation, so an old tag never resolves to
+//! another sequence. A slot in its last generation is not reused until all its tags have expired.
+//! A sequence that finds no slot gets [`NONE`], and its dedup entries are never evicted early.
 
 use alloc::vec::Vec;
 
-use crate::collections::hash_index::HashIndex;
-use crate::collections::key::TableKey;
+use super::TableKey;
+use super::cache::{Cache, CacheSlot, Links};
+use super::growth::Growth;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
 
-/// Rows that may be kept without being used.
-const SLACK: usize = 16;
-
-/// The tag that names no numbering.
+/// The tag that refers to no sequence.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// The generation of a place that rests; no tag has it.
-const RESTING: u16 = u16::MAX;
+/// Generations run from 1 to this value, so no tag equals [`NONE`].
+const LAST_GENERATION: u16 = u16::MAX - 1;
 
-/// How long after their ends a dedup may still hold entries: its grain, and time to look at all that are due.
-const REST: Duration = Duration::from_secs(600);
+/// An upper bound on how long a dedup table keeps expired entries.
+const DEDUP_DELAY: Duration = Duration::from_secs(600);
 
-/// When the last of some publications expires: on the wall, and when as much monotonic time has gone by as it had left.
-#[derive(Clone, Copy, Debug)]
-struct End {
+/// The latest expiry of a set of publications, on both clocks.
+#[derive(Clone, Copy, Debug, Default)]
+struct Expiry {
     wall: WallMs,
     mono: Instant,
 }
 
-impl End {
-    const NEVER_USED: Self = Self {
-        wall: WallMs::new(0),
-        mono: Instant::ORIGIN,
-    };
-
-    fn max(self, other: Self) -> Self {
-        Self {
-            wall: self.wall.max(other.wall),
-            mono: self.mono.max(other.mono),
-        }
+impl Expiry {
+    fn extend(&mut self, other: Self) {
+        self.wall = self.wall.max(other.wall);
+        self.mono = self.mono.max(other.mono);
     }
 
-    fn is_over(self, now: Now) -> bool {
-        now.wall > self.wall && now.mono >= self.mono
-    }
-
-    /// Nothing is remembered of them any more.
-    fn is_long_over(self, now: Now) -> bool {
-        now.wall > self.wall && now.mono >= self.mono.saturating_add(REST)
+    fn has_passed(self, now: Now, delay: Duration) -> bool {
+        now.wall > self.wall && now.mono >= self.mono.saturating_add(delay)
     }
 }
 
 #[derive(Debug)]
-struct Row<K, P> {
+struct Interned<K, P> {
     key: K,
-    kept: P,
-    /// Of the tag it has, or will have when it is used again.
-    generation: u16,
-    /// Up to this seq, memory may be gone: what comes again there is a copy.
-    given_up: u64,
-    /// Used since the hand last passed.
-    used: bool,
-    end: End,
-    /// Of those that had this place before.
-    before: End,
-    /// It is in the index.
-    live: bool,
+    value: P,
+    /// The highest sequence number whose dedup entry was evicted early.
+    evicted_up_to: u64,
+    expiry: Expiry,
 }
 
-impl<K, P: Default> Row<K, P> {
-    fn new(key: K, generation: u16, before: End) -> Self {
+#[derive(Debug)]
+struct Slot<K, P> {
+    links: Links,
+    entry: Option<Interned<K, P>>,
+    /// The generation of the latest tag, or 0 in a newly allocated slot.
+    generation: u16,
+    /// The expiry of all tags that this slot has had.
+    expiry: Expiry,
+}
+
+impl<K, P> Default for Slot<K, P> {
+    fn default() -> Self {
         Self {
-            key,
-            kept: P::default(),
-            generation,
-            given_up: 0,
-            used: true,
-            end: End::NEVER_USED,
-            before,
-            live: true,
+            links: Links::EMPTY,
+            entry: None,
+            generation: 0,
+            expiry: Expiry::default(),
         }
     }
+}
 
-    /// Ends the numbering. Answers whether the place can be used again.
-    fn finish(&mut self) -> bool {
-        self.live = false;
-        self.before = self.before.max(self.end);
-        self.generation = self.generation.saturating_add(1);
-        self.generation < RESTING
+impl<K, P> Slot<K, P> {
+    fn is_reusable(&self, now: Now) -> bool {
+        self.generation < LAST_GENERATION || self.expiry.has_passed(now, DEDUP_DELAY)
     }
 }
 
-/// Numberings by key, each with a tag and what its owner keeps for it.
+impl<K: TableKey + Copy, P> CacheSlot for Slot<K, P> {
+    type Key = K;
+
+    fn key(&self) -> Option<K> {
+        self.entry.as_ref().map(|entry| entry.key)
+    }
+
+    fn vacate(&mut self) {
+        self.entry = None;
+        self.generation %= LAST_GENERATION;
+    }
+
+    fn links(&self) -> &Links {
+        &self.links
+    }
+
+    fn links_mut(&mut self) -> &mut Links {
+        &mut self.links
+    }
+}
+
+/// Up to 65,536 sequences, each with a tag and a value of the owner's.
 #[derive(Debug)]
 pub(crate) struct Interner<K, P> {
-    /// Of each numbering, its place.
-    index: HashIndex,
-    rows: Vec<Row<K, P>>,
-    /// Places of rows that are neither live nor resting.
-    free: Vec<u16>,
-    /// How many are live.
-    len: usize,
-    capacity: usize,
-    hand: usize,
-    /// Where the generations of a place begin that was given back: above all it had.
-    generation: u16,
-    /// Of all that had places that were given back.
-    before: End,
+    slots: Cache<Slot<K, P>, Vec<Slot<K, P>>>,
+    /// The greatest generation and expiry of the deallocated slots. New slots continue from there.
+    deallocated: (u16, Expiry),
 }
 
 impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     pub(crate) fn new(capacity: usize, rng: &mut Rng) -> Self {
-        let capacity = capacity.clamp(1, 1 << 16);
         Self {
-            index: HashIndex::new(capacity, rng),
-            rows: Vec::new(),
-            free: Vec::new(),
-            len: 0,
-            capacity,
-            hand: 0,
-            generation: 0,
-            before: End::NEVER_USED,
+            slots: Cache::new(Vec::new(), Growth::heap(capacity.clamp(1, 1 << 16)), rng),
+            deallocated: Default::default(),
         }
     }
 
-    /// The tag of this numbering, made when there is none; [`NONE`] when it cannot have one. `until`: when the publication at hand expires.
+    pub(crate) fn tag_again(&mut self, now: Now, _: u32, key: K, until: WallMs) -> u32 {
+        self.tag(now, key, until)
+    }
+
+    /// The tag for a publication of sequence `key` that expires at `until`, or [`NONE`].
     pub(crate) fn tag(&mut self, now: Now, key: K, until: WallMs) -> u32 {
-        self.tag_again(now, NONE, key, until)
-    }
-
-    /// [`tag`](Self::tag), which `hint` may be.
-    pub(crate) fn tag_again(&mut self, now: Now, hint: u32, key: K, until: WallMs) -> u32 {
-        let hinted = self.row(hint).is_some_and(|row| row.key == key);
-        let known = match hinted {
-            true => Some(hint as u16),
-            false => self.place(&key),
+        let Some(at) = self.slots.find(&key).or_else(|| self.insert(now, key)) else {
+            return NONE;
         };
-        let place = match known {
-            Some(place) => place,
-            None => {
-                let Some(place) = self.place_for(key) else {
-                    return NONE;
-                };
-                let rows = &self.rows;
-                self.index
-                    .insert(key.prefix(), place.into(), |place| prefix(rows, place));
-                self.len += 1;
-                place
-            }
-        };
-        let left = u64::try_from(until.since(now.wall)).unwrap_or(0);
-        let row = &mut self.rows[usize::from(place)];
-        row.used = true;
-        row.end = row.end.max(End {
-            wall: until,
-            mono: now.mono.saturating_add_millis(left),
-        });
-        tag_of(place, row.generation)
+        let remaining = u64::try_from(until.since(now.wall)).unwrap_or(0);
+        let mono = now.mono.saturating_add_millis(remaining);
+        let slot = self.slots.mark_used(at);
+        if let Some(entry) = &mut slot.entry {
+            entry.expiry.extend(Expiry { wall: until, mono });
+            slot.expiry.extend(entry.expiry);
+        }
+        at | u32::from(slot.generation) << 16
     }
 
-    fn place(&self, key: &K) -> Option<u16> {
-        let is_it = |place: u32| self.rows[place as usize].key == *key;
-        let place = self.index.find(key.prefix(), is_it)?;
-        Some(place as u16)
+    fn insert(&mut self, now: Now, key: K) -> Option<u32> {
+        self.slots.evict_if_full(|slot| slot.is_reusable(now));
+        self.slots.insert(|slot| {
+            if slot.generation == 0 {
+                (slot.generation, slot.expiry) = self.deallocated;
+            }
+            slot.generation += 1;
+            slot.entry = Some(Interned {
+                key,
+                value: P::default(),
+                evicted_up_to: 0,
+                expiry: Expiry::default(),
+            });
+        })
     }
 
-    /// Ends the numbering of a row. Answers whether the place can be used again.
-    fn finish(&mut self, place: usize) -> bool {
-        let rows = &self.rows;
-        let key = rows[place].key.prefix();
-        self.index
-            .remove(key, place as u32, |place| prefix(rows, place));
-        self.len -= 1;
-        self.rows[place].finish()
-    }
-
-    fn place_for(&mut self, key: K) -> Option<u16> {
-        if let Some(place) = self.free.pop() {
-            let row = &mut self.rows[usize::from(place)];
-            *row = Row::new(key, row.generation, row.before);
-            return Some(place);
-        }
-        if self.rows.len() < self.capacity {
-            if self.rows.len() == self.rows.capacity() {
-                self.rows.reserve_exact((self.rows.len() / 16).max(SLACK));
-            }
-            self.rows.push(Row::new(key, self.generation, self.before));
-            return Some((self.rows.len() - 1) as u16);
-        }
-        if self.len == 0 {
-            return None;
-        }
-        // Second chance: one round clears every mark, and the next ends it unless every place it comes to is used up.
-        for _ in 0..=2 * self.rows.len() {
-            self.hand = (self.hand + 1) % self.rows.len();
-            let row = &mut self.rows[self.hand];
-            if !row.live || core::mem::take(&mut row.used) {
-                continue;
-            }
-            if self.finish(self.hand) {
-                let row = &mut self.rows[self.hand];
-                *row = Row::new(key, row.generation, row.before);
-                return Some(self.hand as u16);
-            }
-        }
-        None
-    }
-
-    /// Lets numberings go whose last publication has expired, and gives rows at the end back.
+    /// Removes the sequences whose publications have all expired, and frees unused storage.
     pub(crate) fn sweep(&mut self, now: Now) {
-        for place in 0..self.rows.len() {
-            let row = &mut self.rows[place];
-            let usable = if row.live && row.end.is_over(now) {
-                self.finish(place)
-            } else if row.generation == RESTING && row.before.is_long_over(now) {
-                row.generation = 0;
-                true
-            } else {
-                false
-            };
-            if usable {
-                self.free.push(place as u16);
-            }
+        let expired = |entry: &Interned<K, P>| entry.expiry.has_passed(now, Duration::ZERO);
+        self.slots
+            .retain(|slot| !(slot.entry.as_ref().is_some_and(expired) && slot.is_reusable(now)));
+        let (generation, expiry) = &mut self.deallocated;
+        if expiry.has_passed(now, DEDUP_DELAY) {
+            *generation = 0;
         }
-        if self.before.is_long_over(now) {
-            self.generation = 0;
-        }
-        while let Some(row) = self
-            .rows
-            .pop_if(|row| !row.live && row.generation < RESTING)
-        {
-            self.generation = self.generation.max(row.generation);
-            self.before = self.before.max(row.before);
-        }
-        let rows = self.rows.len();
-        self.free.retain(|place| usize::from(*place) < rows);
-        if self.rows.capacity() > 2 * rows + SLACK {
-            self.rows.shrink_to(rows + SLACK / 2);
-            self.free.shrink_to(SLACK / 2);
-        }
+        self.slots.shrink(|slot| {
+            *generation = slot.generation.max(*generation);
+            expiry.extend(slot.expiry);
+        });
     }
 
-    fn row(&self, tag: u32) -> Option<&Row<K, P>> {
-        self.rows
-            .get((tag & 0xffff) as usize)
-            .filter(|row| row.live && row.generation == (tag >> 16) as u16)
+    fn get(&self, tag: u32) -> Option<&Interned<K, P>> {
+        let slot = self.slots.slots().get((tag & 0xffff) as usize)?;
+        let current = u32::from(slot.generation) == tag >> 16;
+        slot.entry.as_ref().filter(|_| current)
     }
 
-    fn row_mut(&mut self, tag: u32) -> Option<&mut Row<K, P>> {
-        let generation = (tag >> 16) as u16;
-        self.rows
-            .get_mut((tag & 0xffff) as usize)
-            .filter(|row| row.live && row.generation == generation)
+    fn get_mut(&mut self, tag: u32) -> Option<&mut Interned<K, P>> {
+        self.get(tag)?;
+        self.slots[tag & 0xffff].entry.as_mut()
     }
 
-    /// What its owner keeps for a numbering.
+    /// The owner's value for a sequence.
     pub(crate) fn kept_mut(&mut self, tag: u32) -> Option<&mut P> {
-        self.row_mut(tag).map(|row| &mut row.kept)
+        self.get_mut(tag).map(|entry| &mut entry.value)
     }
 
-    /// Whether memory of this seq was given up: a publication that is not remembered may be a copy then.
+    /// Whether dedup may have evicted `seq` early, so that it would not recognise a copy.
     pub(crate) fn may_be_copy(&self, tag: u32, seq: u64) -> bool {
-        self.row(tag).is_some_and(|row| seq <= row.given_up)
+        self.get(tag)
+            .is_some_and(|entry| seq <= entry.evicted_up_to)
     }
 
-    /// Gives the memory of a seq up when `covered` says that something else remembers it. Answers whether it did.
+    /// Records the early eviction of `seq` if `covered` permits it. Returns whether it did.
     pub(crate) fn give_up(
         &mut self,
         tag: u32,
         seq: u64,
         covered: impl FnOnce(&K, &P) -> bool,
     ) -> bool {
-        match self.row_mut(tag) {
-            Some(row) if covered(&row.key, &row.kept) => {
-                row.given_up = row.given_up.max(seq);
+        match self.get_mut(tag) {
+            Some(entry) if covered(&entry.key, &entry.value) => {
+                entry.evicted_up_to = entry.evicted_up_to.max(seq);
                 true
             }
             _ => false,
@@ -287,30 +201,20 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.len
+        self.slots.len()
     }
 
     pub(crate) fn capacity(&self) -> usize {
-        self.capacity
+        self.slots.capacity()
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.index.memory()
-            + self.rows.capacity() * size_of::<Row<K, P>>()
-            + self.free.capacity() * 2
+        self.slots.memory()
     }
-}
-
-fn prefix<K: TableKey, P>(rows: &[Row<K, P>], place: u32) -> [u64; 2] {
-    rows[place as usize].key.prefix()
-}
-
-fn tag_of(place: u16, generation: u16) -> u32 {
-    u32::from(place) | u32::from(generation) << 16
 }
 
 #[cfg(test)]
@@ -319,7 +223,7 @@ mod tests {
     use crate::rng::Seed;
 
     #[test]
-    fn a_numbering_goes_when_both_clocks_say_so_and_its_tag_names_no_other() {
+    fn sequence_expires_by_both_clocks_and_its_tag_is_not_reused() {
         let mut tags: Interner<u64, ()> = Interner::new(100, &mut Seed::new([1; 32]).fork("tags"));
         let now = |mono, wall| Now::new(Instant::from_millis(mono), WallMs::new(wall));
         let first = tags.tag(now(0, 1000), 7, WallMs::new(2000));
@@ -337,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn places_in_the_middle_are_used_again_under_another_tag() {
+    fn reused_slots_get_new_tags() {
         let mut tags: Interner<u64, ()> = Interner::new(4, &mut Seed::new([1; 32]).fork("tags"));
         let now = Now::new(Instant::ORIGIN, WallMs::new(0));
         let long = WallMs::new(1000);
@@ -352,24 +256,24 @@ mod tests {
     }
 
     #[test]
-    fn a_place_whose_tags_are_used_up_rests_until_nothing_can_be_remembered_under_them() {
+    fn exhausted_slot_waits_for_its_tags_to_expire() {
         let mut tags: Interner<u32, ()> = Interner::new(2, &mut Seed::new([1; 32]).fork("tags"));
         let now = |ms| Now::new(Instant::from_millis(ms), WallMs::new(ms));
         let until = WallMs::new(1000);
         let mut seen = alloc::collections::BTreeSet::new();
-        let all = 2 * u32::from(RESTING);
+        let all = 2 * u32::from(LAST_GENERATION);
         for key in 0..all {
             let tag = tags.tag(now(0), key, until);
             assert!(tag != NONE && seen.insert(tag), "{key}");
         }
-        // Those that hold the last tags keep them; who comes now takes them away and has none.
+        // Both slots are in their last generation, so new sequences get no tag.
         let last = all - 1;
         let held = tags.tag(now(0), last, until);
         assert!(seen.contains(&held));
         for key in all..all + 10 {
             assert_eq!(tags.tag(now(0), key, until), NONE);
         }
-        assert_eq!(tags.len(), 0);
+        assert_eq!(tags.tag(now(0), last, until), held);
         assert!(!tags.may_be_copy(NONE, 1) && !tags.give_up(NONE, 1, |_, ()| true));
         for (at, rested) in [(1001, false), (600_999, false), (601_000, true)] {
             tags.sweep(now(at));
@@ -378,18 +282,18 @@ mod tests {
     }
 
     #[test]
-    fn places_that_were_given_back_begin_above_the_tags_they_had_until_those_are_forgotten() {
+    fn reallocated_slots_continue_their_generations() {
         let mut tags: Interner<u32, ()> = Interner::new(1, &mut Seed::new([1; 32]).fork("tags"));
         let now = |ms| Now::new(Instant::from_millis(ms), WallMs::new(ms));
         let mut seen = alloc::collections::BTreeSet::new();
-        for n in 0..u64::from(RESTING) {
+        for n in 0..u64::from(LAST_GENERATION) {
             let tag = tags.tag(now(n), 1, WallMs::new(n));
             assert!(tag != NONE && seen.insert(tag), "{n}");
             tags.sweep(now(n + 1));
-            assert_eq!(tags.len(), 0);
+            assert_eq!(tags.is_empty(), n + 1 < u64::from(LAST_GENERATION));
         }
-        let end = u64::from(RESTING);
-        assert_eq!(tags.tag(now(end), 1, WallMs::new(end)), NONE);
+        let end = u64::from(LAST_GENERATION);
+        assert_eq!(tags.tag(now(end), 2, WallMs::new(end)), NONE);
         tags.sweep(now(end + 600_000));
         assert!(tags.is_empty());
         assert_ne!(tags.tag(now(end + 600_000), 1, WallMs::new(end)), NONE);

@@ -1,20 +1,42 @@
 //! Keys of hash tables.
 
 use crate::id::{AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId};
+use crate::rng::Rng;
 
-/// What a table looks up by.
+/// A key of a hash table.
 pub trait TableKey: Eq {
-    /// 16 bytes that differ between most keys: the first ones of an id. Equality is decided on the whole key.
+    /// The 16 bytes to hash, such as the start of an id. Equality uses the whole key.
     fn prefix(&self) -> [u64; 2];
 }
 
-/// Both halves of the product: every bit of the result depends on every bit of `a` and `b`.
-pub(crate) fn fold(a: u64, b: u64) -> u64 {
-    let product = u128::from(a) * u128::from(b);
+/// A multiplicative hash of a key's prefix. Its secret keeps peers from choosing colliding ids.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeyedHash([u64; 2]);
+
+impl KeyedHash {
+    pub(crate) fn new(rng: &mut Rng) -> Self {
+        Self([rng.next_u64(), rng.next_u64()])
+    }
+
+    #[inline]
+    pub(crate) fn of(self, [a, b]: [u64; 2]) -> u64 {
+        fold(u128::from(a ^ self.0[0]) * u128::from(b ^ self.0[1]))
+    }
+
+    /// Maps `key` to an index below `slots`, or to 0 if there are no slots.
+    pub(crate) fn slot(self, key: &impl TableKey, slots: usize) -> usize {
+        ((u128::from(self.of(key.prefix())) * slots as u128) >> 64) as usize
+    }
+}
+
+/// The XOR of both halves of a product, which depends on every bit of the factors.
+#[inline]
+pub(crate) fn fold(product: u128) -> u64 {
     product as u64 ^ (product >> 64) as u64
 }
 
-/// The first 16 bytes, in an order that does not depend on the machine.
+/// The first 16 bytes as little-endian words.
+#[inline]
 fn first_words(bytes: &[u8]) -> [u64; 2] {
     let mut words = [0; 2];
     for (word, chunk) in words.iter_mut().zip(bytes.chunks_exact(8)) {
@@ -39,7 +61,7 @@ macro_rules! handle_key {
     ($($id:ty),+) => {$(
         impl TableKey for $id {
             fn prefix(&self) -> [u64; 2] {
-                spread(u64::from(self.index), u64::from(self.generation))
+                [u64::from(self.index), u64::from(self.generation)]
             }
         }
     )+};
@@ -47,11 +69,6 @@ macro_rules! handle_key {
 
 bytes_key!(KeyId, NodeId, PublicationHash, RealmId, RunId);
 handle_key!(AskId, LinkId, SubscriptionId, crate::id::Ticket);
-
-/// Small numbers, spread over all bits.
-fn spread(a: u64, b: u64) -> [u64; 2] {
-    [a, b]
-}
 
 impl<const N: usize> TableKey for [u8; N] {
     fn prefix(&self) -> [u64; 2] {
@@ -61,18 +78,18 @@ impl<const N: usize> TableKey for [u8; N] {
 
 impl TableKey for u64 {
     fn prefix(&self) -> [u64; 2] {
-        spread(*self, 0)
+        [*self, 0]
     }
 }
 
 impl TableKey for u32 {
     fn prefix(&self) -> [u64; 2] {
-        spread(u64::from(*self), 0)
+        [u64::from(*self), 0]
     }
 }
 
 impl TableKey for (u64, u64) {
     fn prefix(&self) -> [u64; 2] {
-        spread(self.0, self.1)
+        [self.0, self.1]
     }
 }

@@ -1,9 +1,9 @@
-//! A bounded set of numbers, kept as inclusive ranges.
-//!
-//! Decides: which range is forgotten when there are too many (the lowest). Leaves to others: what being in the set means. Believes:
-//! no clock. Bounded by: `N` ranges and a floor below which nothing is known; no call loops over the numbers in a range.
+//! A bounded set of numbers, stored as inclusive ranges.
 
-/// At most `N` disjoint inclusive ranges, and a floor: of a number below it the set cannot say whether it was ever in.
+/// At most `N` disjoint inclusive ranges above a floor.
+///
+/// On overflow the set forgets its lowest range and raises the floor. Membership below the floor is
+/// unknown. The cost of a call does not depend on the length of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeSet<const N: usize> {
     ranges: [(u64, u64); N],
@@ -18,7 +18,7 @@ impl<const N: usize> Default for RangeSet<N> {
 }
 
 impl<const N: usize> RangeSet<N> {
-    /// The empty set that knows everything from `floor` up.
+    /// Creates an empty set with this floor.
     pub const fn new(floor: u64) -> Self {
         Self {
             ranges: [(0, 0); N],
@@ -27,7 +27,7 @@ impl<const N: usize> RangeSet<N> {
         }
     }
 
-    /// The lowest number the set can answer for.
+    /// The lowest number whose membership is known.
     pub const fn floor(&self) -> u64 {
         self.floor
     }
@@ -37,7 +37,7 @@ impl<const N: usize> RangeSet<N> {
         self.len
     }
 
-    /// Nothing is in the set.
+    /// Whether the set is empty.
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -47,13 +47,13 @@ impl<const N: usize> RangeSet<N> {
         &self.ranges[..self.len]
     }
 
-    /// `number` is at or above the floor and in the set.
+    /// Whether `number` is in the set. Always `false` below the floor.
     pub fn contains(&self, number: u64) -> bool {
         self.find(number).is_ok()
     }
 
-    /// Adds `first..=last`, joining what it overlaps or touches. What lies below the floor is left out; a range that does not fit
-    /// costs the lowest one, and the floor rises above it. An upside-down range is empty.
+    /// Adds `first..=last` and merges it with adjacent ranges. Ignores numbers below the floor and
+    /// reversed ranges.
     pub fn insert(&mut self, first: u64, last: u64) {
         let (mut first, mut last) = (first.max(self.floor), last);
         if first > last {
@@ -72,7 +72,7 @@ impl<const N: usize> RangeSet<N> {
         self.replace(from, to, &[(first, last)]);
     }
 
-    /// Takes `number` out; `true` when it was in. Splitting a range may cost the lowest one.
+    /// Removes `number` and returns whether it was present. Splitting a range can overflow the set.
     pub fn remove(&mut self, number: u64) -> bool {
         let Ok(at) = self.find(number) else {
             return false;
@@ -87,7 +87,7 @@ impl<const N: usize> RangeSet<N> {
         true
     }
 
-    /// Taking `number` out would cost the lowest range.
+    /// Whether removing `number` would overflow the set, so that it forgets its lowest range.
     pub fn costs_one(&self, number: u64) -> bool {
         let splits = |at: usize| self.ranges[at].0 < number && number < self.ranges[at].1;
         self.len == N && self.find(number).is_ok_and(splits)
@@ -105,10 +105,11 @@ impl<const N: usize> RangeSet<N> {
         })
     }
 
-    /// Puts `with` (at most two) where `from..to` were.
+    /// Replaces the ranges `from..to` by at most two others.
     fn replace(&mut self, mut from: usize, mut to: usize, mut with: &[(u64, u64)]) {
         while self.len - (to - from) + with.len() > N {
-            // The lowest of the result goes: it is either before the replaced part or the first of `with`.
+            // Forget the lowest range. It is either before the replaced part or the first of
+            // `with`.
             if from > 0 {
                 self.floor = self.ranges[0].1.saturating_add(1);
                 self.ranges.copy_within(1..self.len, 0);

@@ -1,52 +1,48 @@
-//! A ring of items at absolute positions, overwritten from the oldest.
+//! A ring buffer with absolute positions, limited by an exact item count and by bytes.
 //!
-//! Decides: which items are still held, and what a reader that asks for a position gets. Leaves to others: what an item is, where each
-//! reader stands, what a loss is called. Believes: no clock. Bounded by: a number of items, exact and never rounded, and a number of bytes.
-//!
-//! A position is the number of items pushed before that one, so it never repeats and never moves. A reader keeps the position of the
-//! next item it wants: `end()` when it is level. Any number of readers cost the ring nothing.
+//! The position of an item is the number of items pushed before it. Each reader keeps the position
+//! of its next item, so the ring needs no state per reader.
 
 use crate::collections::growth::Growth;
 pub use crate::deprecated::ring::*;
 
-/// An absolute place in a ring: of an item, or of the next one a reader wants.
+/// The absolute position of an item in a ring.
 pub type Position = u64;
 
-/// Slots a heap ring keeps when it is empty, so that a ring that fills and drains all the time does not allocate all the time.
-const KEPT: usize = 32;
+/// The slots that an empty heap ring keeps, to avoid repeated allocation.
+const SPARE_SLOTS: usize = 32;
 
-/// One place of a ring's storage: an item and its weight in bytes.
+/// One slot of a ring's storage: an item and its size in bytes.
 pub type RingSlot<T> = Option<(T, usize)>;
 
 /// A ring on the heap.
 #[cfg(feature = "alloc")]
 pub type HeapRing<T> = Ring<T, alloc::vec::Vec<RingSlot<T>>>;
 
-/// What a reader finds that wants to go on at a position.
+/// The result of [`Ring::resume`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadFrom {
-    /// It is level: nothing was missed and nothing waits.
+    /// The reader is up to date.
     Live,
-    /// All it missed is still here: read `count` items from `position` on.
+    /// The ring still holds every item that the reader missed.
     From {
-        /// The position asked for.
+        /// The requested position.
         position: Position,
         /// Items from there to the end.
         count: u64,
     },
-    /// Something it missed is gone, or the position is one this ring never gave: what is left begins at `oldest`.
+    /// Unread items were evicted, or the position is in the future.
     Expired {
-        /// The oldest item held, or the end when none is: resuming there never expires again by itself.
+        /// The position of the oldest item, or the end of an empty ring. The reader can resume
+        /// there.
         oldest: Position,
-        /// Exactly how many items are gone that it had not read; 0 when the position lies in the future.
+        /// The exact number of unread items that were evicted, or 0 for a future position.
         missed: u64,
     },
 }
 
-/// Items at absolute positions in a storage of slots. See the module's text.
-///
-/// Getters take no time, and neither do the commands: a ring believes no clock.
+/// A ring buffer that evicts its oldest items. See the [module documentation](self).
 ///
 /// ```
 /// use tidings::ring::{ReadFrom, Ring, RingSlot};
@@ -63,10 +59,10 @@ pub enum ReadFrom {
 #[derive(Debug)]
 pub struct Ring<T, S> {
     slots: S,
-    room: Growth<S>,
+    growth: Growth<S>,
     max_bytes: usize,
     bytes: usize,
-    /// Where the oldest item lies in `slots`.
+    /// The index of the oldest item in `slots`.
     head: usize,
     len: usize,
     start: Position,
@@ -75,24 +71,26 @@ pub struct Ring<T, S> {
 
 #[cfg(feature = "alloc")]
 impl<T> HeapRing<T> {
-    /// At most `capacity` items of at most `max_bytes` together. Nothing is allocated until items come; storage doubles up to exactly
-    /// `capacity` slots, and halves when three quarters are empty, down to 16 slots.
+    /// Creates a ring for at most `capacity` items and `max_bytes` in total.
+    ///
+    /// Storage is allocated on demand and doubles up to `capacity` slots. It halves when three
+    /// quarters are empty, down to 32 slots.
     pub fn with_capacity(capacity: usize, max_bytes: usize) -> Self {
         Self::build(alloc::vec::Vec::new(), Growth::heap(capacity), max_bytes)
     }
 }
 
 impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
-    /// As many items as there are slots, of at most `max_bytes` together.
+    /// Creates a ring with one item per slot and at most `max_bytes` in total.
     pub fn new(slots: S, max_bytes: usize) -> Self {
-        let room = Growth::fixed(slots.as_ref().len());
-        Self::build(slots, room, max_bytes)
+        let growth = Growth::fixed(slots.as_ref().len());
+        Self::build(slots, growth, max_bytes)
     }
 
-    fn build(slots: S, room: Growth<S>, max_bytes: usize) -> Self {
+    fn build(slots: S, growth: Growth<S>, max_bytes: usize) -> Self {
         Self {
             slots,
-            room,
+            growth,
             max_bytes,
             bytes: 0,
             head: 0,
@@ -102,7 +100,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         }
     }
 
-    /// The same ring, empty, whose next item gets `position`. For a numbering that does not begin at 0.
+    /// Empties the ring and sets the position of its next item.
     #[must_use]
     pub fn starting_at(mut self, position: Position) -> Self {
         while self.give_up_oldest().is_some() {}
@@ -110,8 +108,10 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         self
     }
 
-    /// Takes an item that weighs `bytes` and answers its position. While the ring has more than its items or bytes, the oldest go. An item
-    /// heavier than the whole ring takes its position and is gone at once, so that readers see it as missed.
+    /// Appends an item of size `bytes` and returns its position. The oldest items are evicted to
+    /// make room.
+    ///
+    /// An item larger than the ring gets a position and is dropped, so readers see it as missed.
     pub fn push(&mut self, item: T, bytes: usize) -> Position {
         let position = self.end();
         while self.len > 0 && !self.has_room(bytes) {
@@ -119,7 +119,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         }
         if !self.has_room(bytes) {
             self.start = position.saturating_add(1);
-            self.settle();
+            self.shrink();
             return position;
         }
         if self.len == self.slots.as_ref().len() {
@@ -132,26 +132,26 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         position
     }
 
-    /// Lets the oldest item go and hands it out with its position and weight. A reader that had not read it has missed it.
+    /// Removes the oldest item and returns it with its position and size.
     pub fn give_up_oldest(&mut self) -> Option<(Position, T, usize)> {
         let position = self.start;
         let (item, bytes) = self.drop_oldest()?;
-        self.settle();
+        self.shrink();
         Some((position, item, bytes))
     }
 
     /// The item at a position, if it is still held.
     pub fn get(&self, at: Position) -> Option<&T> {
-        let place = usize::try_from(at.checked_sub(self.start)?).ok()?;
-        if place >= self.len {
+        let offset = usize::try_from(at.checked_sub(self.start)?).ok()?;
+        if offset >= self.len {
             return None;
         }
-        let (item, _) = self.slots.as_ref()[self.index(place)].as_ref()?;
+        let (item, _) = self.slots.as_ref()[self.index(offset)].as_ref()?;
         Some(item)
     }
 
-    /// Position of the first item held for which `before` is false, or the end. For items in an order of their own: those for which it is
-    /// true come first.
+    /// The first position whose item fails `before`, or the end. Items that satisfy `before` must
+    /// come first.
     pub fn partition_point(&self, mut before: impl FnMut(&T) -> bool) -> Position {
         let (mut low, mut high) = (self.start, self.end());
         while low < high {
@@ -165,7 +165,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         low
     }
 
-    /// What a reader finds whose next item is `from`.
+    /// Tells a reader whether it can continue at `from`.
     pub fn resume(&self, from: Position) -> ReadFrom {
         let end = self.end();
         if from > end || from < self.start {
@@ -183,12 +183,12 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         }
     }
 
-    /// How many items were pushed since the reader whose next item is `reader` was level, held or gone.
+    /// The number of items from position `reader` to the end, including evicted ones.
     pub fn lag(&self, reader: Position) -> u64 {
         self.end().saturating_sub(reader)
     }
 
-    /// How many items are gone that the reader whose next item is `reader` had not read.
+    /// The number of evicted items from position `reader` on.
     pub fn missed(&self, reader: Position) -> u64 {
         self.start.saturating_sub(reader)
     }
@@ -203,7 +203,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         self.start.saturating_add(self.len as u64)
     }
 
-    /// Items held.
+    /// The number of items.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -213,29 +213,29 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         self.len == 0
     }
 
-    /// Weight of the items held.
+    /// The total size of the items in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Items it may hold.
+    /// The maximum number of items.
     pub fn capacity(&self) -> usize {
-        self.room.max
+        self.growth.max
     }
 
-    /// Weight it may hold.
+    /// The maximum total size in bytes.
     pub fn max_bytes(&self) -> usize {
         self.max_bytes
     }
 
-    /// Bytes of the slots, items' own weight aside.
+    /// The size of the slots in bytes, excluding heap memory that items own.
     pub fn memory(&self) -> usize {
         core::mem::size_of_val(self.slots.as_ref())
     }
 
-    /// Whether an item of so many bytes can be taken without another going.
+    /// Whether an item of size `bytes` fits without an eviction.
     pub fn has_room(&self, bytes: usize) -> bool {
-        self.len < self.room.max && self.fits(bytes)
+        self.len < self.growth.max && self.fits(bytes)
     }
 
     fn fits(&self, bytes: usize) -> bool {
@@ -254,18 +254,18 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         Some(taken)
     }
 
-    /// Where the item `place` after the oldest lies.
-    fn index(&self, place: usize) -> usize {
+    /// The slot index at an offset from the oldest item.
+    fn index(&self, offset: usize) -> usize {
         let slots = self.slots.as_ref().len();
-        let index = self.head + place;
+        let index = self.head + offset;
         if index >= slots { index - slots } else { index }
     }
 
-    /// Gives storage back after items went without others coming.
-    fn settle(&mut self) {
+    /// Halves the storage if it is mostly empty.
+    fn shrink(&mut self) {
         let slots = self.slots.as_ref().len();
-        if self.room.grows && slots > KEPT && self.len <= slots / 4 {
-            self.resize((slots / 2).max(KEPT));
+        if self.growth.grows && slots > SPARE_SLOTS && self.len <= slots / 4 {
+            self.resize((slots / 2).max(SPARE_SLOTS));
         }
     }
 
@@ -273,7 +273,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         let head = self.head;
         self.slots.as_mut().rotate_left(head);
         self.head = 0;
-        self.room.ask(&mut self.slots, slots);
+        self.growth.resize(&mut self.slots, slots);
     }
 }
 

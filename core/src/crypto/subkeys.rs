@@ -1,13 +1,4 @@
-//! Subkeys of the event seal, kept so that each is derived once.
-//!
-//! Decides: which subkeys are kept; where all slots are taken, one that was not used lately makes room. Leaves to others: which key periods are
-//! good. Believes: no clock. Bounded by: its slots, 64 bytes each and at most 65,535; a lookup walks one short chain.
-//!
-//! Who makes room is found by a hand that goes round: what was used since it last came by stays once more. A use is one mark and moves nothing, so
-//! that finding a subkey costs the same whoever spoke before; a round of the hand is paid for by the uses whose marks it takes.
-//!
-//! A subkey never moves: it is derived where it stays and wiped there, so no copy of it is left in memory. Key ids are chosen by whoever
-//! gives keys out, and two groups may have the same: a cache serves one group.
+//! Caches the subkeys of the event seal, so that each is derived once.
 
 use core::fmt;
 
@@ -15,41 +6,63 @@ use zeroize::Zeroize;
 
 use super::seal::{PeriodKey, Subkey};
 use crate::NodeId;
-use crate::collections::key::{TableKey, fold};
+use crate::collections::TableKey;
+use crate::collections::cache::{Cache, CacheSlot, Links};
+use crate::collections::growth::Growth;
 use crate::rng::Rng;
 
-/// No slot.
-const NONE: u16 = u16::MAX;
+/// The key id and the first half of the publisher's id. An id is a hash, so half of it is enough.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Key([u64; 3]);
 
-/// What a subkey is found by. A node id is a hash, so its first half tells publishers apart.
-type Key = [u64; 3];
+impl TableKey for Key {
+    fn prefix(&self) -> [u64; 2] {
+        let [key_id, first, second] = self.0;
+        [first ^ key_id, second]
+    }
+}
 
-/// One place of a cache's storage.
+/// One 64-byte slot of a [`SubkeyCache`].
 pub struct SubkeySlot {
-    key: Key,
+    key: [u64; 3],
     subkey: Subkey,
-    /// The first slot whose key belongs here.
-    head: u16,
-    /// The next slot whose key belongs where this one's does; of a free one, the next free one.
-    chained: u16,
-    /// What the owner of the cache knows the period by.
+    links: Links<2>,
+    /// The owner's index of the key period.
     period: u16,
-    kept: bool,
-    /// Since the hand came by.
-    used: bool,
+    occupied: bool,
 }
 
 impl SubkeySlot {
-    /// A slot that holds nothing.
+    /// An empty slot.
     pub const EMPTY: Self = Self {
         key: [0; 3],
         subkey: Subkey::EMPTY,
-        head: NONE,
-        chained: NONE,
+        links: Links::EMPTY,
         period: 0,
-        kept: false,
-        used: false,
+        occupied: false,
     };
+}
+
+impl CacheSlot<2> for SubkeySlot {
+    type Key = Key;
+
+    fn key(&self) -> Option<Key> {
+        self.occupied.then_some(Key(self.key))
+    }
+
+    fn vacate(&mut self) {
+        self.subkey.wipe();
+        self.key.zeroize();
+        self.occupied = false;
+    }
+
+    fn links(&self) -> &Links<2> {
+        &self.links
+    }
+
+    fn links_mut(&mut self) -> &mut Links<2> {
+        &mut self.links
+    }
 }
 
 impl Default for SubkeySlot {
@@ -64,7 +77,11 @@ impl fmt::Debug for SubkeySlot {
     }
 }
 
-/// The subkeys of one group by (key period, publisher). See the module's text.
+/// The subkeys of one group, by key period and publisher.
+///
+/// A full cache evicts a subkey that was not used recently. Subkeys are derived and wiped in place,
+/// so no copies remain in memory. Two groups may use the same key id, so each group needs its own
+/// cache.
 ///
 /// ```
 /// use tidings::crypto::{PeriodKey, SubkeyCache, SubkeySlot};
@@ -81,47 +98,31 @@ impl fmt::Debug for SubkeySlot {
 /// assert_eq!(cache.forget(period.id()), 1);
 /// ```
 pub struct SubkeyCache<S: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> {
-    slots: S,
-    hash_key: [u64; 2],
-    capacity: u16,
-    /// Slots that were in use once; those behind were not.
-    begun: u16,
-    /// The first of the slots in use once and free now, chained.
-    free: u16,
-    len: u16,
-    /// Where it is looked next for one that makes room.
-    hand: u16,
-    /// Where a cache without slots derives.
+    slots: Cache<SubkeySlot, S, 2>,
+    /// Holds the result if the cache has no slots.
     spare: Subkey,
     derivations: u64,
     evictions: u64,
 }
 
 impl<S: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> SubkeyCache<S> {
-    /// One subkey per slot; whatever the slots held is wiped.
-    pub fn new(mut slots: S, rng: &mut Rng) -> Self {
-        slots.as_mut().fill_with(SubkeySlot::default);
-        let capacity = slots.as_ref().len().min(usize::from(NONE)) as u16;
+    /// Creates a cache with one subkey per slot, up to 65,535, and wipes the slots.
+    pub fn new(slots: S, rng: &mut Rng) -> Self {
+        let growth = Growth::fixed(slots.as_ref().len());
         Self {
-            slots,
-            hash_key: [rng.next_u64(), rng.next_u64()],
-            capacity,
-            begun: 0,
-            free: NONE,
-            len: 0,
-            hand: 0,
+            slots: Cache::new(slots, growth, rng),
             spare: Subkey::EMPTY,
             derivations: 0,
             evictions: 0,
         }
     }
 
-    /// The subkey of `publisher` in the period of this key; derived when it is not kept.
+    /// The subkey of `publisher` in this period. It is derived unless it is cached.
     pub fn subkey(&mut self, period: &PeriodKey, publisher: &NodeId) -> &Subkey {
         self.subkey_in(period, 0, publisher)
     }
 
-    /// The same, for an owner that knows the period by a number.
+    /// Like `subkey`, and stores the owner's index of the period with a new entry.
     pub(crate) fn subkey_in(
         &mut self,
         period: &PeriodKey,
@@ -132,181 +133,96 @@ impl<S: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> SubkeyCache<S> {
             return self.used(at).0;
         }
         self.derivations += 1;
-        let Some(at) = self.place(key_of(period.id(), publisher)) else {
+        self.evictions += u64::from(self.slots.evict_if_full(|_| true));
+        let Key(key) = key_of(period.id(), publisher);
+        let claim = |slot: &mut SubkeySlot| (slot.key, slot.occupied) = (key, true);
+        let Some(at) = self.slots.insert(claim) else {
             self.spare.set(period, publisher);
             return &self.spare;
         };
-        let slot = self.slot(at);
+        let slot = &mut self.slots[at];
         slot.period = number;
         slot.subkey.set(period, publisher);
         &slot.subkey
     }
 
-    /// Where the subkey of a publisher lies, if it is kept, until the next change.
+    /// The slot of a cached subkey. The result is valid until the cache changes.
     #[inline]
     pub(crate) fn find(&self, key_id: &[u8; 8], publisher: &NodeId) -> Option<u16> {
-        let key = key_of(key_id, publisher);
-        let slots = self.slots.as_ref();
-        let mut at = slots.get(usize::from(self.home(&key)))?.head;
-        loop {
-            let slot = slots.get(usize::from(at))?;
-            if slot.key == key {
-                return Some(at);
-            }
-            at = slot.chained;
-        }
+        Some(self.slots.find(&key_of(key_id, publisher))? as u16)
     }
 
-    /// The subkey that was found there, and what its owner knows the period by.
+    /// Marks a slot as used and returns its subkey and period index.
     #[inline]
     pub(crate) fn used(&mut self, at: u16) -> (&Subkey, u16) {
-        let slot = self.slot(at);
-        slot.used = true;
+        let slot = self.slots.mark_used(at.into());
         (&slot.subkey, slot.period)
     }
 
-    /// Wipes every subkey of a key period; answers how many there were. Looks at every slot.
+    /// Wipes every subkey of a key period and returns their number. Takes linear time.
     pub fn forget(&mut self, key_id: &[u8; 8]) -> usize {
-        let before = self.len;
+        let before = self.slots.len();
         let id = u64::from_le_bytes(*key_id);
-        for at in 0..self.begun {
-            let slot = self.slot(at);
-            if slot.kept && slot.key[0] == id {
-                self.remove(at);
-            }
-        }
+        self.slots.retain(|slot| slot.key[0] != id);
         self.spare.wipe();
-        usize::from(before - self.len)
+        before - self.slots.len()
     }
 
     /// Wipes every subkey.
     pub fn clear(&mut self) {
-        self.slots.as_mut().fill_with(SubkeySlot::default);
+        self.slots.clear();
         self.spare.wipe();
-        (self.begun, self.len) = (0, 0);
-        (self.free, self.hand) = (NONE, 0);
     }
 
-    /// Subkeys kept.
+    /// The number of cached subkeys.
     pub fn len(&self) -> usize {
-        usize::from(self.len)
+        self.slots.len()
     }
 
-    /// Whether none is kept.
+    /// Whether the cache is empty.
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.slots.len() == 0
     }
 
-    /// Subkeys it may keep.
+    /// The maximum number of subkeys.
     pub fn capacity(&self) -> usize {
-        usize::from(self.capacity)
+        self.slots.capacity()
     }
 
-    /// Subkeys derived since it was made: one per (period, publisher) while there is room.
+    /// The number of derivations so far.
     pub fn derivations(&self) -> u64 {
         self.derivations
     }
 
-    /// Subkeys that made room for another.
+    /// The number of evictions so far.
     pub fn evictions(&self) -> u64 {
         self.evictions
     }
 
     /// Bytes of its slots.
     pub fn memory(&self) -> usize {
-        size_of_val(self.slots.as_ref())
-    }
-
-    #[inline]
-    fn slot(&mut self, at: u16) -> &mut SubkeySlot {
-        &mut self.slots.as_mut()[usize::from(at)]
-    }
-
-    /// The slot whose chain a key belongs to.
-    #[inline]
-    fn home(&self, [id, first, second]: &Key) -> u16 {
-        let hash = fold(first ^ id ^ self.hash_key[0], second ^ self.hash_key[1]);
-        ((u128::from(hash) * u128::from(self.capacity)) >> 64) as u16
-    }
-
-    /// A slot for a key that has none, in its chain.
-    fn place(&mut self, key: Key) -> Option<u16> {
-        if self.capacity == 0 {
-            return None;
-        }
-        if self.len == self.capacity {
-            self.evictions += 1;
-            self.make_room();
-        }
-        let at = if self.free == NONE {
-            self.begun += 1;
-            self.begun - 1
-        } else {
-            let at = self.free;
-            self.free = self.slot(at).chained;
-            at
-        };
-        let home = self.home(&key);
-        let chained = core::mem::replace(&mut self.slot(home).head, at);
-        let slot = self.slot(at);
-        (slot.key, slot.chained) = (key, chained);
-        (slot.kept, slot.used) = (true, false);
-        self.len += 1;
-        Some(at)
-    }
-
-    /// All slots are taken: the first from the hand on that was not used since it came by goes. One round takes every mark.
-    fn make_room(&mut self) {
-        loop {
-            let at = self.hand;
-            self.hand = if at + 1 < self.capacity { at + 1 } else { 0 };
-            if !core::mem::take(&mut self.slot(at).used) {
-                return self.remove(at);
-            }
-        }
-    }
-
-    /// Wipes a slot and takes it out of its chain.
-    fn remove(&mut self, at: u16) {
-        let key = self.slot(at).key;
-        let after = self.slot(at).chained;
-        let home = self.home(&key);
-        if self.slot(home).head == at {
-            self.slot(home).head = after;
-        } else {
-            let mut before = self.slot(home).head;
-            while self.slot(before).chained != at {
-                before = self.slot(before).chained;
-            }
-            self.slot(before).chained = after;
-        }
-        let free = core::mem::replace(&mut self.free, at);
-        let slot = self.slot(at);
-        slot.subkey.wipe();
-        slot.key.zeroize();
-        (slot.kept, slot.used, slot.chained) = (false, false, free);
-        self.len -= 1;
+        self.slots.memory()
     }
 }
 
 #[inline]
 fn key_of(key_id: &[u8; 8], publisher: &NodeId) -> Key {
     let [first, second] = publisher.prefix();
-    [u64::from_le_bytes(*key_id), first, second]
+    Key([u64::from_le_bytes(*key_id), first, second])
 }
 
 impl<S: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> Drop for SubkeyCache<S> {
     fn drop(&mut self) {
-        // Storage that is only lent is not dropped with it.
-        self.slots.as_mut().fill_with(SubkeySlot::default);
+        // Borrowed storage outlives the cache and must be wiped here.
+        self.slots.clear();
     }
 }
 
 impl<S: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> fmt::Debug for SubkeyCache<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SubkeyCache")
-            .field("len", &self.len)
-            .field("capacity", &self.capacity)
+            .field("len", &self.slots.len())
+            .field("capacity", &self.slots.capacity())
             .field("derivations", &self.derivations)
             .finish_non_exhaustive()
     }

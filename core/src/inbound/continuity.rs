@@ -1,23 +1,26 @@
-//! Whether one subscription at the stations was carried without a break, and what its readers are told when it was not.
+//! Tracks outages of one subscription at the stations, and reports what may be missing.
 //!
-//! Decides: when it is interrupted, when that is over, and which window may have holes. Leaves to others: links, facts, where a notice
-//! goes; it is blind to what is carried. Believes: mono for what came before what and for its one deadline, wall for the windows people
-//! read. Bounded by: its slots, one for each link that carries and each station whose position is kept.
+//! A *carrier* is a link whose station has accepted the subscription. Stations of one *mesh*
+//! deliver the same publications, so one carrier per mesh is enough. A carrier's *level* is the
+//! time up to which everything that its station accepted has been received. It follows the time at
+//! which a `progress` was sent, which the caller estimates.
 //!
-//! A *carrier* is a link whose station accepted the subscription and has not withdrawn it. Stations of one *mesh* bring the same
-//! publications, so one of them is enough; what another mesh brings is its own. `level` is how far a station's stream is known to have been
-//! read: what it admitted before that moment was written to this side. It is when a `progress` was said, not when it came: the owner knows how long
-//! its link takes. A hole is what lies between the level of a carrier that ended and
-//! now, unless a mate of its mesh has carried since before that.
+//! When a carrier ends, publications after its level may be missing, unless another carrier of its
+//! mesh covers that time. In detail:
 //!
-//! Where the rules leave a choice: a carrier that a mate covers ends without a word, and its own return, even `expired`, is no news; a
-//! carrier whose promised replay was told and breaks off opens the interruption again, even while a mate carries that was accepted later;
-//! a mesh that has not come back is waited for with `resumed` for two minutes after its end, and at least for half a minute, then the rest
-//! of the window is a gap; a hole that no interruption speaks of, as another mesh carries, is one two minutes after the last end in it, up
-//! to where a mate brings everything again; a mesh that comes back after that and cannot replay has the rest as a second one; after the
-//! wall was set a window begins at the earlier of what the two clocks say; what an earlier run had read is an interruption that began before:
-//! nobody is told `Interrupted`, which that run's readers were or were not, its end is told alone, and until then it is in the status. No facts
-//! are held back for it.
+//! - The end of a covered carrier is not reported. Neither is its return, even as `expired`.
+//! - If a replay breaks off after `Resumed`, the interruption reopens. A carrier that was accepted
+//!   later does not prevent this.
+//! - `Resumed` waits for every affected mesh until two minutes after that mesh was lost, and for at
+//!   least 30 s. After that, the window is reported as a gap.
+//! - A mesh that is lost while another one carries causes a gap two minutes after its last carrier
+//!   ended. The gap ends where the mesh is covered again. If the mesh returns later and cannot
+//!   replay, a second gap covers the rest.
+//! - Positions imported from an earlier run open an interruption without `Interrupted`. It shows in
+//!   the status, its end is reported, and it holds back no facts.
+//!
+//! Order and deadlines use the monotonic clock, and reported windows use the wall clock. If the
+//! clocks disagree, a window starts at the earlier of the two times.
 
 mod carrier;
 
@@ -28,129 +31,132 @@ use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::Position;
 pub use carrier::{Accepted, Carrier, Resume};
 
-/// Who may have forgotten this side after its end: a station keeps an interest for so long.
+/// How long a station keeps a subscription's interest after the link has ended.
 const LINGER: Duration = Duration::from_secs(2 * 60);
-/// How long a mesh may stay away longer than one that replayed.
+/// The minimum wait for other meshes after one mesh has resumed.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// One place of the storage of a [`Continuity`].
+/// One slot of the storage of a [`Continuity`].
 pub type CarrierSlot<L> = Option<Carrier<L>>;
 
-/// What the readers are told. It precedes every fact that is handed in later.
+/// A notice for the readers. The caller must deliver it before any later fact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use = "readers are told nothing else of it"]
+#[must_use = "the notice must be passed on to the readers"]
 #[non_exhaustive]
 pub enum ContinuityEvent {
-    /// What was admitted between `from` and `to` may be missing.
+    /// Publications accepted between `from` and `to` may be missing.
     Gap {
-        /// Its beginning.
+        /// The start of the window.
         from: WallMs,
-        /// Its end.
+        /// The end of the window.
         to: WallMs,
-        /// Why.
+        /// The cause of the gap.
         reason: GapReason,
-        /// How many, where that is known.
+        /// The number of missing publications, if known.
         count: Option<u64>,
     },
-    /// Nobody carries the subscription.
+    /// No link carries the subscription.
     Interrupted {
-        /// Since when.
+        /// The start of the interruption.
         from: WallMs,
         /// Why the last carrier ended.
         reason: CloseReason,
     },
-    /// It is carried again, and what was missed follows.
+    /// The subscription is carried again, and the missed publications follow.
     Resumed {
-        /// How many publications its stations replay.
+        /// The number of publications that the stations replay.
         recovered: u64,
     },
 }
 
-/// An interruption that is not over.
+/// An ongoing interruption.
 #[derive(Clone, Copy, Debug)]
-struct Open {
+struct Interruption {
     since: Now,
     recovered: u64,
-    /// Until when the meshes that did not come back are waited for.
+    /// The end of the wait for meshes that have not returned.
     deadline: Option<Instant>,
 }
 
-/// Publications a live station gave up, as a `skipped` says it.
+/// The contents of a `skipped` frame: publications that a connected station could not deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skip {
     /// How long ago the window began, in ms.
     pub from: u64,
     /// How long ago it ended, in ms.
     pub to: u64,
-    /// How many; 0 when that is not known.
+    /// The number of publications, or 0 if unknown.
     pub count: u64,
-    /// The station that was cut off, where one was.
+    /// The peer station that was unreachable, if that was the cause.
     pub peer: Option<NodeId>,
 }
 
-/// The continuity of one (realm, filter). `L` names a link.
+/// The continuity of one (realm, filter). `L` identifies a link.
 ///
-/// Inputs: [`handle_accepted`](Self::handle_accepted), [`handle_ended`](Self::handle_ended), [`handle_event`](Self::handle_event),
-/// [`handle_progress`](Self::handle_progress), [`handle_skipped`](Self::handle_skipped), [`handle_timeout`](Self::handle_timeout). Each
-/// brings at most one notice.
+/// Each `handle_*` call returns at most one notice. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Continuity<L, S> {
     slots: S,
-    open: Option<Open>,
-    /// The greatest level of carriers that ended while others carried, since the last interruption was over.
-    known: Option<Now>,
-    /// When an earlier run's positions were taken over: mono may not reach back to what that had read.
+    interruption: Option<Interruption>,
+    /// The latest level of any carrier that has ended since the last interruption.
+    latest_level: Option<Now>,
+    /// When an earlier run's positions were imported. Their levels may precede monotonic time 0.
     imported: Option<Now>,
     link: core::marker::PhantomData<fn() -> L>,
 }
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
-    /// Nobody has carried it yet. With fewer slots than links and stations the position read longest ago is forgotten first.
+    /// Creates the state with one slot per carrier or saved position. When the slots run out, the
+    /// oldest position is evicted.
     pub fn new(slots: S) -> Self {
         Self {
             slots,
-            open: None,
-            known: None,
+            interruption: None,
+            latest_level: None,
             imported: None,
             link: core::marker::PhantomData,
         }
     }
 
-    /// A station accepted it on a link.
+    /// Records that a station accepted the subscription.
     pub fn handle_accepted(&mut self, now: Now, accepted: Accepted<L>) -> Option<ContinuityEvent> {
         if self.carrier(accepted.link).is_some() {
             return None;
         }
-        let index = self.place(&accepted)?;
-        let before = self.slots.as_ref()[index].filter(|of| of.station == accepted.station);
+        let index = self.slot_for(&accepted)?;
+        let before =
+            self.slots.as_ref()[index].filter(|carrier| carrier.station == accepted.station);
         let resumed = before.filter(|before| accepted.continues(before));
-        let owed = self.hole_of(&accepted.mesh);
-        let open = self.open.map(|open| open.since);
+        let gap_start = self.gap_start(&accepted.mesh);
+        let interruption = self.interruption.map(|interruption| interruption.since);
         let mesh = accepted.mesh;
         if let Some(before) = resumed {
             let waited = self
                 .carriers()
-                .any(|of| of.mesh == mesh && of.is_waited_for());
+                .any(|carrier| carrier.mesh == mesh && carrier.is_waited_for());
             self.slots.as_mut()[index] = Some(before.resume(&accepted));
-            self.settle_mesh(&mesh);
-            if let Some(open) = self.open.as_mut().filter(|_| waited) {
-                open.recovered = open.recovered.saturating_add(accepted.resume.count());
+            self.clear_gaps(&mesh);
+            if let Some(interruption) = self.interruption.as_mut().filter(|_| waited) {
+                interruption.recovered = interruption
+                    .recovered
+                    .saturating_add(accepted.resume.count());
             }
             return self.resume(now);
         }
         self.slots.as_mut()[index] = Some(Carrier::begin(now, &accepted));
-        // A mesh that was asked and cannot replay has a window of its own, whoever else carried; a plain acceptance has none.
-        let asked = before.is_some() && accepted.resume != Resume::None;
-        let since = match asked {
-            true => earliest(open, owed)?,
-            false => earliest(Some(open?), owed)?,
+        // A failed resume reports the mesh's own gap even without an interruption. A first
+        // acceptance does not.
+        let resume_failed = before.is_some() && accepted.resume != Resume::None;
+        let since = match resume_failed {
+            true => earliest(interruption, gap_start)?,
+            false => earliest(Some(interruption?), gap_start)?,
         };
-        let reason = match asked {
+        let reason = match resume_failed {
             true => GapReason::Expired,
             false => GapReason::Lost,
         };
-        self.settle_mesh(&mesh);
-        if open.is_some() {
+        self.clear_gaps(&mesh);
+        if interruption.is_some() {
             self.close();
         }
         Some(ContinuityEvent::Gap {
@@ -161,7 +167,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         })
     }
 
-    /// A link, or the subscription on it, has ended. One that did not carry is no news.
+    /// Records that a link or its subscription has ended. Links that do not carry are ignored.
     pub fn handle_ended(
         &mut self,
         now: Now,
@@ -170,36 +176,37 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
     ) -> Option<ContinuityEvent> {
         let index = self.index_of(link)?;
         let mut ended = self.slots.as_ref()[index]?;
-        let relied = ended.end(now);
-        let mates = self.live().filter(|mate| mate.link != Some(link));
-        let mates = mates.filter(|mate| mate.mesh == ended.mesh);
-        let (alone, covered) = mates.fold((true, false), |(_, covered), mate| {
-            (false, covered || mate.covers <= ended.hole)
+        let announced = ended.end(now);
+        let same_mesh = self.live().filter(|other| other.link != Some(link));
+        let same_mesh = same_mesh.filter(|other| other.mesh == ended.mesh);
+        let (alone, covered) = same_mesh.fold((true, false), |(_, covered), peer| {
+            (false, covered || peer.covers_since <= ended.uncovered_from)
         });
-        ended.owes = !covered;
+        ended.has_gap = !covered;
         if alone {
-            let dead = self.carriers().filter(|of| of.link.is_none());
-            let mates = dead.filter(|of| of.counts && of.mesh == ended.mesh);
-            ended.level = mates.fold(ended.level, |level, mate| later(level, mate.level));
+            let dead = self.carriers().filter(|carrier| carrier.link.is_none());
+            let same_mesh =
+                dead.filter(|carrier| carrier.recently_live && carrier.mesh == ended.mesh);
+            ended.level = same_mesh.fold(ended.level, |level, peer| later(level, peer.level));
         }
         self.slots.as_mut()[index] = Some(ended);
-        let known = self
-            .known
-            .map_or(ended.level, |known| later(known, ended.level));
-        self.known = Some(known);
+        let latest_level = self
+            .latest_level
+            .map_or(ended.level, |latest_level| later(latest_level, ended.level));
+        self.latest_level = Some(latest_level);
         let carried = self.live().next().is_some();
-        if let Some(open) = &mut self.open {
+        if let Some(interruption) = &mut self.interruption {
             if !carried {
-                open.deadline = None;
+                interruption.deadline = None;
             }
             return None;
         }
         let since = match carried {
-            false => known,
-            true if relied && !covered => ended.level,
+            false => latest_level,
+            true if announced && !covered => ended.level,
             true => return None,
         };
-        self.open = Some(Open {
+        self.interruption = Some(Interruption {
             since,
             recovered: 0,
             deadline: carried.then(|| now.mono.saturating_add(LINGER)),
@@ -208,33 +215,36 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         Some(ContinuityEvent::Interrupted { from, reason })
     }
 
-    /// An event came under its subscription, whatever became of it. `None`: the link does not carry.
+    /// Records an event, whether or not it is delivered. Returns `None` if the link does not carry.
     pub fn handle_event(&mut self, link: L, offset: u64) -> Option<Advance> {
         let carrier = self.carrier_mut(link)?;
         carrier.position.offset = carrier.position.offset.max(offset);
         let replay = carrier.replay.as_mut();
-        // An anycast has no offset and is no part of a replay.
+        // An anycast has no offset and is never replayed.
         let Some(replay) = replay.filter(|_| offset > 0) else {
             return Some(Advance::Live);
         };
-        let of_it = offset <= replay.until;
-        replay.left = replay.left.saturating_sub(u64::from(of_it));
+        let belongs = offset <= replay.until;
+        replay.remaining = replay.remaining.saturating_sub(u64::from(belongs));
         match carrier.end_replay(offset) {
-            true if of_it => Some(Advance::ReplayEnds),
+            true if belongs => Some(Advance::ReplayEnds),
             true => Some(Advance::LiveAfterReplay),
             false => Some(Advance::Replayed),
         }
     }
 
-    /// A `progress` came: all up to `offset`, which was admitted `behind_ms` ago, was written before it. `said`: the latest moment at or after
-    /// which it can be taken to have been said. `None`: the link does not carry.
+    /// Records a `progress`: the station has sent everything up to `offset`, which it accepted
+    /// `behind_ms` earlier.
+    ///
+    /// `sent_after` is a lower bound on the time at which the frame was sent. Returns `None` if the
+    /// link does not carry.
     pub fn handle_progress(
         &mut self,
         now: Now,
         link: L,
         offset: u64,
         behind_ms: u64,
-        said: Option<Now>,
+        sent_after: Option<Now>,
     ) -> Option<Advance> {
         let carrier = self.carrier_mut(link)?;
         carrier.position.offset = carrier.position.offset.max(offset);
@@ -242,8 +252,8 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         if carrier.replay.is_some() {
             return Some(Advance::Replayed);
         }
-        let said = said.map_or(now, |said| sooner(said, now));
-        carrier.level = later(carrier.floor, before(said, behind_ms));
+        let sent_after = sent_after.map_or(now, |sent_after| sooner(sent_after, now));
+        carrier.level = later(carrier.floor, before(sent_after, behind_ms));
         carrier.lagging = behind_ms > 0;
         Some(match ended {
             true => Advance::LiveAfterReplay,
@@ -251,20 +261,20 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         })
     }
 
-    /// A live station gave publications up. Told unless somebody else carried throughout the window: a mate, or for what a peer was cut off from
-    /// that very peer.
+    /// Records a `skipped` frame and reports a gap, unless another carrier covered the whole
+    /// window. That carrier must be the named peer, or without a peer any station of the same mesh.
     pub fn handle_skipped(&mut self, now: Now, link: L, skip: &Skip) -> Option<ContinuityEvent> {
         let (from, to) = (before(now, skip.from), before(now, skip.to));
         let skipping = self.carrier_mut(link)?;
-        // It does not vouch for that window when another skips the same.
-        skipping.covers = skipping.covers.max(to.mono);
+        // This carrier no longer covers the window for the others.
+        skipping.covers_since = skipping.covers_since.max(to.mono);
         if let Some(replay) = &mut skipping.replay {
-            replay.left = replay.left.saturating_sub(skip.count);
+            replay.remaining = replay.remaining.saturating_sub(skip.count);
         }
         let mesh = skipping.mesh;
         let covered = self.live().any(|other| {
             other.link != Some(link)
-                && other.covers <= from.mono
+                && other.covers_since <= from.mono
                 && match skip.peer {
                     Some(peer) => other.station == peer,
                     None => other.mesh == mesh,
@@ -282,21 +292,21 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         })
     }
 
-    /// A mesh that was waited for has not come back.
+    /// Reports a gap for a mesh that has not returned in time.
     pub fn handle_timeout(&mut self, now: Now) -> Option<ContinuityEvent> {
         self.poll_timeout().filter(|due| *due <= now.mono)?;
         let due = self.overdue();
         let mesh = due.map(|(_, mesh)| mesh);
-        let is_lost = |of: &Carrier<L>| match mesh {
-            Some(mesh) => of.is_overdue() && of.mesh == mesh,
-            None => of.is_waited_for(),
+        let is_lost = |carrier: &Carrier<L>| match mesh {
+            Some(mesh) => carrier.is_overdue() && carrier.mesh == mesh,
+            None => carrier.is_waited_for(),
         };
-        let since = self.open.map(|open| open.since);
+        let since = self.interruption.map(|interruption| interruption.since);
         let mut window = (since, None);
-        for of in self.carriers().filter(|of| is_lost(of)) {
-            let again = self.covered_again(&of.mesh).unwrap_or(now.mono);
+        for carrier in self.carriers().filter(|carrier| is_lost(carrier)) {
+            let again = self.covered_again(&carrier.mesh).unwrap_or(now.mono);
             let to = window.1.map_or(again, |to: Instant| to.max(again));
-            window = (earliest(window.0, Some(of.level)), Some(to));
+            window = (earliest(window.0, Some(carrier.level)), Some(to));
         }
         let (Some(since), to) = window else {
             return None;
@@ -304,11 +314,14 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         let to = to.unwrap_or(now.mono);
         for index in 0..self.slots.as_ref().len() {
             let slot = self.slots.as_ref()[index];
-            if let Some(mut of) = slot.filter(|of| is_lost(of)) {
-                of.owes = self.covered_again(&of.mesh).is_none();
-                // It may come back: what is told is not told again then.
-                (of.told, of.level) = (of.owes, if of.owes { now } else { of.level });
-                self.slots.as_mut()[index] = Some(of);
+            if let Some(mut carrier) = slot.filter(|carrier| is_lost(carrier)) {
+                carrier.has_gap = self.covered_again(&carrier.mesh).is_none();
+                // If the mesh returns, the reported window must not be reported again.
+                (carrier.gap_reported, carrier.level) = (
+                    carrier.has_gap,
+                    if carrier.has_gap { now } else { carrier.level },
+                );
+                self.slots.as_mut()[index] = Some(carrier);
             }
         }
         if mesh.is_none() {
@@ -327,43 +340,50 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         })
     }
 
-    /// When a mesh is no longer waited for.
+    /// The next deadline for a lost mesh.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        match self.open {
-            Some(open) => open.deadline,
+        match self.interruption {
+            Some(interruption) => interruption.deadline,
             None => self.overdue().map(|(due, _)| due),
         }
     }
 
-    /// The mesh that is given up next though no interruption waits for it, and when: others carry.
+    /// The next deadline and its mesh, for meshes that were lost while others carry.
     fn overdue(&self) -> Option<(Instant, [u8; 32])> {
-        if self.open.is_some() || self.live().next().is_none() {
+        if self.interruption.is_some() || self.live().next().is_none() {
             return None;
         }
-        let owing = || self.carriers().filter(|of| of.is_overdue());
+        let with_gaps = || self.carriers().filter(|carrier| carrier.is_overdue());
         let ends = |mesh: [u8; 32]| {
-            let of_it = owing().filter(move |of| of.mesh == mesh);
-            of_it.map(|of| of.ended).max().unwrap_or_default()
+            let belongs = with_gaps().filter(move |carrier| carrier.mesh == mesh);
+            belongs
+                .map(|carrier| carrier.ended)
+                .max()
+                .unwrap_or_default()
         };
-        let due = owing().map(|of| (ends(of.mesh).saturating_add(LINGER), of.mesh));
+        let due =
+            with_gaps().map(|carrier| (ends(carrier.mesh).saturating_add(LINGER), carrier.mesh));
         due.min()
     }
 
-    /// Since when a mesh brings everything again, if it does.
+    /// The time since which a live carrier has covered `mesh`.
     fn covered_again(&self, mesh: &[u8; 32]) -> Option<Instant> {
-        let mates = self.live().filter(|of| of.mesh == *mesh);
-        mates.map(|of| of.covers).min()
+        let same_mesh = self.live().filter(|carrier| carrier.mesh == *mesh);
+        same_mesh.map(|carrier| carrier.covers_since).min()
     }
 
-    /// The position to ask a station to resume from, if one of its was kept.
+    /// The saved position from which to resume at `station`.
     pub fn position_of(&self, station: &NodeId) -> Option<Position> {
-        let kept = self.kept(station)?;
-        Some(self.slots.as_ref()[kept]?.position)
+        let saved = self.saved(station)?;
+        Some(self.slots.as_ref()[saved]?.position)
     }
 
-    /// An earlier run had read a station's stream so far. For one that was not carried yet: the first acceptance is then told as after an
-    /// interruption, which [`interrupted_since`](Self::interrupted_since) shows until then. A `level` later than now is of a wall that was set
-    /// back since, by who knows how much: hand in 0, and the window has no beginning. False when there is no slot for it.
+    /// Imports a position from an earlier run. Returns `false` if no slot is free.
+    ///
+    /// Call this before the first acceptance. The subscription counts as
+    /// [interrupted](Self::interrupted_since) until then. If `level` is in the future, the wall
+    /// clock was set back by an unknown amount. Pass 0 in that case, which leaves the start of the
+    /// window open.
     pub fn import(
         &mut self,
         now: Now,
@@ -377,10 +397,12 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         };
         let level = read_by(now, level);
         self.imported.get_or_insert(now);
-        let kept = Carrier::imported(station, mesh, position, level, now.mono);
-        self.slots.as_mut()[index] = Some(kept);
-        let since = self.open.map_or(level, |open| later(open.since, level));
-        self.open = Some(Open {
+        let saved = Carrier::imported(station, mesh, position, level, now.mono);
+        self.slots.as_mut()[index] = Some(saved);
+        let since = self
+            .interruption
+            .map_or(level, |interruption| later(interruption.since, level));
+        self.interruption = Some(Interruption {
             since,
             recovered: 0,
             deadline: None,
@@ -388,50 +410,57 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         true
     }
 
-    /// The carriers and the positions kept.
+    /// The live carriers and the saved positions.
     pub fn carriers(&self) -> impl Iterator<Item = &Carrier<L>> {
         self.slots.as_ref().iter().flatten()
     }
 
-    /// What to commit: of each station its mesh, where its stream was read up to, and what it admitted before that moment.
+    /// The `(station, mesh, position, level)` of each carrier, for a later
+    /// [`import`](Self::import).
     pub fn positions(
         &self,
         now: Now,
     ) -> impl Iterator<Item = (NodeId, [u8; 32], Position, WallMs)> {
-        self.carriers()
-            .map(move |of| (of.station, of.mesh, of.position, self.shown(of.level, now)))
+        self.carriers().map(move |carrier| {
+            (
+                carrier.station,
+                carrier.mesh,
+                carrier.position,
+                self.shown(carrier.level, now),
+            )
+        })
     }
 
-    /// Up to when a stream was read, as the wall shows it now: never later than it was.
+    /// Converts a level to the current wall clock. The result errs on the early side.
     pub fn shown(&self, level: Now, now: Now) -> WallMs {
-        let shown = moved(level, now);
+        let shown = wall_time(level, now);
         match self.imported.filter(|_| level.mono == Instant::ORIGIN) {
             Some(at) => {
-                let back = at.wall.since(moved(at, now)).unsigned_abs();
+                let back = at.wall.since(wall_time(at, now)).unsigned_abs();
                 shown.min(level.wall.saturating_sub(back))
             }
             None => shown,
         }
     }
 
-    /// Those of them that carry.
+    /// The live carriers.
     pub fn live(&self) -> impl Iterator<Item = &Carrier<L>> {
-        self.carriers().filter(|of| of.link.is_some())
+        self.carriers().filter(|carrier| carrier.link.is_some())
     }
 
     /// The carrier on a link.
     pub fn carrier(&self, link: L) -> Option<&Carrier<L>> {
-        self.live().find(|of| of.link == Some(link))
+        self.live().find(|carrier| carrier.link == Some(link))
     }
 
-    /// Whether a replay that was promised is under way.
+    /// Whether a replay is in progress.
     pub fn is_replaying(&self) -> bool {
-        self.live().any(|of| of.replay.is_some())
+        self.live().any(|carrier| carrier.replay.is_some())
     }
 
-    /// Since when nobody carries it, or what was promised of that time has not come.
+    /// The start of the current interruption, if any.
     pub fn interrupted_since(&self) -> Option<WallMs> {
-        Some(self.open?.since.wall)
+        Some(self.interruption?.since.wall)
     }
 
     /// Bytes of the slots.
@@ -441,95 +470,100 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
 
     fn carrier_mut(&mut self, link: L) -> Option<&mut Carrier<L>> {
         let all = self.slots.as_mut().iter_mut().flatten();
-        all.into_iter().find(|of| of.link == Some(link))
+        all.into_iter().find(|carrier| carrier.link == Some(link))
     }
 
     fn index_of(&self, link: L) -> Option<usize> {
-        let of = |slot: &CarrierSlot<L>| slot.is_some_and(|of| of.link == Some(link));
-        self.slots.as_ref().iter().position(of)
+        let carrier =
+            |slot: &CarrierSlot<L>| slot.is_some_and(|carrier| carrier.link == Some(link));
+        self.slots.as_ref().iter().position(carrier)
     }
 
-    /// The slot of a station that does not carry, the one read furthest.
-    fn kept(&self, station: &NodeId) -> Option<usize> {
+    /// The slot with the latest saved position of `station`.
+    fn saved(&self, station: &NodeId) -> Option<usize> {
         let slots = self.slots.as_ref().iter().enumerate();
-        let of = slots.filter_map(|(index, slot)| Some((index, slot.as_ref()?)));
-        of.filter(|(_, of)| of.link.is_none() && of.station == *station)
-            .max_by_key(|(_, of)| of.level.mono)
+        let carrier = slots.filter_map(|(index, slot)| Some((index, slot.as_ref()?)));
+        carrier
+            .filter(|(_, carrier)| carrier.link.is_none() && carrier.station == *station)
+            .max_by_key(|(_, carrier)| carrier.level.mono)
             .map(|(index, _)| index)
     }
 
-    /// Where an accepted one goes: its station's slot, a free one, or that of the position read longest ago. `None` when all carry.
-    fn place(&self, accepted: &Accepted<L>) -> Option<usize> {
+    /// The slot for a new carrier: its station's, a free one, or that of the oldest saved position.
+    fn slot_for(&self, accepted: &Accepted<L>) -> Option<usize> {
         let slots = self.slots.as_ref();
-        self.kept(&accepted.station)
+        self.saved(&accepted.station)
             .or_else(|| slots.iter().position(Option::is_none))
             .or_else(|| {
-                let of = slots.iter().enumerate();
-                of.filter_map(|(index, slot)| Some((index, slot.as_ref()?)))
-                    .filter(|(_, of)| of.link.is_none())
-                    .min_by_key(|(_, of)| of.level.mono)
+                let carrier = slots.iter().enumerate();
+                carrier
+                    .filter_map(|(index, slot)| Some((index, slot.as_ref()?)))
+                    .filter(|(_, carrier)| carrier.link.is_none())
+                    .min_by_key(|(_, carrier)| carrier.level.mono)
                     .map(|(index, _)| index)
             })
     }
 
-    /// Since when a mesh owes something that was not told.
-    fn hole_of(&self, mesh: &[u8; 32]) -> Option<Now> {
-        let owing = self.carriers().filter(|of| of.owes && of.mesh == *mesh);
-        owing.fold(None, |since, of| earliest(since, Some(of.level)))
+    /// The start of the mesh's unreported gap.
+    fn gap_start(&self, mesh: &[u8; 32]) -> Option<Now> {
+        let with_gaps = self
+            .carriers()
+            .filter(|carrier| carrier.has_gap && carrier.mesh == *mesh);
+        with_gaps.fold(None, |since, carrier| earliest(since, Some(carrier.level)))
     }
 
-    /// A mesh owes nothing any more.
-    fn settle_mesh(&mut self, mesh: &[u8; 32]) {
-        for of in self.slots.as_mut().iter_mut().flatten() {
-            of.owes &= of.mesh != *mesh;
+    /// Clears the gaps of a mesh.
+    fn clear_gaps(&mut self, mesh: &[u8; 32]) {
+        for carrier in self.slots.as_mut().iter_mut().flatten() {
+            carrier.has_gap &= carrier.mesh != *mesh;
         }
     }
 
-    /// A mesh replays. The interruption is over when no other one is waited for.
+    /// Ends the interruption after a successful resume, unless another mesh is still awaited.
     fn resume(&mut self, now: Now) -> Option<ContinuityEvent> {
-        let open = self.open?;
-        let waited = self.carriers().filter(|of| of.is_waited_for());
-        let last = waited.map(|of| of.ended).max();
+        let interruption = self.interruption?;
+        let waited = self.carriers().filter(|carrier| carrier.is_waited_for());
+        let last = waited.map(|carrier| carrier.ended).max();
         let Some(last) = last else {
             self.close();
-            for of in self.slots.as_mut().iter_mut().flatten() {
-                if let Some(replay) = &mut of.replay {
-                    replay.relied = true;
+            for carrier in self.slots.as_mut().iter_mut().flatten() {
+                if let Some(replay) = &mut carrier.replay {
+                    replay.announced = true;
                 }
             }
             return Some(ContinuityEvent::Resumed {
-                recovered: open.recovered,
+                recovered: interruption.recovered,
             });
         };
         let until = last.saturating_add(LINGER);
         let until = until.max(now.mono.saturating_add(GRACE));
-        if let Some(open) = &mut self.open {
-            open.deadline.get_or_insert(until);
+        if let Some(interruption) = &mut self.interruption {
+            interruption.deadline.get_or_insert(until);
         }
         None
     }
 
-    /// The interruption is over; who does not carry now is not part of the next one.
+    /// Ends the interruption. The next one waits only for carriers that are live from now on.
     fn close(&mut self) {
-        self.open = None;
-        self.known = None;
-        for of in self.slots.as_mut().iter_mut().flatten() {
-            of.counts &= of.link.is_some();
+        self.interruption = None;
+        self.latest_level = None;
+        for carrier in self.slots.as_mut().iter_mut().flatten() {
+            carrier.recently_live &= carrier.link.is_some();
         }
     }
 }
 
-/// What an input moved.
+/// How an event or a `progress` relates to a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Advance {
-    /// Nothing of a replay.
+    /// No replay is in progress.
     Live,
-    /// A live event, by which the replay is known to have ended before.
+    /// A live frame, which shows that the replay has ended.
     LiveAfterReplay,
-    /// A promised replay goes on.
+    /// The replay continues.
     Replayed,
-    /// The last of a promised replay.
+    /// The last event of the replay.
     ReplayEnds,
 }
 
@@ -537,13 +571,14 @@ fn before(now: Now, millis: u64) -> Now {
     now.before(Duration::from_millis(millis))
 }
 
-/// When an earlier run had read something, by its wall.
+/// Converts a wall time from an earlier run to both clocks.
 pub(crate) fn read_by(now: Now, wall: WallMs) -> Now {
     before(now, now.wall.since(wall).max(0).unsigned_abs())
 }
 
-/// A moment of the past as the wall shows it now: the earlier of what it was then and of what mono says.
-fn moved(then: Now, now: Now) -> WallMs {
+/// The wall time of a past moment: the earlier of the recorded value and the one that the monotonic
+/// clock implies.
+fn wall_time(then: Now, now: Now) -> WallMs {
     let ago = now.mono.saturating_since(then.mono).as_millis();
     let by_mono = now
         .wall
@@ -552,26 +587,15 @@ fn moved(then: Now, now: Now) -> WallMs {
 }
 
 fn later(a: Now, b: Now) -> Now {
-    if (b.mono, b.wall) > (a.mono, a.wall) {
-        b
-    } else {
-        a
-    }
+    core::cmp::max_by_key(a, b, |at| (at.mono, at.wall))
 }
 
 fn sooner(a: Now, b: Now) -> Now {
-    if (b.mono, b.wall) < (a.mono, a.wall) {
-        b
-    } else {
-        a
-    }
+    core::cmp::min_by_key(a, b, |at| (at.mono, at.wall))
 }
 
 fn earliest(a: Option<Now>, b: Option<Now>) -> Option<Now> {
-    match (a, b) {
-        (Some(a), Some(b)) => Some(sooner(a, b)),
-        (a, b) => a.or(b),
-    }
+    a.into_iter().chain(b).reduce(sooner)
 }
 
 #[cfg(test)]

@@ -1,29 +1,26 @@
-//! Which publications were here before.
+//! Recognises publications that were received before.
 //!
-//! Decides: whether a publication is known, and how long that is remembered. Leaves to others: verifying before [`Dedup::commit`], and which
-//! entries may be reused early. Believes: both clocks, and of the two the one that says last that a life is over. Bounded by: its slots; each
-//! call looks at a bounded number of them.
+//! Lookup and [`Dedup::commit`] are separate calls, so that the caller can verify in between and a
+//! forgery is never recorded. An entry is found by 16 bytes of the publication's hash, or by a
+//! keyed hash of its signature that needs no SHA-384.
 //!
-//! Looking and remembering are two calls, because a peer can lie between them: a forged copy is looked up and never recorded. An entry is
-//! found by the first 16 bytes of the publication's hash or by 16 bytes made of its signature, which cost no SHA-384 to make. An entry
-//! never moves: slots come into use one by one, and the index grows a group at a time, so growth never stops the world. Entries wait for their
-//! end in lists by monotonic time, 16 s to a list, so that ended ones are found without looking for them; whether the wall has passed, too, is
-//! judged when a list is due, and an entry for which it has not waits in a later one.
+//! Every call does bounded work. Entries never move, and the index grows one bucket at a time.
+//!
+//! An entry expires when both clocks agree. Entries wait in a timer wheel with 16 s of monotonic
+//! time per list. If a list is due before an entry's wall time, that entry moves to a later list.
 
 mod entry;
 mod expiry;
 mod hash;
-#[cfg(feature = "alloc")]
-mod looks;
+
 mod quota;
 
-use core::hint::black_box;
-
 pub use self::entry::{DedupFull, EntryRef, NewEntry, SignatureKey};
-use self::expiry::{ExpiryLists, FREE_BACK, FREE_FRONT, WAITING, grains};
-use self::hash::{Hashes, prefix};
+use self::expiry::{ExpiryLists, FREE_BACK, FREE_FRONT, WHEEL_LISTS, tick_of};
+use self::hash::Hashes;
 use self::quota::PublisherQuota;
 pub use self::quota::SHARES;
+use crate::collections::TableKey;
 use crate::collections::growth::Growth;
 pub use crate::collections::hash_index::{Bucket, buckets_for};
 use crate::collections::hash_index::{HashKey, LOAD, MOST, RawIndex};
@@ -32,25 +29,22 @@ use crate::id::PublicationHash;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
 
-/// With one commit of so many due entries are looked at, in one go.
+/// One commit in this many also expires entries.
 const SWEEP_EVERY: u32 = 4;
 
-/// How many these are: one that comes makes up for two that end.
-const SWEPT: usize = 2 * SWEEP_EVERY as usize;
+/// The entries that such a commit examines: two per insertion.
+const SWEEP_BUDGET: usize = 2 * SWEEP_EVERY as usize;
 
-/// Due entries looked at before a publication is refused.
-const SWEPT_WHEN_FULL: usize = 256;
+/// The due entries examined before a full table refuses a publication.
+const SWEEP_BUDGET_WHEN_FULL: usize = 256;
 
-/// How much longer an entry may be kept than it must be.
-const GRAIN: Duration = Duration::from_secs(16);
+/// The resolution of the timer wheel. An entry may outlive its expiry by this much.
+const TICK: Duration = Duration::from_secs(16);
 
-/// Due entries looked at together.
-const BATCH: usize = SWEPT;
+/// The minimum number of slots of allocated heap storage.
+const MIN_SLOTS: usize = 64;
 
-/// Slots a heap storage begins with, and those in use below which nothing is given back.
-const SMALLEST: usize = 64;
-
-/// Slots a heap storage grows by at most: 4 MiB.
+/// The maximum growth step in slots (4 MiB).
 const LARGEST_STEP: usize = 65_536;
 
 /// No slot.
@@ -60,19 +54,20 @@ const NONE: u32 = u32::MAX;
 const BY_ID: usize = 0;
 const BY_SIGNATURE: usize = 1;
 
-/// One place of a dedup's storage, 64 bytes. With its part of the index, an entry takes 75. (Not aligned to cache lines: allocators extend
-/// such vectors by copying.)
+/// One 64-byte slot of a [`Dedup`]. An entry takes 75 bytes including the index.
+///
+/// Slots are not aligned to cache lines, because allocators grow such vectors by copying.
 #[derive(Clone, Debug)]
 pub struct DedupSlot {
-    /// What the entry is found by, in each index.
+    /// The entry's key in each index.
     keys: [[u64; 2]; 2],
     until: WallMs,
     seq: u64,
-    /// Neighbours in the list the slot is in.
+    /// The previous and next slot in the list.
     links: [u32; 2],
     tag: u32,
-    /// Odd while the slot holds an entry; changes with every use.
-    mark: u32,
+    /// Incremented on insertion and on removal, so it is odd while the slot is occupied.
+    generation: u32,
 }
 
 impl DedupSlot {
@@ -83,12 +78,12 @@ impl DedupSlot {
         seq: 0,
         links: [NONE; 2],
         tag: 0,
-        mark: 0,
+        generation: 0,
     };
 
     #[inline]
     fn holds_entry(&self) -> bool {
-        self.mark % 2 == 1
+        self.generation % 2 == 1
     }
 }
 
@@ -103,17 +98,17 @@ impl Default for DedupSlot {
 pub type HeapDedup =
     Dedup<alloc::vec::Vec<DedupSlot>, alloc::vec::Vec<Bucket>, alloc::vec::Vec<u32>>;
 
-/// The memory of one client or station. See the module's text.
+/// The deduplication table of a client or station. See the [module documentation](self).
 ///
-/// `S` are the entries, `I` the index, `C` counters for the publishers' shares. Getters and looking up take no time; commands take both clocks.
+/// `S` stores the entries, `I` the index, and `C` the counters for the publishers' quotas.
 ///
 /// ```
 /// use tidings::inbound::dedup::{Dedup, Bucket, NewEntry, DedupSlot, buckets_for};
 /// use tidings::{Instant, Now, PublicationHash, Seed, WallMs};
 ///
 /// let slots: [DedupSlot; 8] = [const { DedupSlot::EMPTY }; 8];
-/// let groups: [Bucket; buckets_for(8)] = [const { Bucket::EMPTY }; buckets_for(8)];
-/// let mut dedup = Dedup::new(slots, groups, [0u32; 2], &mut Seed::new([7; 32]).fork("dedup"));
+/// let buckets: [Bucket; buckets_for(8)] = [const { Bucket::EMPTY }; buckets_for(8)];
+/// let mut dedup = Dedup::new(slots, buckets, [0u32; 2], &mut Seed::new([7; 32]).fork("dedup"));
 /// let now = Now::new(Instant::ORIGIN, WallMs::new(1_000));
 /// let id = PublicationHash::new([9; 48]);
 /// let signature = dedup.signature_key(&[1; 32], &[2; 64]);
@@ -127,31 +122,36 @@ pub type HeapDedup =
 #[derive(Debug)]
 pub struct Dedup<S, I, C> {
     slots: S,
-    room: Growth<S>,
+    growth: Growth<S>,
     index: RawIndex<I, 2>,
     shares: PublisherQuota<C>,
     hashes: Hashes,
-    /// Slots in use, from the first on.
+    /// The number of leading slots that are occupied or in a free list.
     used: usize,
     len: usize,
     lists: ExpiryLists,
-    /// The grain whose list is due or next.
-    grain: u64,
+    /// The timer wheel's current tick.
+    tick: u64,
     /// The latest time seen.
     mono: Instant,
-    room_hand: usize,
-    /// Commits, counted round.
+    evict_cursor: usize,
+    /// A wrapping count of commits.
     commits: u32,
-    /// Above the mark of every slot that was given back.
-    marks_used: u32,
+    /// The initial generation of new slots. No deallocated slot had a greater one.
+    next_generation: u32,
 }
 
 #[cfg(feature = "alloc")]
 impl HeapDedup {
-    /// At most `capacity` entries, 2^24 at most, and `shares` counters, rounded down to a power of two ([`SHARES`] when nothing speaks for another number, at
-    /// most 65,536), of 4 bytes each; with none no publisher is held to its quarter. Nothing is allocated until the first entry, and then all
-    /// counters are. Slots grow by a sixteenth, at most 4 MiB at a time; the index by a sixth, is cleared in one go (11 MiB for a million
-    /// entries) and taken over group by group. Both are given back as entries end, the counters when the last one did.
+    /// Creates a table for at most `capacity` entries, up to 2^24.
+    ///
+    /// `shares` is the number of 4-byte quota counters, usually [`SHARES`]. It is rounded down to a
+    /// power of two, up to 65,536. Zero disables quotas.
+    ///
+    /// The first entry allocates the counters, and a sweep of the empty table frees them. Slots
+    /// grow by a sixteenth, at most 4 MiB at a time. The index grows by a sixth: the new one is
+    /// zeroed at once (11 MiB for a million entries) and filled incrementally. Both shrink as
+    /// entries expire.
     pub fn with_capacity(capacity: usize, shares: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.min(MOST);
         Self::build(
@@ -162,6 +162,21 @@ impl HeapDedup {
             rng,
         )
     }
+
+    /// The expiry of the entry with this signature.
+    pub(crate) fn until_by_signature(&self, signature: SignatureKey) -> Option<WallMs> {
+        Some(self.slot(self.check_signature(signature)?)?.until)
+    }
+
+    /// The expiry of the entry with this hash.
+    pub(crate) fn until_by_id(&self, id: &PublicationHash) -> Option<WallMs> {
+        Some(self.slot(self.check(id)?)?.until)
+    }
+
+    /// A keyed hash of `id`, for indexing publications that are not committed yet.
+    pub(crate) fn place_of(&self, id: &PublicationHash) -> u64 {
+        self.hashes.of(BY_ID, id.prefix())
+    }
 }
 
 impl<S, I, C> Dedup<S, I, C>
@@ -170,115 +185,103 @@ where
     I: AsRef<[Bucket]> + AsMut<[Bucket]>,
     C: AsRef<[u32]> + AsMut<[u32]>,
 {
-    /// As many entries as there are slots, 2^24 at most, if there are [`buckets_for`] as many groups, else as many as the groups suit. `counts` are zeros, of
-    /// which a power of two is used, 65,536 at most: the more, the fewer publishers share one. With no counter at all no publisher is held to
-    /// its quarter.
-    pub fn new(slots: S, groups: I, counts: C, rng: &mut Rng) -> Self {
-        let suited = groups.as_ref().len() / 2 * LOAD;
-        let room = Growth::fixed(slots.as_ref().len().min(suited).min(MOST));
-        let index = RawIndex::new(groups, room.max);
-        Self::build(slots, room, index, PublisherQuota::new(counts), rng)
+    /// Creates a table on the caller's storage, with one entry per slot, up to 2^24.
+    ///
+    /// Fewer buckets than [`buckets_for`] returns reduce the capacity. `counts` must be zeroed. The
+    /// table uses a power of two of them, up to 65,536. More counters mean that fewer publishers
+    /// share a quota. No counters disable quotas.
+    pub fn new(slots: S, buckets: I, counts: C, rng: &mut Rng) -> Self {
+        let suited = buckets.as_ref().len() / 2 * LOAD;
+        let growth = Growth::fixed(slots.as_ref().len().min(suited).min(MOST));
+        let index = RawIndex::new(buckets, growth.max);
+        Self::build(slots, growth, index, PublisherQuota::new(counts), rng)
     }
 
     fn build(
         slots: S,
-        room: Growth<S>,
+        growth: Growth<S>,
         index: RawIndex<I, 2>,
         shares: PublisherQuota<C>,
         rng: &mut Rng,
     ) -> Self {
         Self {
             slots,
-            room,
+            growth,
             index,
             shares,
             hashes: Hashes::new(rng),
             used: 0,
             len: 0,
             lists: ExpiryLists::EMPTY,
-            grain: 0,
+            tick: 0,
             mono: Instant::ORIGIN,
-            room_hand: 0,
+            evict_cursor: 0,
             commits: 0,
-            marks_used: 0,
+            next_generation: 0,
         }
     }
 
-    /// The key under which a publication's signature is known, and its publisher counted. About 10 ns.
+    /// Computes the key that identifies a signature and its publisher's quota.
     #[inline]
     pub fn signature_key(&self, publisher: &[u8; 32], signature: &[u8; 64]) -> SignatureKey {
         self.hashes.signature(publisher, signature)
     }
 
-    /// Looks a verified publication's signature up. A copy with other bytes under a known signature is a copy all the same.
+    /// Looks a signature up. Altered bytes under a known signature count as a duplicate.
     pub fn check_signature(&self, signature: SignatureKey) -> Option<EntryRef> {
         self.find(BY_SIGNATURE, signature.0)
     }
 
-    /// Looks a publication up by its identity.
+    /// Looks a publication up by its hash.
     pub fn check(&self, id: &PublicationHash) -> Option<EntryRef> {
-        self.find(BY_ID, prefix(id))
+        self.find(BY_ID, id.prefix())
     }
 
-    /// The caller's tag and mark of an entry.
+    /// The `(tag, seq)` stored with an entry.
     pub fn entry(&self, entry: EntryRef) -> Option<(u32, u64)> {
         let slot = self.slot(entry)?;
         Some((slot.tag, slot.seq))
     }
 
-    /// Remembers a publication that was verified and is wanted, until the wall has passed `until` **and** as much monotonic time has gone by
-    /// as it had left now, and at most 16 s longer. (Of a life beyond 136 minutes the monotonic half is held to that.) One that is known already keeps
-    /// its entry as it is: a repeat is no new sighting.
+    /// Records a verified publication. An existing entry is returned unchanged.
+    ///
+    /// The entry lives until the wall clock has passed `until` **and** its remaining lifetime has
+    /// elapsed on the monotonic clock, plus at most 16 s. The monotonic part is capped at 136
+    /// minutes.
     ///
     /// # Errors
-    /// [`DedupFull`]; nothing changed but that ended entries may have gone.
+    /// [`DedupFull`]. Expired entries may have been removed, but nothing else has changed.
     pub fn commit(&mut self, now: Now, new: NewEntry<'_>) -> Result<EntryRef, DedupFull> {
-        let keys = [prefix(new.id), new.signature.0];
-        let hashes = self.reach(keys);
-        match self.lookup_rare(BY_ID, hashes[BY_ID], keys[BY_ID]) {
-            Some((index, slot)) => Ok(EntryRef {
-                index,
-                mark: slot.mark,
-            }),
-            None => self.add(now, new, hashes),
+        match self.check(new.id) {
+            Some(entry) => Ok(entry),
+            None => self.commit_new(now, new),
         }
     }
 
-    /// [`commit`](Self::commit) of a publication that was looked up since anything was remembered, and is not known.
-    #[cfg(feature = "alloc")]
+    /// Like [`commit`](Self::commit), for a publication that is known to be absent.
     pub(crate) fn commit_new(
         &mut self,
         now: Now,
         new: NewEntry<'_>,
     ) -> Result<EntryRef, DedupFull> {
-        let hashes = self.reach([prefix(new.id), new.signature.0]);
-        self.add(now, new, hashes)
-    }
-
-    fn add(
-        &mut self,
-        now: Now,
-        new: NewEntry<'_>,
-        hashes: [u64; 2],
-    ) -> Result<EntryRef, DedupFull> {
-        let id = prefix(new.id);
-        debug_assert!(self.find(BY_ID, id).is_none(), "it was looked up");
+        debug_assert!(self.check(new.id).is_none(), "the entry must be new");
+        let keys = [new.id.prefix(), new.signature.0];
         self.mono = self.mono.max(now.mono);
         self.commits = self.commits.wrapping_add(1);
         if self.commits.is_multiple_of(SWEEP_EVERY) {
-            // More when lists are overdue, so that a table that slept has caught up long before its horizon comes near.
-            let overdue = grains(now.mono)
-                .saturating_sub(self.grain)
-                .min(WAITING as u64 - 2);
-            self.end_due(now, SWEPT + overdue as usize * 2);
+            // Examine more when lists are overdue, so that the wheel catches up after a suspend.
+            let overdue = tick_of(now.mono)
+                .saturating_sub(self.tick)
+                .min(WHEEL_LISTS as u64 - 2);
+            self.expire(now, SWEEP_BUDGET + overdue as usize * 2);
         }
-        if self.len == self.room.max {
-            self.end_due(now, SWEPT_WHEN_FULL);
+        if self.len == self.growth.max {
+            self.expire(now, SWEEP_BUDGET_WHEN_FULL);
         }
-        if self.len == self.room.max {
+        if self.len == self.growth.max {
             return Err(DedupFull::Table);
         }
-        if self.len > self.room.max / 2 && self.holds_its_share(new.signature) {
+        if self.len > self.growth.max / 2 && self.is_over_quota(new.signature) {
             return Err(DedupFull::Share);
         }
         let Some(index) = self.take_slot() else {
@@ -286,31 +289,31 @@ where
         };
         self.adapt_index();
         let slot = &mut self.slots.as_mut()[index as usize];
-        slot.keys = [id, new.signature.0];
+        slot.keys = keys;
         slot.until = new.until;
         slot.tag = new.tag;
         slot.seq = new.seq;
-        slot.mark = slot.mark.wrapping_add(1);
-        let mark = slot.mark;
+        slot.generation = slot.generation.wrapping_add(1);
+        let generation = slot.generation;
         self.len += 1;
         self.shares.count(new.signature.0, 1);
-        for place in both(hashes) {
+        for place in self.hashes.both(keys) {
             self.index.insert(place, index);
         }
-        self.wait(index, now.wall);
-        Ok(EntryRef { index, mark })
+        self.schedule(index, now.wall);
+        Ok(EntryRef { index, generation })
     }
 
-    /// Forgets a publication, so that a later copy gets another chance. Answers whether it was known.
+    /// Removes a publication, so that a later copy is accepted. Returns whether it was present.
     pub fn forget(&mut self, id: &PublicationHash) -> bool {
-        let Some(entry) = self.find(BY_ID, prefix(id)) else {
+        let Some(entry) = self.find(BY_ID, id.prefix()) else {
             return false;
         };
         self.remove(entry.index);
         true
     }
 
-    /// Forgets an entry. Answers whether it was still there.
+    /// Removes an entry. Returns whether it was present.
     pub fn forget_entry(&mut self, entry: EntryRef) -> bool {
         let known = self.slot(entry).is_some();
         if known {
@@ -319,62 +322,52 @@ where
         known
     }
 
-    /// Lets entries go whose life is over, looking at `budget` due ones at most; answers how many went. Every fourth commit does a little of this by
-    /// itself: call it from a timer, every few seconds, so that memory is given back when nothing comes any more.
+    /// Examines at most `budget` due entries and removes the expired ones. Returns their number.
+    ///
+    /// Commits expire entries too. Call this every few seconds to free memory when traffic stops.
     pub fn sweep(&mut self, now: Now, budget: usize) -> usize {
-        let gone = self.end_due(now, budget);
+        let gone = self.expire(now, budget);
         if self.len == 0 {
-            self.shares.give_back();
+            self.shares.shrink();
         }
         gone
     }
 
-    fn end_due(&mut self, now: Now, budget: usize) -> usize {
+    fn expire(&mut self, now: Now, budget: usize) -> usize {
         self.mono = self.mono.max(now.mono);
-        let current = grains(self.mono);
-        // After a long sleep every list is due, and once round is enough.
-        self.grain = self.grain.max(current.saturating_sub(WAITING as u64 - 1));
+        let current = tick_of(self.mono);
+        // After a long suspend every list is due, and one turn of the wheel is enough.
+        self.tick = self
+            .tick
+            .max(current.saturating_sub(WHEEL_LISTS as u64 - 1));
         let before = self.len;
         let mut left = budget;
         while left > 0 {
-            let due = self.grain as usize % WAITING;
-            if !self.lists.is_empty(due) {
-                left -= self.end_batch(now, left.min(BATCH));
-            } else if self.grain < current {
-                self.grain += 1;
+            let due = self.tick as usize % WHEEL_LISTS;
+            if let Some(index) = self.lists.first(self.slots.as_ref(), due) {
+                left -= 1;
+                if now.wall > self.slots.as_ref()[index as usize].until {
+                    self.remove(index);
+                } else {
+                    self.detach(index);
+                    self.schedule(index, now.wall);
+                }
+            } else if self.tick < current {
+                self.tick += 1;
             } else {
                 break;
             }
         }
-        self.give_back(budget);
+        self.shrink(budget);
         before - self.len
     }
 
-    /// Looks at so many entries of the list that is due or next, [`BATCH`] at most; answers how many there were. All that is to be read of
-    /// them is on its way before the first is judged.
-    fn end_batch(&mut self, now: Now, most: usize) -> usize {
-        let mut batch = [NONE; BATCH];
-        let due = self.grain as usize % WAITING;
-        let slots = self.slots.as_mut();
-        let found = self.lists.take(slots, due, &mut batch[..most]);
-        let mut hashes = [[0; 2]; BATCH];
-        for (hashes, index) in hashes.iter_mut().zip(&batch[..found]) {
-            *hashes = self.reach(self.slots.as_ref()[*index as usize].keys);
-        }
-        for (hashes, index) in hashes.into_iter().zip(&batch[..found]) {
-            let until = self.slots.as_ref()[*index as usize].until;
-            if now.wall > until {
-                self.end(hashes, *index);
-            } else {
-                self.wait(*index, now.wall);
-            }
-        }
-        found
-    }
-
-    /// Looks at `budget` slots, from where it stopped last, and forgets the entries that are `covered(tag, seq)` by something else the caller
-    /// remembers, such as a lane's edge, besides those whose life is over. Answers how many went. For when [`commit`](Self::commit) said `full` to
-    /// a publication with this signature: after [`DedupFull::Share`] none goes but those of its publisher and of whoever shares its counter.
+    /// Evicts entries after [`commit`](Self::commit) failed with `full` for `signature`. Returns
+    /// their number.
+    ///
+    /// This removes expired entries, and then examines the next `budget` slots. It evicts an entry
+    /// if `covered(tag, seq)` confirms that the caller would still recognise a copy. After
+    /// [`DedupFull::Share`], it evicts only entries of the same quota.
     pub fn make_room(
         &mut self,
         now: Now,
@@ -384,51 +377,51 @@ where
         mut covered: impl FnMut(u32, u64) -> bool,
     ) -> usize {
         let before = self.len;
-        self.end_due(now, budget);
+        self.expire(now, budget);
         let own = (full == DedupFull::Share).then(|| self.shares.of(signature.0));
         for _ in 0..budget.min(self.used) {
-            if self.room_hand >= self.used {
-                self.room_hand = 0;
+            if self.evict_cursor >= self.used {
+                self.evict_cursor = 0;
             }
-            let slot = &self.slots.as_ref()[self.room_hand];
+            let slot = &self.slots.as_ref()[self.evict_cursor];
             let (tag, seq, key) = (slot.tag, slot.seq, slot.keys[BY_SIGNATURE]);
             let suits = own.is_none_or(|own| self.shares.of(key) == own);
             if slot.holds_entry() && suits && covered(tag, seq) {
-                self.remove(self.room_hand as u32);
+                self.remove(self.evict_cursor as u32);
             }
-            self.room_hand += 1;
+            self.evict_cursor += 1;
         }
         before - self.len
     }
 
-    /// Entries held, those included whose life ended a moment ago.
+    /// The number of entries, including expired ones that await removal.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether nothing is remembered.
+    /// Whether the table is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Entries it may hold.
+    /// The maximum number of entries.
     pub fn capacity(&self) -> usize {
-        self.room.max
+        self.growth.max
     }
 
-    /// How full it is, in per cent, rounded down; 100 when it can hold nothing.
+    /// The fill level in per cent, rounded down. A table without capacity reports 100.
     pub fn fill(&self) -> u8 {
         (self.len as u64 * 100)
-            .checked_div(self.room.max as u64)
+            .checked_div(self.growth.max as u64)
             .map_or(100, |fill| fill as u8)
     }
 
-    /// How many seconds of `per_second` new publications find room even if no entry ends; `None` when that is for ever.
+    /// The seconds until the table is full at this rate if nothing expires. `None` for a rate of 0.
     pub fn seconds_of_room(&self, per_second: u64) -> Option<u64> {
-        ((self.room.max - self.len) as u64).checked_div(per_second)
+        ((self.growth.max - self.len) as u64).checked_div(per_second)
     }
 
-    /// Entries of the publisher that this key was made for, and of those that share its counter; 0 when nothing is counted.
+    /// The number of entries charged to this publisher's quota, or 0 if quotas are disabled.
     pub fn held_by(&self, signature: SignatureKey) -> u32 {
         self.shares.held(signature.0).unwrap_or(0)
     }
@@ -438,77 +431,48 @@ where
         size_of_val(self.slots.as_ref()) + self.index.memory() + self.shares.memory()
     }
 
-    fn holds_its_share(&self, signature: SignatureKey) -> bool {
+    fn is_over_quota(&self, signature: SignatureKey) -> bool {
         let held = self.shares.held(signature.0);
-        held.is_some_and(|held| held as usize >= self.room.max.div_ceil(4))
+        held.is_some_and(|held| held as usize >= self.growth.max.div_ceil(4))
     }
 
     fn slot(&self, entry: EntryRef) -> Option<&DedupSlot> {
         let slots = &self.slots.as_ref()[..self.used];
         let slot = slots.get(entry.index as usize)?;
-        (slot.mark == entry.mark && slot.holds_entry()).then_some(slot)
+        (slot.generation == entry.generation && slot.holds_entry()).then_some(slot)
     }
 
     #[inline]
-    fn find(&self, which: usize, key: [u64; 2]) -> Option<EntryRef> {
-        let hash = self.hashes.of(which, key);
-        self.find_at(which, hash, key)
-    }
-
-    #[inline]
-    fn find_at(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<EntryRef> {
-        let (index, slot) = self.lookup(which, hash, key)?;
-        let mark = slot.mark;
-        Some(EntryRef { index, mark })
-    }
-
-    #[inline(always)]
-    fn lookup(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &DedupSlot)> {
+    fn find(&self, way: usize, key: [u64; 2]) -> Option<EntryRef> {
+        let hash = self.hashes.of(way, key);
         let slots = self.slots.as_ref();
-        let is_it = move |index| is_it(slots, which, key, index);
-        self.index.find(HashKey { which, hash }, is_it)
+        let matches = |index| {
+            slots
+                .get(index as usize)
+                .is_some_and(|slot| slot.keys[way] == key)
+        };
+        let index = self.index.find(HashKey { way, hash }, matches)?;
+        let generation = slots[index as usize].generation;
+        Some(EntryRef { index, generation })
     }
 
-    /// The same, of what mostly is new.
-    #[inline(always)]
-    fn lookup_rare(&self, which: usize, hash: u64, key: [u64; 2]) -> Option<(u32, &DedupSlot)> {
-        let slots = self.slots.as_ref();
-        let is_it = move |index| is_it(slots, which, key, index);
-        self.index.find_rare(HashKey { which, hash }, is_it)
-    }
-
-    /// Reads where these keys are, or will be, in the indexes, and answers their hashes. Nothing waits for what is read, so that a line is on its way from memory while the
-    /// one before is worked on: in a large table almost every line looked at comes from there.
-    #[inline]
-    fn reach(&self, keys: [[u64; 2]; 2]) -> [u64; 2] {
-        let hashes = self.hashes.both(keys);
-        let [id, signature] = both(hashes).map(|place| self.index.peek(place));
-        black_box(id ^ signature);
-        hashes
-    }
-
-    /// Lets the index follow the slots in use, a group at a time.
+    /// Performs one step of resizing the index. Returns whether there was work to do.
     #[inline]
     fn adapt_index(&mut self) -> bool {
         let (slots, hashes) = (self.slots.as_ref(), &self.hashes);
-        self.index.adapt(self.used, |which, number| {
-            hashes.of(which, slots[number as usize].keys[which])
+        self.index.adapt(self.used, |way, number| {
+            hashes.of(way, slots[number as usize].keys[way])
         })
     }
 
     fn remove(&mut self, index: u32) {
-        let hashes = self.hashes.both(self.slots.as_ref()[index as usize].keys);
         self.detach(index);
-        self.end(hashes, index);
-    }
-
-    /// Ends an entry that is in no list.
-    fn end(&mut self, hashes: [u64; 2], index: u32) {
-        for place in both(hashes) {
+        let keys = self.slots.as_ref()[index as usize].keys;
+        for place in self.hashes.both(keys) {
             self.index.remove(place, index);
         }
         let slot = &mut self.slots.as_mut()[index as usize];
-        slot.mark = slot.mark.wrapping_add(1);
+        slot.generation = slot.generation.wrapping_add(1);
         let key = slot.keys[BY_SIGNATURE];
         self.len -= 1;
         self.shares.count(key, -1);
@@ -516,15 +480,15 @@ where
         self.attach(if front { FREE_FRONT } else { FREE_BACK }, index);
     }
 
-    /// Puts an entry in the list that is due when as much monotonic time has gone by as its life has left on the wall.
-    fn wait(&mut self, index: u32, wall: WallMs) {
+    /// Schedules an entry's expiry check for the end of its remaining lifetime.
+    fn schedule(&mut self, index: u32, wall: WallMs) {
         let until = self.slots.as_ref()[index as usize].until;
         let left = until.as_millis().saturating_sub(wall.as_millis());
         let over = self.mono.saturating_add_millis(left);
-        // The first grain that begins after the life is over; what is beyond the horizon is looked at again there.
-        let grain = grains(over).saturating_add(1);
-        let last = self.grain.saturating_add(WAITING as u64 - 1);
-        self.attach(grain.min(last) as usize % WAITING, index);
+        // Use the first tick after the expiry, or the wheel's last tick if that is earlier.
+        let tick = tick_of(over).saturating_add(1);
+        let last = self.tick.saturating_add(WHEEL_LISTS as u64 - 1);
+        self.attach(tick.min(last) as usize % WHEEL_LISTS, index);
     }
 
     #[inline]
@@ -537,37 +501,38 @@ where
         self.lists.detach(self.slots.as_mut(), index);
     }
 
-    /// A slot for an entry: a free one, or the next one never used.
+    /// Takes a free slot, growing the storage if necessary.
     fn take_slot(&mut self) -> Option<u32> {
         for list in [FREE_FRONT, FREE_BACK] {
-            let mut free = [NONE];
-            if self.lists.take(self.slots.as_mut(), list, &mut free) == 1 {
-                return Some(free[0]);
+            if let Some(index) = self.lists.first(self.slots.as_ref(), list) {
+                self.detach(index);
+                return Some(index);
             }
         }
         let slots = self.slots.as_ref().len();
         if self.used == slots {
-            let step = (slots / 16).clamp(SMALLEST, LARGEST_STEP);
-            self.room.ask(&mut self.slots, slots.saturating_add(step));
+            let step = (slots / 16).clamp(MIN_SLOTS, LARGEST_STEP);
+            self.growth
+                .resize(&mut self.slots, slots.saturating_add(step));
         }
         let index = self.used;
-        let marks = self.marks_used;
+        let initial = self.next_generation;
         *self.slots.as_mut().get_mut(index)? = DedupSlot {
-            mark: marks,
+            generation: initial,
             ..DedupSlot::EMPTY
         };
         self.used += 1;
         Some(index as u32)
     }
 
-    /// Gives slots at the end back, at most `budget`, when less than half of those in use hold entries and the last ones hold none. Free slots in
-    /// the front half are taken first, so the end empties as lives end there.
-    fn give_back(&mut self, budget: usize) {
-        if !self.room.grows {
+    /// Frees up to `budget` empty trailing slots if the table is less than half full. Insertions
+    /// prefer the front half, so the back half empties over time.
+    fn shrink(&mut self, budget: usize) {
+        if !self.growth.grows {
             return;
         }
         for _ in 0..budget {
-            if self.used <= SMALLEST || self.len * 2 >= self.used {
+            if self.used <= MIN_SLOTS || self.len * 2 >= self.used {
                 break;
             }
             let last = self.used - 1;
@@ -575,14 +540,16 @@ where
                 break;
             }
             self.detach(last as u32);
-            // Even, and above every mark this slot had: a reference to it stays dead when the slot comes back.
-            self.marks_used = self.marks_used.max(self.slots.as_ref()[last].mark);
+            // Old references must stay invalid when the slot is allocated again.
+            self.next_generation = self
+                .next_generation
+                .max(self.slots.as_ref()[last].generation);
             self.used = last;
         }
         let slots = self.slots.as_ref().len();
-        if slots > SMALLEST && self.used <= slots / 2 {
-            self.room
-                .ask(&mut self.slots, (self.used + self.used / 8).max(SMALLEST));
+        if slots > MIN_SLOTS && self.used <= slots / 2 {
+            self.growth
+                .resize(&mut self.slots, (self.used + self.used / 8).max(MIN_SLOTS));
         }
         for _ in 0..budget / 16 {
             if !self.adapt_index() {
@@ -590,24 +557,6 @@ where
             }
         }
     }
-}
-
-/// The slot of that number, if it has this key.
-#[inline]
-fn is_it(
-    slots: &[DedupSlot],
-    which: usize,
-    key: [u64; 2],
-    index: u32,
-) -> Option<(u32, &DedupSlot)> {
-    let slot = slots.get(index as usize)?;
-    (slot.keys[which] == key).then_some((index, slot))
-}
-
-/// The places of both hashes of one entry.
-#[inline]
-fn both([id, signature]: [u64; 2]) -> [HashKey; 2] {
-    [(BY_ID, id), (BY_SIGNATURE, signature)].map(|(which, hash)| HashKey { which, hash })
 }
 
 #[cfg(test)]

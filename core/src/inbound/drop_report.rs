@@ -1,62 +1,56 @@
-//! Repeated events become one notice per episode.
-//!
-//! Decides: when an episode of dropped facts ends and what its notice counts. Leaves to others: where the notice goes. Believes: mono for
-//! the ends, wall only for the times people read. Bounded by: one slot per reason, eight distinct publishers remembered in each.
+//! Merges repeated drops into one notice per reason.
 
 use crate::time::{Duration, Instant, Now, WallMs};
 
-/// This long without another event ends an episode.
+/// A report ends after this long without another drop.
 pub const QUIET: Duration = Duration::from_secs(1);
 
-/// An episode is reported at the latest this long after its first event; what goes on after that is another one.
+/// The maximum duration of a report. Later drops start a new one.
 pub const LONGEST: Duration = Duration::from_secs(10);
 
-/// Distinct publishers told apart in one episode.
+/// The maximum number of distinct publishers that a report counts.
 pub const PUBLISHERS: usize = 8;
 
-/// One place of the storage of [`DropReports`].
+/// One slot of the storage of [`DropReports`].
 pub type ReportSlot<R> = Option<OpenReport<R>>;
 
-/// An episode under way.
+/// A report that is still counting drops.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenReport<R> {
     dropped: Dropped<R>,
     publishers: [u64; PUBLISHERS],
-    began: Instant,
+    started_at: Instant,
     last: Instant,
 }
 
-/// What one episode came to.
+/// A finished report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dropped<R> {
     /// Why the facts were dropped.
     pub reason: R,
-    /// How many, exactly.
+    /// The exact number of dropped facts.
     pub count: u64,
-    /// From how many publishers; [`PUBLISHERS`] means that many or more.
+    /// The number of their publishers. [`PUBLISHERS`] means that many or more.
     pub publishers: u32,
-    /// The earliest wall time at which one was dropped.
+    /// The earliest wall time of a drop.
     pub from: WallMs,
-    /// The latest.
+    /// The latest wall time of a drop.
     pub to: WallMs,
 }
 
-/// The running episodes of one stream, by reason.
-///
-/// Input: [`record`](Self::record). [`handle_timeout`](Self::handle_timeout) hands out one ended episode per call and is called until it
-/// has none; after that `poll_timeout` is `None` or later.
+/// The open drop reports of one subscription, by reason.
 ///
 /// ```
 /// use tidings::inbound::drop_report::{DropReports, ReportSlot};
 /// use tidings::{Instant, Now, WallMs};
 ///
 /// let slots: [ReportSlot<&str>; 2] = [None; 2];
-/// let mut episodes = DropReports::new(slots);
+/// let mut reports = DropReports::new(slots);
 /// let at = |ms| Now::new(Instant::from_millis(ms), WallMs::new(ms));
-/// assert!(episodes.record(at(0), "full", 7, 1).is_none());
-/// assert!(episodes.record(at(900), "full", 8, 1).is_none());
-/// assert_eq!(episodes.poll_timeout(), Some(Instant::from_millis(1900)));
-/// let dropped = episodes.handle_timeout(Instant::from_millis(1900)).unwrap();
+/// assert!(reports.record(at(0), "full", 7, 1).is_none());
+/// assert!(reports.record(at(900), "full", 8, 1).is_none());
+/// assert_eq!(reports.poll_timeout(), Some(Instant::from_millis(1900)));
+/// let dropped = reports.handle_timeout(Instant::from_millis(1900)).unwrap();
 /// assert_eq!((dropped.count, dropped.publishers), (2, 2));
 /// ```
 #[derive(Debug)]
@@ -66,7 +60,7 @@ pub struct DropReports<R, S> {
 }
 
 impl<R: Copy + Eq, S: AsRef<[ReportSlot<R>]> + AsMut<[ReportSlot<R>]>> DropReports<R, S> {
-    /// One slot for each reason there may be; with fewer, the episode that would end first makes room, early but whole.
+    /// Uses one slot per reason. If the slots run out, the report that is due first ends early.
     pub fn new(slots: S) -> Self {
         Self {
             slots,
@@ -74,8 +68,10 @@ impl<R: Copy + Eq, S: AsRef<[ReportSlot<R>]> + AsMut<[ReportSlot<R>]>> DropRepor
         }
     }
 
-    /// Counts `count` facts of `publisher` (any number that tells publishers apart) dropped for `reason`. Answers an episode that ends by
-    /// this: an older one of the same reason whose time is up, or one that had to make room. With no slot at all every call is an episode.
+    /// Counts dropped facts. `publisher` is any number that identifies their publisher.
+    ///
+    /// Returns a report that ends as a result: an overdue one for the same reason, or one that was
+    /// evicted. Without slots, every call returns its own report.
     pub fn record(
         &mut self,
         now: Now,
@@ -86,11 +82,11 @@ impl<R: Copy + Eq, S: AsRef<[ReportSlot<R>]> + AsMut<[ReportSlot<R>]>> DropRepor
         let slots = self.slots.as_mut();
         let same = slots
             .iter()
-            .position(|slot| slot.is_some_and(|running| running.dropped.reason == reason));
-        if let Some(running) = same.and_then(|index| slots[index].as_mut())
-            && running.ends() > now.mono
+            .position(|slot| slot.is_some_and(|report| report.dropped.reason == reason));
+        if let Some(report) = same.and_then(|index| slots[index].as_mut())
+            && report.deadline() > now.mono
         {
-            running.add(now, publisher, count);
+            report.add(now, publisher, count);
             return None;
         }
         let fresh = OpenReport::begin(now, reason, publisher, count);
@@ -98,33 +94,32 @@ impl<R: Copy + Eq, S: AsRef<[ReportSlot<R>]> + AsMut<[ReportSlot<R>]>> DropRepor
             .or_else(|| slots.iter().position(Option::is_none))
             .or_else(|| soonest_end(slots));
         match index {
-            Some(index) => slots[index].replace(fresh).map(|running| running.dropped),
+            Some(index) => slots[index].replace(fresh).map(|report| report.dropped),
             None => Some(fresh.dropped),
         }
     }
 
-    /// Ends one episode whose time is up, the earliest first. Call until `None`.
+    /// Ends the earliest report that is due. Call until it returns `None`.
     pub fn handle_timeout(&mut self, now: Instant) -> Option<Dropped<R>> {
         let slots = self.slots.as_mut();
         let index = soonest_end(slots)?;
-        if slots[index]?.ends() > now {
+        if slots[index]?.deadline() > now {
             return None;
         }
-        slots[index].take().map(|running| running.dropped)
+        slots[index].take().map(|report| report.dropped)
     }
 
-    /// Ends one episode, the one that would end first, whatever the time: for a stream that is about to end, or that has to say now what is
-    /// missing. Call until `None`.
+    /// Ends the earliest report without waiting for its deadline. Call until it returns `None`.
     pub fn finish(&mut self) -> Option<Dropped<R>> {
         let slots = self.slots.as_mut();
         let index = soonest_end(slots)?;
-        slots[index].take().map(|running| running.dropped)
+        slots[index].take().map(|report| report.dropped)
     }
 
-    /// When the next episode ends.
+    /// The next deadline.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let slots = self.slots.as_ref();
-        Some(slots[soonest_end(slots)?]?.ends())
+        Some(slots[soonest_end(slots)?]?.deadline())
     }
 }
 
@@ -141,7 +136,7 @@ impl<R: Copy> OpenReport<R> {
                 to: now.wall,
             },
             publishers,
-            began: now.mono,
+            started_at: now.mono,
             last: now.mono,
         }
     }
@@ -159,19 +154,19 @@ impl<R: Copy> OpenReport<R> {
         self.last = self.last.max(now.mono);
     }
 
-    fn ends(&self) -> Instant {
+    fn deadline(&self) -> Instant {
         self.last
             .saturating_add(QUIET)
-            .min(self.began.saturating_add(LONGEST))
+            .min(self.started_at.saturating_add(LONGEST))
     }
 }
 
-/// The slot whose episode ends first, the lowest of equals.
+/// The slot whose report is due first. The lowest index wins a tie.
 fn soonest_end<R: Copy>(slots: &[ReportSlot<R>]) -> Option<usize> {
-    let ends = |index: &usize| slots[*index].map(|running| running.ends());
+    let deadline = |index: &usize| slots[*index].map(|report| report.deadline());
     (0..slots.len())
         .filter(|index| slots[*index].is_some())
-        .min_by_key(ends)
+        .min_by_key(deadline)
 }
 
 #[cfg(test)]

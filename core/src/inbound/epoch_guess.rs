@@ -1,16 +1,15 @@
-//! Epochs for publications that carry none.
-//!
-//! Decides: whether a number goes on from what is known or begins a new numbering. Leaves to others: the hold of the first facts,
-//! and all that follows from an epoch. Believes: no clock. Bounded by: one number.
+//! Synthetic epochs for publications that carry none.
 
-/// A number this far from the next one, in either direction, still belongs to the same numbering.
+/// The greatest distance from the next expected number, in either direction, that still continues a
+/// sequence.
 pub const JUMP: u64 = 10_000;
 
-/// Made-up epochs stay below, those read from a clock (µs since 1970) above.
-const CLOCKS: u64 = 1 << 32;
+/// Synthetic epochs are below this value. Epochs read from a clock (µs since 1970) are above it.
+const FIRST_REAL_EPOCH: u64 = 1 << 32;
 
-/// Makes up epochs: 1, 2, 3 and so on, one more for each restart that is seen. They are far below any epoch that is read from a
-/// clock, so a publisher that begins to write its own is a greater one.
+/// Assigns the synthetic epochs 1, 2, 3 and so on, one per detected restart.
+///
+/// If the publisher starts to send real epochs, those are greater than every synthetic one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EpochGuess {
     last: u64,
@@ -18,42 +17,44 @@ pub struct EpochGuess {
 }
 
 impl EpochGuess {
-    /// For a publisher whose numbers are contiguous, or `sparse`: then no distance is a restart.
+    /// Creates the state for one publisher. If it is `sparse`, a jump never counts as a restart.
     pub const fn new(sparse: bool) -> Self {
         Self { last: 0, sparse }
     }
 
-    /// A fact was taken under `epoch`; one that was made up is not made up again.
+    /// Records that `epoch` is in use, so that it is not assigned again.
     pub fn commit(&mut self, epoch: u64) {
         if Self::made_up(epoch) {
             self.last = self.last.max(epoch);
         }
     }
 
-    /// No clock would give `epoch`.
+    /// Whether `epoch` is synthetic.
     pub const fn made_up(epoch: u64) -> bool {
-        epoch != 0 && epoch < CLOCKS
+        epoch != 0 && epoch < FIRST_REAL_EPOCH
     }
 
-    /// The epoch of a publication with this number. `known` are the epochs that are followed, the one to try first first, each with
-    /// its edge: all up to it was decided, and `None` while its first facts are held. Near the next number of one of them it belongs
-    /// to that; else to one that is still holding; else it begins a new one. Changes nothing: `commit` follows when it was taken.
+    /// Chooses the epoch for `seq`. Call [`commit`](Self::commit) once the fact is accepted.
+    ///
+    /// `known` lists `(epoch, edge)` in order of preference. The edge is `None` while an epoch
+    /// holds its first facts. The result is the first epoch whose next number is near, or else one
+    /// without an edge, or else a new epoch.
     pub fn epoch_of(&self, seq: u64, known: &[(u64, Option<u64>)]) -> u64 {
-        let mut ours = known.iter().filter(|known| Self::made_up(known.0));
+        let mut synthetic = known.iter().filter(|known| Self::made_up(known.0));
         if self.sparse {
-            return ours
+            return synthetic
                 .next()
                 .map_or_else(|| self.next_epoch(), |known| known.0);
         }
         let near = |edge: u64| edge.saturating_add(1).abs_diff(seq) <= JUMP;
-        let goes_on = ours.clone().find(|known| known.1.is_some_and(near));
-        goes_on
-            .or_else(|| ours.find(|known| known.1.is_none()))
+        let continued = synthetic.clone().find(|known| known.1.is_some_and(near));
+        continued
+            .or_else(|| synthetic.find(|known| known.1.is_none()))
             .map_or_else(|| self.next_epoch(), |known| known.0)
     }
 
     fn next_epoch(&self) -> u64 {
-        (self.last + 1).min(CLOCKS - 1)
+        (self.last + 1).min(FIRST_REAL_EPOCH - 1)
     }
 }
 

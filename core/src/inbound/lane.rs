@@ -1,91 +1,94 @@
-//! One publisher on one topic in one subscription.
+//! The facts of one publisher on one topic in one subscription.
 //!
-//! Decides: which epoch a fact belongs to, what leaves in which order between two epochs, and every notice about the numbering. Leaves to
-//! others: dedup, sources, opening, byte budgets, the stream. Believes: mono for timers, wall only for when an idle lane's memory may
-//! go. Bounded by: the slots of its two orders, two epochs, six notices.
+//! A lane assigns facts to epochs, orders up to two epochs side by side, and reports gaps, restarts
+//! and conflicts. Its timers use the monotonic clock.
 
-mod clash;
 #[cfg(feature = "alloc")]
 mod compact;
+mod conflicts;
 mod epochs;
 mod gap_clock;
 mod idle;
 mod latest;
-mod newest;
+
+mod duplicate_publisher;
 mod notices;
-mod pair;
 mod types;
 
 use super::epoch_guess::EpochGuess;
-use super::order::{EpochSummary, MISSING, Order, Unreported};
+use super::order::{EpochSummary, History, MISSING, Order, Unreported};
 pub use super::order::{Front, OfferResult, OrderSlot};
 use crate::collections::RangeSet;
 pub use crate::deprecated::lane::*;
 use crate::time::{Instant, Now, WallMs, soonest};
-use clash::{Conflict, Conflicts};
 #[cfg(feature = "alloc")]
 pub(crate) use compact::CompactLane;
+use conflicts::{Conflict, Conflicts};
+use duplicate_publisher::DuplicatePublisher;
 use gap_clock::GapClock;
 #[cfg(feature = "alloc")]
 pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};
 pub use latest::{LatestDecision, LatestFilter};
 use notices::{LaneNotice, NoticeQueue};
-use pair::DuplicatePublisher;
 pub use types::{LaneConfig, LaneItem, LaneStats, Mode, Offer};
 
-/// An epoch that began this much after the subscription was first accepted is followed from its number 1.
+/// An epoch that began this long after the subscription was accepted is expected from number 1.
 const JOIN_TOLERANCE_MS: u64 = 5 * 60 * 1000;
-/// Notices that the first fact of an epoch may cause: `Restarted`, or `Resynced`, and `TwoCounters`; and an episode that opens or ends.
-const NOTES_PER_CALL: usize = 3;
+/// The first fact of an epoch can cause this many notices: `Restarted` or `Resynced`,
+/// `TwoCounters`, and a `Conflict`.
+const NOTICES_PER_CALL: usize = 3;
 
 type Missing = RangeSet<MISSING>;
 
-/// An epoch that is followed; its order has the same index.
+/// An epoch that the lane tracks. Its [`Order`] has the same index.
 #[derive(Clone, Copy, Debug)]
 struct TrackedEpoch {
     epoch: u64,
-    heard: Instant,
+    last_seen: Instant,
 }
 
-/// Where the next item is.
+/// The queue that holds the next item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    LaneNotice,
+    Notices,
     Order(usize),
 }
 
-/// One publisher on one topic in one subscription, in any mode.
+/// The ordering state of one publisher on one topic, in any [`Mode`].
 ///
-/// Choices where the rules leave one: the third fact of a lower epoch may itself take over (`latest_only`); an episode of conflicts is
-/// told after 10 s even if it goes on; a sparse source waits the whole timeout for every gap, since nothing tells a gap from a jump; a
-/// closed place counts as missing, so a copy that gets another chance is late; two counters are told when each has brought a new
-/// highest number, not by a replay, a minute after the second was first heard; the epoch that was replaced last is remembered by its edge
-/// and by what nobody was told of; one that was replaced before it begins anew behind a `Resynced`, which also precedes a late fact that
-/// leaves no room to remember what nobody was told of.
+/// - In `latest_only`, a lower epoch can take over with its third fact.
+/// - Conflicts that keep coming are reported every 10 s.
+/// - A sparse source waits the whole timeout at every gap, because a gap looks like a jump.
+/// - The number of a dropped fact counts as missing. A later copy is delivered as late.
+/// - `TwoCounters` is reported when two epochs both advance a minute after the second one appeared.
+///   Replayed facts do not count.
+/// - The epoch replaced last keeps its edge and its unreported numbers. An epoch replaced before
+///   that starts again with a `Resynced`.
+/// - `Resynced` also precedes a late fact that overflows the set of unreported numbers.
 ///
-/// Commands: `offer`, `close`, `give_up`, `replay_progress`, `replay_end`, `resume`. Inputs: `handle_timeout`. Outputs: `poll`, which
-/// decides nothing. Commands and inputs act first on what is due by their `now`; an earlier mono than the last is taken as the last.
+/// Every method that takes `now` first handles the timeouts that are due. Monotonic time that goes
+/// back is clamped. [`poll`](Self::poll) only returns items that are already decided.
 #[derive(Debug)]
 pub struct Lane<T, S> {
     config: LaneConfig,
     orders: [Order<T, S>; 2],
-    followed: [Option<TrackedEpoch>; 2],
+    tracked: [Option<TrackedEpoch>; 2],
     /// The epoch that was replaced last.
     replaced: Option<(u64, EpochSummary)>,
-    /// The greatest epoch that was replaced and forgotten; 0 where there was none.
-    lost: u64,
+    /// The greatest epoch that was replaced and then forgotten, or 0.
+    forgotten_epoch: u64,
     latest: LatestFilter,
     guess: EpochGuess,
-    pair: DuplicatePublisher,
-    clashes: Conflicts,
-    notes: NoticeQueue,
-    still: GapClock,
-    place: u64,
+    duplicate_publisher: DuplicatePublisher,
+    conflicts: Conflicts,
+    notices: NoticeQueue,
+    gap_clock: GapClock,
+    rank: u64,
     clock: Instant,
-    heard: Instant,
-    /// It knows more than a record can say, and does not rest before.
-    awake_until: Instant,
+    last_seen: Instant,
+    /// The lane stays active until then, because its state does not fit in an [`IdleLane`].
+    active_until: Instant,
     until: WallMs,
     resync: bool,
     stats: LaneStats,
@@ -94,29 +97,30 @@ pub struct Lane<T, S> {
 }
 
 impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
-    /// A lane over slots for its two epochs: for the facts of each, at least one, and as many for what is given up before them.
+    /// Creates a lane on the caller's storage: for each of two epochs, the slots that
+    /// [`Order::new`] takes.
     pub fn new(slots: [[S; 2]; 2], config: LaneConfig) -> Self {
         let order = config.order();
-        Self::over(slots.map(|slots| Order::new(slots, order)), config)
+        Self::build(slots.map(|slots| Order::new(slots, order)), config)
     }
 
-    fn over(orders: [Order<T, S>; 2], config: LaneConfig) -> Self {
+    fn build(orders: [Order<T, S>; 2], config: LaneConfig) -> Self {
         Self {
             config,
             orders,
-            followed: [None; 2],
+            tracked: [None; 2],
             replaced: None,
-            lost: 0,
+            forgotten_epoch: 0,
             latest: LatestFilter::default(),
             guess: EpochGuess::new(config.sparse),
-            pair: DuplicatePublisher::default(),
-            clashes: Conflicts::default(),
-            notes: NoticeQueue::default(),
-            still: GapClock::default(),
-            place: 0,
+            duplicate_publisher: DuplicatePublisher::default(),
+            conflicts: Conflicts::default(),
+            notices: NoticeQueue::default(),
+            gap_clock: GapClock::default(),
+            rank: 0,
             clock: Instant::ORIGIN,
-            heard: Instant::ORIGIN,
-            awake_until: Instant::ORIGIN,
+            last_seen: Instant::ORIGIN,
+            active_until: Instant::ORIGIN,
             until: WallMs::new(0),
             resync: config.forgotten,
             stats: LaneStats::default(),
@@ -125,128 +129,124 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
     }
 
-    /// Offers a verified fact that dedup has not seen.
+    /// Offers a verified fact that has passed deduplication.
     ///
-    /// `Busy` means that something must be handed out first; the fact has then changed nothing.
+    /// `Busy` means that the caller must poll first. The fact has then changed nothing.
     pub fn offer(&mut self, now: Now, offer: Offer, item: T) -> OfferResult<T> {
         self.advance(now.mono);
-        let straight = self.straight(&offer);
-        let admit = match straight {
-            Some(index) => self.put(index, offer.epoch, &offer, item),
-            None => self.judge(&offer, item),
-        };
-        if !matches!(admit, OfferResult::Busy(_)) {
-            self.heard = self.clock;
+        let result = self.judge(&offer, item);
+        if !matches!(result, OfferResult::Busy(_)) {
+            self.last_seen = self.clock;
             self.until = self.until.max(offer.until);
         }
-        match admit {
+        match result {
             OfferResult::Conflict(_) => self.stats.conflicts += 1,
             OfferResult::Duplicate(_) => self.stats.duplicates += 1,
             _ => (),
         }
-        match straight {
-            // It was due nowhere, and is decided.
-            Some(_) => self.aim(),
-            None => self.touch(),
-        }
-        admit
+        self.refresh();
+        result
     }
 
-    /// A verified fact was refused or dropped for any reason, which is accounted for elsewhere: the order passes over its place without a
-    /// `Skipped`. `false`: something must be handed out first, nothing has changed. Who cannot wait gives the place up, and tells of the
-    /// fact only where that answers `false` as well.
+    /// Marks the number of a verified fact that the caller refused or dropped. The lane moves past
+    /// it without a `Skipped`.
+    ///
+    /// Returns `false` and changes nothing if the caller must poll first. A caller that cannot poll
+    /// uses [`give_up`](Self::give_up) instead.
     #[must_use]
     pub fn close(&mut self, now: Now, epoch: u64, seq: u64) -> bool {
         self.advance(now.mono);
         let done = self.config.mode == Mode::LatestOnly || {
             let epoch = self.epoch_of(epoch, seq);
-            self.follow(epoch).is_some_and(|index| {
-                let at = self.still.at(self.clock);
+            self.track(epoch).is_some_and(|index| {
+                let at = self.gap_clock.at(self.clock);
                 let closed = self.with_order(index, |order| order.close(at, seq));
                 if closed {
-                    self.heard_from(index, seq, false);
+                    self.mark_seen(index, seq, false);
                 }
                 closed
             })
         };
-        self.touch();
+        self.refresh();
         done
     }
 
-    /// A fact was answered `Busy`, or its place could not be closed, and draining must wait for something else: all of its epoch up to it
-    /// comes out as `Skipped`, behind what is decided. `false`: no `Skipped` will speak of it, the caller has to.
+    /// Skips every missing number up to and including `seq`, for a caller that found the lane full
+    /// and cannot poll. The `Skipped` follows the items that are ready.
+    ///
+    /// Returns `false` if no `Skipped` will cover `seq`. The caller must then report the loss.
     #[must_use]
     pub fn give_up(&mut self, now: Now, epoch: u64, seq: u64) -> bool {
         self.advance(now.mono);
         let epoch = self.epoch_of(epoch, seq);
-        let told = self.config.mode != Mode::LatestOnly
+        let reported = self.config.mode != Mode::LatestOnly
             && self.index_of(epoch).is_some_and(|index| {
-                let at = self.still.at(self.clock);
+                let at = self.gap_clock.at(self.clock);
                 self.with_order(index, |order| order.give_up(at, seq))
             });
-        self.touch();
-        told
+        self.refresh();
+        reported
     }
 
-    /// A replay that may hold what is missing began or brought something: gaps stop being timed, for 10 s at most from here.
+    /// Pauses the gap timers for up to 10 s, because a replay has started or made progress.
     pub fn replay_progress(&mut self, now: Now) {
         self.advance(now.mono);
-        self.still.hold(self.clock);
-        self.touch();
+        self.gap_clock.pause(self.clock);
+        self.refresh();
     }
 
-    /// The replay has ended, whole or not: gaps are timed again.
+    /// Resumes the gap timers after a replay, whether or not it was complete.
     pub fn replay_end(&mut self, now: Now) {
         self.advance(now.mono);
-        self.still.go_on(self.clock);
-        self.touch();
+        self.gap_clock.resume(self.clock);
+        self.refresh();
     }
 
-    /// Acts on all that is due.
+    /// Handles every timeout that is due.
     pub fn handle_timeout(&mut self, now: Now) {
         self.advance(now.mono);
-        self.touch();
+        self.refresh();
     }
 
-    /// When something is due next.
+    /// The next deadline.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.due
     }
 
-    /// The next item, in the order in which they were decided.
+    /// Returns the next item, in the order of decision.
     #[inline]
     pub fn poll(&mut self) -> Option<LaneItem<T>> {
         let item = match self.front? {
-            Source::LaneNotice => self.notes.pop().map(LaneItem::from),
+            Source::Notices => self.notices.pop().map(LaneItem::from),
             Source::Order(index) => self.orders[index].poll().map(LaneItem::from),
         };
-        // What is handed out was decided: no deadline hangs on it.
-        self.aim();
+        // Ready items have no deadline, so only the front can change.
+        self.refresh_front();
         item
     }
 
-    /// The fact that `poll` would hand out; `None` when there is nothing or a notice comes first.
+    /// The fact that `poll` returns next, or `None` if the next item is not a fact.
     pub fn front(&mut self) -> Option<Front<'_, T>> {
         match self.front? {
-            Source::LaneNotice => None,
+            Source::Notices => None,
             Source::Order(index) => self.orders[index].front(),
         }
     }
 
-    /// There is something to hand out.
+    /// Whether `poll` has an item.
     pub fn is_ready(&self) -> bool {
         self.front.is_some()
     }
 
-    /// The epochs that are followed with their edges, all up to which was decided.
+    /// The `(epoch, edge)` of each tracked epoch. Every number up to an edge has been decided.
     pub fn edges(&self) -> [Option<(u64, u64)>; 2] {
         if self.config.mode == Mode::LatestOnly {
             return [self.latest.current(), None];
         }
-        [0, 1].map(|index| Some((self.followed[index]?.epoch, self.orders[index].edge()?)))
+        [0, 1].map(|index| Some((self.tracked[index]?.epoch, self.orders[index].edge()?)))
     }
 
-    /// The edges, with what below them was neither delivered nor told of.
+    /// The edges, each with the numbers below it that were neither delivered nor reported.
     #[cfg(feature = "alloc")]
     pub(crate) fn reaches(&self) -> [Option<Coverage>; 2] {
         let mut index = 0;
@@ -256,7 +256,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             let (epoch, edge) = edge?;
             let untold = match self.config.mode {
                 Mode::LatestOnly => Unreported::new(0),
-                _ => order.untold(),
+                _ => order.history().unreported,
             };
             Some(Coverage {
                 epoch,
@@ -266,7 +266,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         })
     }
 
-    /// The number is at or below the edge of its epoch, so that dedup may forget it early.
+    /// Whether `seq` is at or below the edge of its epoch, so that dedup may evict it early.
     pub fn covers(&self, epoch: u64, seq: u64) -> bool {
         let epoch = self.epoch_of(epoch, seq);
         match self.config.mode {
@@ -277,7 +277,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
     }
 
-    /// What became of the number was told, so that nobody misses what comes under it.
+    /// Whether `seq` was delivered or reported as lost.
     #[cfg(feature = "alloc")]
     pub(crate) fn is_told(&self, epoch: u64, seq: u64) -> bool {
         let epoch = self.epoch_of(epoch, seq);
@@ -285,33 +285,33 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             Mode::LatestOnly => self.latest.is_covered(epoch, seq),
             _ => self
                 .index_of(epoch)
-                .is_some_and(|index| self.orders[index].is_told(seq)),
+                .is_some_and(|index| self.orders[index].history().is_accounted_for(seq)),
         }
     }
 
-    /// An offer of this epoch would be judged, not `Busy`, be it a conflict.
+    /// Whether an offer of this number is sure not to be `Busy`, even if it conflicts.
     pub fn has_room(&self, epoch: u64, seq: u64) -> bool {
         let epoch = self.epoch_of(epoch, seq);
         match self.config.mode {
             Mode::LatestOnly => self.latest_has_room(epoch),
             _ => match self.index_of(epoch) {
                 Some(index) => {
-                    let resyncs = self.orders[index].costs_untold(seq);
+                    let resyncs = self.orders[index].history().would_overflow(seq);
                     self.orders[index].has_room()
-                        && self.can_clash(epoch)
-                        && (!resyncs || self.has_notes(1))
+                        && self.can_report_conflict(epoch)
+                        && (!resyncs || self.has_notice_room(1))
                 }
-                None => self.can_follow(),
+                None => self.can_track(),
             },
         }
     }
 
-    /// Numbers that wait behind gaps.
+    /// The count of sequence numbers held behind gaps.
     pub fn held(&self) -> usize {
         self.orders.iter().map(Order::held).sum()
     }
 
-    /// What was counted.
+    /// The lane's counters.
     pub fn stats(&self) -> LaneStats {
         LaneStats {
             late: self.orders.iter().map(Order::late).sum(),
@@ -326,196 +326,191 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         self.latest.superseded()
     }
 
-    /// Bytes of this lane, without what its items own elsewhere.
+    /// The lane's size in bytes, excluding heap memory that items own.
     pub fn memory(&self) -> usize {
-        size_of::<Self>() + self.orders.iter().map(Order::outside).sum::<usize>()
-    }
-
-    /// The order in which this fact is the next one, where nothing waits and nothing is due.
-    #[inline]
-    fn straight(&self, offer: &Offer) -> Option<usize> {
-        let calm = self.front.is_none() && self.due.is_none();
-        if !calm || offer.anycast || offer.epoch == 0 || self.config.mode == Mode::LatestOnly {
-            return None;
-        }
-        let index = self.index_of(offer.epoch)?;
-        self.orders[index].is_next(offer.seq).then_some(index)
+        size_of::<Self>() + self.orders.iter().map(Order::slot_bytes).sum::<usize>()
     }
 
     fn judge(&mut self, offer: &Offer, item: T) -> OfferResult<T> {
         if offer.anycast {
-            return self
-                .pass(offer.epoch, offer.seq, item)
-                .map_or_else(OfferResult::Busy, |()| OfferResult::Taken);
+            return self.bypass(offer.epoch, offer.seq, item);
         }
         let epoch = self.epoch_of(offer.epoch, offer.seq);
         if self.config.mode == Mode::LatestOnly {
             return self.judge_latest(epoch, offer, item);
         }
-        match self.follow(epoch) {
-            Some(index) => self.put(index, epoch, offer, item),
+        match self.track(epoch) {
+            Some(index) => self.offer_to_order(index, epoch, offer, item),
             None => OfferResult::Busy(item),
         }
     }
 
     /// Offers a fact to the order of its epoch.
     #[inline]
-    fn put(&mut self, index: usize, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
-        let at = self.still.at(self.clock);
+    fn offer_to_order(
+        &mut self,
+        index: usize,
+        epoch: u64,
+        offer: &Offer,
+        item: T,
+    ) -> OfferResult<T> {
+        let at = self.gap_clock.at(self.clock);
         let (seq, copy_possible) = (offer.seq, offer.copy_possible);
-        if self.orders[index].costs_untold(seq) {
-            if !self.orders[index].has_room() || !self.has_notes(1) {
+        if self.orders[index].history().would_overflow(seq) {
+            if !self.orders[index].has_room() || !self.has_notice_room(1) {
                 return OfferResult::Busy(item);
             }
-            self.note(LaneNotice::Resynced { epoch });
+            self.notify(LaneNotice::Resynced { epoch });
         }
-        let admit = self.with_order(index, |order| order.offer(at, seq, copy_possible, item));
-        match admit {
+        let result = self.with_order(index, |order| order.offer(at, seq, copy_possible, item));
+        match result {
             OfferResult::Busy(item) => return OfferResult::Busy(item),
-            OfferResult::Conflict(item) if !self.can_clash(epoch) => {
+            OfferResult::Conflict(item) if !self.can_report_conflict(epoch) => {
                 return OfferResult::Busy(item);
             }
-            OfferResult::Conflict(_) => self.note_clash(epoch, seq),
+            OfferResult::Conflict(_) => self.record_conflict(epoch, seq),
             _ => (),
         }
-        self.heard_from(index, seq, offer.replayed);
-        admit
-    }
-
-    /// A conflict in that epoch would find its notice a place.
-    fn can_clash(&self, epoch: u64) -> bool {
-        self.clashes.is_open(epoch) || self.has_notes(1)
-    }
-
-    fn has_notes(&self, wanted: usize) -> bool {
-        self.notes.free(self.clashes.open()) >= wanted
-    }
-
-    /// Out at once, after all that is decided.
-    fn pass(&mut self, epoch: u64, seq: u64, item: T) -> Result<(), T> {
-        let index = self.greatest().unwrap_or(0);
-        self.with_order(index, |order| order.pass(epoch, seq, item))
-    }
-
-    fn heard_from(&mut self, index: usize, seq: u64, replayed: bool) {
-        if let Some(followed) = &mut self.followed[index] {
-            followed.heard = self.clock;
-            let epoch = followed.epoch;
-            if !replayed {
-                self.note_pair(epoch, seq);
-            }
-        }
-    }
-
-    fn note_pair(&mut self, epoch: u64, seq: u64) {
-        self.pair.note(self.clock, epoch, seq);
-        if let Some(epoch) = self.pair.untold()
-            && self.has_notes(1)
-        {
-            self.pair.set_told();
-            self.note(LaneNotice::TwoCounters { epoch });
-        }
-    }
-
-    fn note_clash(&mut self, epoch: u64, seq: u64) {
-        if let Some(clash) = self.clashes.note(self.clock, epoch, seq) {
-            self.end_clash(clash);
-        }
-    }
-
-    /// Something that was not delivered is not told of yet: an episode of conflicts is open.
-    pub fn has_untold(&self) -> bool {
-        self.clashes.open() > 0
-    }
-
-    /// Ends an episode of conflicts that was not told yet: nothing more comes, or it has to be told now. Called until there is none.
-    pub fn finish(&mut self) -> Option<LaneItem<T>> {
-        let (_, epoch) = self.clashes.next_end()?;
-        let clash = self.clashes.end(epoch)?;
-        self.touch();
-        Some(clash.told().into())
-    }
-
-    fn end_clash(&mut self, clash: Conflict) {
-        self.note(clash.told());
-    }
-
-    fn note(&mut self, note: LaneNotice) {
-        let place = self.next_place();
-        self.notes.push(place, note);
-    }
-
-    fn next_place(&mut self) -> u64 {
-        self.place += 1;
-        self.place
-    }
-
-    /// Both orders count their decisions with one counter, so that `poll` can hand them out in the order they were taken.
-    fn with_order<R>(&mut self, index: usize, act: impl FnOnce(&mut Order<T, S>) -> R) -> R {
-        let order = &mut self.orders[index];
-        order.set_place(self.place);
-        let result = act(order);
-        self.place = order.place();
+        self.mark_seen(index, seq, offer.replayed);
         result
     }
 
-    /// Acts on all that is due by `now`, earliest first.
+    /// Whether the notice queue has room for a conflict in `epoch`.
+    fn can_report_conflict(&self, epoch: u64) -> bool {
+        self.conflicts.is_open(epoch) || self.has_notice_room(1)
+    }
+
+    fn has_notice_room(&self, wanted: usize) -> bool {
+        self.notices.free(self.conflicts.open()) >= wanted
+    }
+
+    /// Queues a fact for `poll` without ordering it.
+    fn bypass(&mut self, epoch: u64, seq: u64, item: T) -> OfferResult<T> {
+        let index = self.greatest().unwrap_or(0);
+        self.with_order(index, |order| order.bypass(epoch, seq, item))
+    }
+
+    fn mark_seen(&mut self, index: usize, seq: u64, replayed: bool) {
+        if let Some(tracked) = &mut self.tracked[index] {
+            tracked.last_seen = self.clock;
+            let epoch = tracked.epoch;
+            if !replayed {
+                self.check_duplicate_publisher(epoch, seq);
+            }
+        }
+    }
+
+    fn check_duplicate_publisher(&mut self, epoch: u64, seq: u64) {
+        self.duplicate_publisher.record(self.clock, epoch, seq);
+        if let Some(epoch) = self.duplicate_publisher.unreported()
+            && self.has_notice_room(1)
+        {
+            self.duplicate_publisher.mark_reported();
+            self.notify(LaneNotice::TwoCounters { epoch });
+        }
+    }
+
+    fn record_conflict(&mut self, epoch: u64, seq: u64) {
+        if let Some(conflict) = self.conflicts.record(self.clock, epoch, seq) {
+            self.report_conflict(conflict);
+        }
+    }
+
+    /// Whether conflicts have been counted but not yet reported.
+    pub fn has_untold(&self) -> bool {
+        self.conflicts.open() > 0
+    }
+
+    /// Reports pending conflicts without waiting for their deadline. Call until it returns `None`.
+    pub fn finish(&mut self) -> Option<LaneItem<T>> {
+        let (_, epoch) = self.conflicts.next_end()?;
+        let conflict = self.conflicts.end(epoch)?;
+        self.refresh();
+        Some(conflict.notice().into())
+    }
+
+    fn report_conflict(&mut self, conflict: Conflict) {
+        self.notify(conflict.notice());
+    }
+
+    fn notify(&mut self, notice: LaneNotice) {
+        self.rank += 1;
+        self.notices.push(self.rank, notice);
+    }
+
+    /// Lends the rank counter to an order. One shared counter lets `poll` merge both orders and the
+    /// notices.
+    fn with_order<R>(&mut self, index: usize, act: impl FnOnce(&mut Order<T, S>) -> R) -> R {
+        let order = &mut self.orders[index];
+        *order.rank_mut() = self.rank;
+        let result = act(order);
+        self.rank = *order.rank_mut();
+        result
+    }
+
+    /// Handles the timeouts that are due at `now`, earliest first.
     fn advance(&mut self, now: Instant) {
         self.clock = self.clock.max(now);
-        self.still.settle(self.clock);
+        self.gap_clock.advance(self.clock);
         if self.due.is_none_or(|due| due > self.clock) {
             return;
         }
         loop {
             let gaps = [0, 1].map(|index| self.gap_due(index));
-            let episode = self.clashes.next_end();
-            let due = soonest(soonest(gaps[0], gaps[1]), episode.map(|(ends, _)| ends));
+            let report = self.conflicts.next_end();
+            let due = soonest(soonest(gaps[0], gaps[1]), report.map(|(ends, _)| ends));
             let Some(due) = due.filter(|due| *due <= self.clock) else {
                 return;
             };
             if let Some(index) = gaps.iter().position(|gap| *gap == Some(due)) {
                 let at = self.orders[index].poll_timeout().unwrap_or_default();
                 self.with_order(index, |order| order.handle_timeout(at));
-            } else if let Some(clash) = episode.and_then(|(_, epoch)| self.clashes.end(epoch)) {
-                self.end_clash(clash);
+            } else if let Some(conflict) = report.and_then(|(_, epoch)| self.conflicts.end(epoch)) {
+                self.report_conflict(conflict);
             }
         }
     }
 
     fn gap_due(&self, index: usize) -> Option<Instant> {
-        Some(self.still.when(self.orders[index].poll_timeout()?))
+        Some(self.gap_clock.when(self.orders[index].poll_timeout()?))
     }
 
-    /// Restores what is derived: the next deadline and where the next item is. Every change ends here.
-    fn touch(&mut self) {
+    /// Recomputes the deadline and the front. Every change ends with this call.
+    fn refresh(&mut self) {
         let gaps = soonest(self.gap_due(0), self.gap_due(1));
-        self.due = soonest(gaps, self.clashes.next_end().map(|(ends, _)| ends));
-        self.aim();
+        self.due = soonest(gaps, self.conflicts.next_end().map(|(ends, _)| ends));
+        self.refresh_front();
     }
 
-    /// Restores where the next item is.
+    /// Finds the queue whose first item has the lowest rank.
     #[inline]
-    fn aim(&mut self) {
-        let places = [
-            (self.notes.front_place(), Source::LaneNotice),
-            (self.orders[0].front_place(), Source::Order(0)),
-            (self.orders[1].front_place(), Source::Order(1)),
+    fn refresh_front(&mut self) {
+        let ranks = [
+            (self.notices.front_rank(), Source::Notices),
+            (self.orders[0].front_rank(), Source::Order(0)),
+            (self.orders[1].front_rank(), Source::Order(1)),
         ];
-        let ready = places
+        let ready = ranks
             .into_iter()
-            .filter_map(|(place, source)| Some((place?, source)));
+            .filter_map(|(rank, source)| Some((rank?, source)));
         self.front = ready
-            .min_by_key(|(place, _)| *place)
+            .min_by_key(|(rank, _)| *rank)
             .map(|(_, source)| source);
     }
 }
 
 #[cfg(feature = "alloc")]
 impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
-    /// A lane whose slots are allocated when a second fact waits.
+    /// Creates a lane that allocates slots once a second fact has to wait.
     pub fn growing(config: LaneConfig) -> Self {
         let order = config.order();
-        Self::over([Order::growing(order), Order::growing(order)], config)
+        Self::build([Order::growing(order), Order::growing(order)], config)
+    }
+
+    /// Resets a lane that has nothing pending, so that it can serve another publisher.
+    pub(crate) fn renew(&mut self, config: LaneConfig) {
+        debug_assert!(self.front.is_none() && self.due.is_none());
+        *self = Self::growing(config);
     }
 }
 

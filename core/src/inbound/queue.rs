@@ -1,62 +1,62 @@
-//! The one output queue of a subscription.
+//! The bounded queue between a subscription and its reader.
 //!
-//! Decides: what becomes of items a reader is too slow for. Leaves to others: what an item is, and when to push one. Believes: no clock;
-//! the windows of items are wall times it only compares. Bounded by: a number of items and a number of bytes.
+//! With [`OnFull::Lag`], an overflow replaces the oldest items by one leading [`Lagged`] that
+//! counts them exactly. Neither that notice nor the end takes a slot.
 //!
-//! With [`OnFull::Lag`] the oldest items collapse into one leading [`Lagged`] that counts exactly what it replaces. It takes no slot, nor
-//! does the end. An overflow that follows a `Lagged` the reader has just taken gives up a quarter of the queue at once, so that a reader
-//! that is always too slow sees one `Lagged` per quarter of a queue and not one per fact.
+//! An overflow right after the reader took a `Lagged` evicts a quarter of the queue. A reader that
+//! is always too slow thus sees one `Lagged` per quarter instead of one per fact.
 
 use crate::code::EndReason;
 use crate::ring::{self, Ring};
 use crate::time::WallMs;
 
-/// One place of a stream's storage.
+/// One slot of a queue's storage.
 pub type QueueSlot<T> = ring::RingSlot<T>;
 
-/// A stream on the heap.
+/// A queue on the heap.
 #[cfg(feature = "alloc")]
 pub type HeapQueue<T> = ReaderQueue<T, alloc::vec::Vec<QueueSlot<T>>>;
 
-/// What a stream needs to know of an item to count it once it is lost.
+/// The properties by which a queue accounts for an item that it evicts.
 pub trait QueueItem {
-    /// Who a fact is: publisher, topic, epoch, seq, whatever the reader can use.
+    /// The identity of a fact, such as its publisher, topic, epoch and number.
     type First;
 
-    /// Publications that are missed when this is lost: 1 for a fact, `last − first + 1` for a `Skipped`, what it counts for any other notice.
+    /// The publications that this item stands for: 1 for a fact, or the count in a notice.
     fn missed(&self) -> u64;
 
-    /// Notices that are lost with it: 0 for a fact, 1 for a notice, its own number for a `Lagged`.
+    /// The notices that this item stands for: 0 for a fact, 1 for a notice, or the count in a
+    /// `Lagged`.
     fn notices(&self) -> u64;
 
-    /// Its weight.
+    /// The item's size in bytes.
     fn bytes(&self) -> usize;
 
-    /// The wall times it speaks of: one moment twice for a fact.
+    /// The wall-clock interval that the item covers. Both ends are equal for a fact.
     fn window(&self) -> (WallMs, WallMs);
 
-    /// Who it is, if it is a fact, or the first of those it counts, if it knows.
+    /// The identity of the first fact that this item stands for, if known.
     fn first(&self) -> Option<Self::First>;
 }
 
-/// What a reader did not get, because it was too slow.
+/// A summary of the items that a slow reader missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lagged<F> {
-    /// Publications: the facts given up, and those the notices given up had counted.
+    /// The evicted facts, plus the publications that evicted notices had counted.
     pub missed: u64,
-    /// Notices given up.
+    /// The number of evicted notices.
     pub notices: u64,
-    /// The first fact given up, if there was one.
+    /// The first evicted fact, if any.
     pub first: Option<F>,
-    /// The earliest wall time of what was given up.
+    /// The earliest wall time of the evicted items.
     pub from: WallMs,
-    /// The latest.
+    /// The latest wall time of the evicted items.
     pub to: WallMs,
 }
 
 impl<F> Lagged<F> {
-    /// Both as one, `after` being what came later.
-    fn and_then(self, after: Self) -> Self {
+    /// Merges a later summary into this one.
+    fn merge(self, after: Self) -> Self {
         Self {
             missed: self.missed.saturating_add(after.missed),
             notices: self.notices.saturating_add(after.notices),
@@ -67,45 +67,47 @@ impl<F> Lagged<F> {
     }
 }
 
-/// What a full stream does with one item more.
+/// The overflow policy of a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnFull {
-    /// Keeps what it holds, counts all that comes after in one [`Lagged`], and ends with it.
+    /// Keep the queued items, count all later ones in one [`Lagged`], and end after that notice.
     Disconnect,
-    /// Gives the oldest up, counted in one leading [`Lagged`].
+    /// Evict the oldest items and count them in one leading [`Lagged`].
     #[default]
     Lag,
-    /// Says [`is_full`](Stream::is_full), so that the links that feed it pause. What comes without a link (timeouts, link ends, answers) goes to
-    /// the reserve; only when that is spent too, the oldest are given up as with `Lag`.
+    /// Report [`is_full`](ReaderQueue::is_full), so that the links that feed the queue pause.
+    ///
+    /// Items caused by timeouts, closed links and answers go to a reserve. If the reserve is full
+    /// too, the queue evicts as with `Lag`.
     Pause,
 }
 
-/// What a reader takes from a stream.
+/// An output of a [`ReaderQueue`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Queued<T, F> {
-    /// The last of all.
+    /// The queue has ended. Nothing follows.
     Ended(EndReason),
     /// An item.
     Item(T),
-    /// Items were given up at this place.
+    /// Items were evicted at this position.
     Lagged(Lagged<F>),
 }
 
-/// How much a stream may hold.
+/// The limits of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueBounds {
-    /// Items.
+    /// The maximum number of items.
     pub items: usize,
     /// Further items that only [`OnFull::Pause`] uses.
     pub reserve: usize,
-    /// Bytes of all items; one item may be heavier when it is alone.
+    /// The maximum total size in bytes. A single item may exceed it.
     pub bytes: usize,
 }
 
 impl QueueBounds {
-    /// Slots a stream with these bounds may use.
+    /// The number of slots that a queue with these limits can use.
     pub const fn slots(&self, on_full: OnFull) -> usize {
         match on_full {
             OnFull::Pause => self.items.saturating_add(self.reserve),
@@ -114,25 +116,23 @@ impl QueueBounds {
     }
 }
 
-/// A queue of items with one reader. See the module's text.
-///
-/// Commands: [`push`](Self::push), [`end`](Self::end). Outputs: [`poll`](Self::poll), [`take_ready`](Self::take_ready). It believes no clock.
+/// A bounded queue with one reader. See the [module documentation](self).
 #[derive(Debug)]
 pub struct ReaderQueue<T: QueueItem, S> {
     ring: Ring<T, S>,
     bounds: QueueBounds,
     on_full: OnFull,
     lagged: Option<Lagged<T::First>>,
-    /// A `Lagged` was taken and the queue has not been below its low mark since.
+    /// The reader took a `Lagged`, and the queue has stayed above its low mark since.
     lagging: bool,
     end: Option<EndReason>,
-    over: bool,
+    end_delivered: bool,
     signalled: bool,
 }
 
 #[cfg(feature = "alloc")]
 impl<T: QueueItem> HeapQueue<T> {
-    /// A stream within `bounds`, whose storage grows with what it holds and shrinks when it is drained.
+    /// Creates a queue whose storage grows and shrinks with its contents.
     pub fn with_bounds(bounds: QueueBounds, on_full: OnFull) -> Self {
         let slots = bounds.slots(on_full);
         let bounds = QueueBounds {
@@ -144,7 +144,8 @@ impl<T: QueueItem> HeapQueue<T> {
 }
 
 impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue<T, S> {
-    /// A stream of at most `bytes` on `slots`. With [`OnFull::Pause`] the last `reserve` of the slots are the reserve, else they are all alike.
+    /// Creates a queue of at most `bytes` on the caller's slots. With [`OnFull::Pause`], `reserve`
+    /// of the slots form the reserve.
     pub fn new(slots: S, reserve: usize, bytes: usize, on_full: OnFull) -> Self {
         let ring = Ring::new(slots, usize::MAX);
         let reserve = match on_full {
@@ -168,18 +169,18 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
             lagged: None,
             lagging: false,
             end: None,
-            over: false,
+            end_delivered: false,
             signalled: false,
         }
     }
 
-    /// Puts an item at the end. What a full stream does is its policy's matter; nothing it gives up goes uncounted.
+    /// Appends an item. A full queue applies its [`OnFull`] policy and counts every loss.
     ///
     /// # Errors
-    /// The item, when the stream was ended before.
+    /// Returns the item if the queue has ended.
     pub fn push(&mut self, item: T) -> Result<(), T> {
         if self.on_full == OnFull::Disconnect && self.lagged.is_some() {
-            self.swallow(&item);
+            self.count_lost(&item);
             return Ok(());
         }
         if self.end.is_some() {
@@ -189,7 +190,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         if self.overflows(bytes, self.hard_items(), self.hard_bytes()) {
             if self.on_full == OnFull::Disconnect {
                 self.end = Some(EndReason::LaggedOut);
-                self.swallow(&item);
+                self.count_lost(&item);
                 return Ok(());
             }
             let (items, total) = if self.lagging {
@@ -197,42 +198,45 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
             } else {
                 (self.hard_items(), self.hard_bytes())
             };
-            while self.overflows(bytes, items, total) && self.give_up_oldest() {}
+            while self.overflows(bytes, items, total) && self.evict_oldest() {}
         }
         if self.hard_items() == 0 {
-            self.swallow(&item);
+            self.count_lost(&item);
         } else {
             self.ring.push(item, bytes);
         }
         Ok(())
     }
 
-    /// Says that nothing comes after what is held: the reader gets that, then [`Queued::Ended`]. The first reason stays.
+    /// Ends the queue. The reader gets the queued items and then [`Queued::Ended`]. The first
+    /// reason is kept.
     pub fn end(&mut self, reason: EndReason) {
         self.end.get_or_insert(reason);
     }
 
-    /// Gives the oldest item up as if the queue were full, for a budget that several streams share; with [`OnFull::Disconnect`] all that is
-    /// held, and the stream ends. Answers whether there was one.
+    /// Evicts the oldest item to free a budget that several queues share. Returns whether there was
+    /// an item.
+    ///
+    /// With [`OnFull::Disconnect`], this evicts every item and ends the queue.
     pub fn collapse_oldest(&mut self) -> bool {
         if self.on_full != OnFull::Disconnect {
-            return self.give_up_oldest();
+            return self.evict_oldest();
         }
-        // What comes after the items held was counted before them.
+        // The items counted so far came after the queued ones.
         let after = self.lagged.take();
         let any = !self.ring.is_empty();
-        while self.give_up_oldest() {}
+        while self.evict_oldest() {}
         if any {
             self.end.get_or_insert(EndReason::LaggedOut);
         }
         self.lagged = match (self.lagged.take(), after) {
-            (Some(before), Some(after)) => Some(before.and_then(after)),
+            (Some(before), Some(after)) => Some(before.merge(after)),
             (before, after) => before.or(after),
         };
         any
     }
 
-    /// Hands out what comes next.
+    /// Returns the next output.
     pub fn poll(&mut self) -> Option<Queued<T, T::First>> {
         let next = self.take_next();
         if !self.is_readable() {
@@ -241,14 +245,15 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         next
     }
 
-    /// True once when there is something to read, and again only after everything was read.
+    /// Whether to wake the reader. Returns `true` once, and again only after the reader has emptied
+    /// the queue.
     pub fn take_ready(&mut self) -> bool {
         let raise = !self.signalled && self.is_readable();
         self.signalled |= raise;
         raise
     }
 
-    /// The item [`poll`](Self::poll) would hand out, unless something else comes first.
+    /// The item that [`poll`](Self::poll) returns next, unless a [`Lagged`] comes first.
     pub fn peek(&self) -> Option<&T> {
         if self.lagged.is_some() && self.on_full != OnFull::Disconnect {
             return None;
@@ -258,31 +263,34 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
 
     /// Whether there is anything to read: an item, a [`Lagged`], or the end.
     pub fn is_readable(&self) -> bool {
-        !self.ring.is_empty() || self.lagged.is_some() || (self.end.is_some() && !self.over)
+        !self.ring.is_empty()
+            || self.lagged.is_some()
+            || (self.end.is_some() && !self.end_delivered)
     }
 
-    /// Whether the links that feed this stream must pause: with [`OnFull::Pause`], when it holds its items or bytes. Reading cures it.
+    /// Whether the links that feed this queue must pause until the reader catches up. Only
+    /// [`OnFull::Pause`] asks for that.
     pub fn is_full(&self) -> bool {
         self.on_full == OnFull::Pause
             && (self.ring.len() >= self.bounds.items || self.ring.bytes() >= self.bounds.bytes)
     }
 
-    /// Whether [`Queued::Ended`] was handed out: nothing comes any more.
+    /// Whether `poll` has returned [`Queued::Ended`].
     pub fn is_over(&self) -> bool {
-        self.over
+        self.end_delivered
     }
 
-    /// Whether it takes no more items.
+    /// Whether the queue has stopped storing new items.
     pub fn is_ended(&self) -> bool {
         self.end.is_some()
     }
 
-    /// Items held, a [`Lagged`] and the end aside.
+    /// The number of queued items, excluding a [`Lagged`] and the end.
     pub fn len(&self) -> usize {
         self.ring.len()
     }
 
-    /// The places of the items held: each that was pushed has one, in order.
+    /// The absolute positions of the queued items.
     pub fn places(&self) -> core::ops::Range<u64> {
         self.ring.start()..self.ring.end()
     }
@@ -292,7 +300,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         self.places().filter_map(|place| self.ring.get(place))
     }
 
-    /// Whether it has to say that items were given up.
+    /// Whether a [`Lagged`] is waiting for the reader.
     pub fn is_lagged(&self) -> bool {
         self.lagged.is_some()
     }
@@ -302,17 +310,17 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         self.ring.is_empty()
     }
 
-    /// Weight of the items held.
+    /// The total size of the queued items in bytes.
     pub fn bytes(&self) -> usize {
         self.ring.bytes()
     }
 
-    /// What it was built with.
+    /// The queue's limits.
     pub fn bounds(&self) -> QueueBounds {
         self.bounds
     }
 
-    /// Bytes of the slots, items' own weight aside.
+    /// The size of the slots in bytes, excluding heap memory that items own.
     pub fn memory(&self) -> usize {
         self.ring.memory()
     }
@@ -332,8 +340,8 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         if let Some(lagged) = self.take_lagged() {
             return Some(lagged);
         }
-        let reason = self.end.filter(|_| !self.over)?;
-        self.over = true;
+        let reason = self.end.filter(|_| !self.end_delivered)?;
+        self.end_delivered = true;
         Some(Queued::Ended(reason))
     }
 
@@ -343,21 +351,21 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         Some(Queued::Lagged(lagged))
     }
 
-    /// Whether one more item of `bytes` needs room made; an item that would be alone never does.
+    /// Whether another item would exceed the limits. An empty queue accepts an item of any size.
     fn overflows(&self, bytes: usize, items: usize, total: usize) -> bool {
         let held = self.ring.len();
         held >= items || (held > 0 && self.ring.bytes().saturating_add(bytes) > total)
     }
 
-    fn give_up_oldest(&mut self) -> bool {
+    fn evict_oldest(&mut self) -> bool {
         let Some((_, item, _)) = self.ring.give_up_oldest() else {
             return false;
         };
-        self.swallow(&item);
+        self.count_lost(&item);
         true
     }
 
-    fn swallow(&mut self, item: &T) {
+    fn count_lost(&mut self, item: &T) {
         let (from, to) = item.window();
         let before = self.lagged.take();
         let known = before.as_ref().is_some_and(|lagged| lagged.first.is_some());
@@ -369,7 +377,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
             to,
         };
         self.lagged = Some(match before {
-            Some(before) => before.and_then(lost),
+            Some(before) => before.merge(lost),
             None => lost,
         });
     }
@@ -378,7 +386,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         self.ring.capacity()
     }
 
-    /// With [`OnFull::Pause`] as much again as the bound: what was under way when the links were paused.
+    /// [`OnFull::Pause`] allows twice the limit, for data in flight when the links paused.
     fn hard_bytes(&self) -> usize {
         match self.on_full {
             OnFull::Pause => self.bounds.bytes.saturating_mul(2),
@@ -387,7 +395,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
     }
 }
 
-/// Below this an overflow counts as a new episode.
+/// The fill level below which the reader has caught up.
 fn low_mark(bound: usize) -> usize {
     bound - bound / 4
 }

@@ -1,12 +1,11 @@
-//! Whether a verified publisher may speak: verdicts that are kept, lookups that are asked for, and how many facts wait for one.
+//! Caches whether publishers are admitted, and tracks the lookups that find out.
 //!
-//! Decides: whether a fact is admitted, refused, dropped, or waits, and whether its publisher is looked up. Leaves to others: what a verdict is
-//! found by (realm, source and publisher), the lookup itself, and the facts that wait. Believes: mono for deadlines; both clocks for the end of a
-//! verdict, and of the two the one that says first. Bounded by: its slots and [`SourceLimits`].
+//! The caller chooses the key, performs the lookups and stores the facts that wait for them.
 //!
-//! A verdict is never extended by use, and one that was seen to be over stays over, whatever the wall does. A publisher that was admitted is
-//! remembered as such for one more `cache_ttl_ms`, which is what the kept half of a [`LookupRateLimit`] is for; where all slots are taken, the oldest
-//! of those whose verdict is over makes room, and nobody else does.
+//! A verdict expires as soon as either clock says so. Use never extends it, and setting the wall
+//! clock back does not revive an admission that was seen to expire. An admitted publisher stays
+//! *known* for another `cache_ttl_ms`, which lets it use the reserved half of a
+//! [`LookupRateLimit`]. A full cache evicts only expired admissions, oldest first.
 
 mod entry;
 mod limits;
@@ -26,24 +25,20 @@ use crate::collections::key::TableKey;
 use crate::rng::Rng;
 use crate::time::{Instant, Now, WallMs};
 
-/// Verdicts looked at, the oldest first, for one that is over and can make room.
-const MAKE_ROOM: usize = 64;
+/// The number of oldest verdicts that are searched for an expired one to evict.
+const EVICTION_CANDIDATES: usize = 64;
 
-/// The place of a lookup that may begin.
-struct Place {
-    /// Its publisher was admitted before, lately enough to count.
+/// How a new lookup gets its slot.
+struct Placement {
+    /// The publisher was admitted recently.
     known: bool,
-    /// It is the one of a verdict that is over.
-    kept: bool,
-    /// The one that is given up for it.
-    makes_room: Option<u32>,
+    /// The lookup reuses the slot of the publisher's expired admission.
+    reuses_slot: bool,
+    /// The slot to evict first.
+    evict: Option<u32>,
 }
 
-/// Verdicts by key, in a storage of slots. See the module's text.
-///
-/// Getters: [`admitted`](Self::admitted), [`lookups`](Self::lookups), [`held`](Self::held), [`verdict`](Self::verdict), `poll_timeout`. Inputs:
-/// [`judge`](Self::judge), [`stops`](Self::stops), [`answer`](Self::answer), [`leave`](Self::leave), [`sweep`](Self::sweep), `handle_timeout`, which
-/// settles one lookup per call and is called until it has none.
+/// Verdicts on publishers, by key. See the [module documentation](self).
 ///
 /// ```
 /// use tidings::inbound::verdicts::{
@@ -70,349 +65,347 @@ struct Place {
 pub struct VerdictCache<K, S> {
     slots: Slots<K, S>,
     limits: SourceLimits,
-    /// Refusals there may be; the other slots are for whoever was admitted or is looked up.
-    most_refusals: usize,
-    /// The one answered longest ago is first.
+    /// The maximum number of refusals. The other slots are for admissions and lookups.
+    max_refusals: usize,
+    /// Current and expired admissions, oldest first.
     verdicts: List,
     refusals: List,
-    /// All are as patient, so the one asked first is due first.
-    asked: List,
+    /// Pending lookups. All have the same timeout, so the oldest is due first.
+    pending: List,
     turn: u32,
     held: usize,
 }
 
 #[cfg(feature = "alloc")]
 impl<K: TableKey + Copy> VerdictCache<K, alloc::vec::Vec<VerdictSlot<K>>> {
-    /// With storage that grows and shrinks as needed.
+    /// Creates a cache whose storage grows and shrinks as needed.
     ///
     /// # Errors
-    /// The first setting that contradicts another or itself.
+    /// The first invalid setting in `limits`.
     pub fn growing(limits: SourceLimits, rng: &mut Rng) -> Result<Self, SourceLimitsFault> {
         limits.check()?;
         Ok(Self::heap(limits, rng))
     }
 
-    /// The same with limits that were checked.
+    /// Like `growing`, for limits that are already validated.
     pub(crate) fn heap(limits: SourceLimits, rng: &mut Rng) -> Self {
-        let room = |_| Growth::heap(limits.slots());
-        let slots = Slots::new(alloc::vec::Vec::new(), room, rng);
+        let growth = Growth::heap(limits.slots());
+        let slots = Slots::new(alloc::vec::Vec::new(), growth, rng);
         Self::build(slots, limits)
     }
 }
 
 impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> VerdictCache<K, S> {
-    /// On slots whose contents are given up; [`SourceLimits::slots`] says how many have a use. With fewer, a fifth of them is for refusals.
+    /// Creates a cache on the caller's slots and clears them.
+    ///
+    /// The cache uses up to [`SourceLimits::slots`] of them. If there are fewer, a fifth is for
+    /// refusals.
     ///
     /// # Errors
-    /// The first setting that contradicts another or itself.
+    /// The first invalid setting in `limits`.
     pub fn new(slots: S, limits: SourceLimits, rng: &mut Rng) -> Result<Self, SourceLimitsFault> {
         limits.check()?;
-        let room = |slots: usize| Growth::fixed(slots.min(limits.slots()));
-        Ok(Self::build(Slots::new(slots, room, rng), limits))
+        let growth = Growth::fixed(slots.as_ref().len().min(limits.slots()));
+        Ok(Self::build(Slots::new(slots, growth, rng), limits))
     }
 
     fn build(slots: Slots<K, S>, limits: SourceLimits) -> Self {
-        let most_refusals = match slots.capacity() {
+        let max_refusals = match slots.capacity() {
             all if all == limits.slots() => limits.refusals(),
             few => few / 5,
         };
         Self {
             slots,
             limits,
-            most_refusals,
+            max_refusals,
             verdicts: List::new(0),
             refusals: List::new(0),
-            asked: List::new(1),
+            pending: List::new(1),
             turn: 0,
             held: 0,
         }
     }
 
-    /// The bounds it was made with.
+    /// The cache's limits.
     pub fn limits(&self) -> &SourceLimits {
         &self.limits
     }
 
-    /// A fact of this publisher came. `budget` answers whether a lookup may begin for one who was admitted before, or for a stranger; it is asked
-    /// once at most, and only where nothing else stands in the way. A fact that waits counts until its lookup is settled, or it
-    /// [leaves](Self::leave). Where `poll_timeout` has come, call `handle_timeout` first: what joins a lookup that is due waits for one that no
-    /// answer settles any more.
+    /// Decides what to do with a fact from this publisher.
+    ///
+    /// `budget(known)` returns whether a lookup may start. It is called at most once, after all
+    /// other checks. A waiting fact is counted until its lookup ends or the caller calls
+    /// [`leave`](Self::leave).
+    ///
+    /// If a timeout is due, call `handle_timeout` first. Otherwise the fact may wait for a lookup
+    /// that can no longer be answered.
     #[inline]
     pub fn judge(&mut self, now: Now, key: &K, budget: impl FnOnce(bool) -> bool) -> Decision {
-        let Some((at, entry)) = self.slots.find(key) else {
-            return self.ask(now, key, None, budget);
+        let Some(at) = self.slots.find(key) else {
+            return self.try_lookup(now, key, None, budget);
         };
-        match entry.verdict {
-            Verdict::Admitted(end) if !end.is_over(now) => {
+        match self.slots[at].entry.verdict {
+            Verdict::Admitted(end) if !end.is_expired(now) => {
                 let margin = self.limits.refresh_margin_ms;
                 if margin == 0 || !end.is_within(now, margin) {
                     return Decision::Admit(None);
                 }
                 self.refresh(now, at, budget)
             }
-            Verdict::Refused(end, reason) if !end.is_over(now) => Decision::Refuse(reason),
+            Verdict::Refused(end, reason) if !end.is_expired(now) => Decision::Refuse(reason),
             _ => self.wait(now, at, key, budget),
         }
     }
 
-    /// What is known of this publisher, without asking: that it is admitted, or why it is refused.
+    /// The cached, unexpired verdict on this publisher.
     pub fn verdict(&self, now: Now, key: &K) -> Option<Result<(), SourceRefusal>> {
-        let (_, entry) = self.slots.find(key)?;
-        match entry.verdict {
-            Verdict::Admitted(end) if !end.is_over(now) => Some(Ok(())),
-            Verdict::Refused(end, reason) if !end.is_over(now) => Some(Err(reason)),
+        match self.slots[self.slots.find(key)?].entry.verdict {
+            Verdict::Admitted(end) if !end.is_expired(now) => Some(Ok(())),
+            Verdict::Refused(end, reason) if !end.is_expired(now) => Some(Err(reason)),
             _ => None,
         }
     }
 
-    /// Whether a fact of this publisher would be refused or dropped now: what costs more than that need not be done for it. `budget` answers, as
-    /// in [`judge`](Self::judge), whether a lookup could begin; none does, and nothing else changes but that an end that has come is noted.
+    /// Returns the decision if [`judge`](Self::judge) would refuse or drop a fact now. The caller
+    /// can then skip verification.
+    ///
+    /// `budget(known)` returns whether a lookup could start. This call starts none. Its only effect
+    /// is to record that an admission has expired.
     pub fn stops(
         &mut self,
         now: Now,
         key: &K,
         budget: impl FnOnce(bool) -> bool,
     ) -> Option<Decision> {
-        let at = self.slots.find(key).map(|(at, _)| at);
-        let entry = at.and_then(|at| self.slots.get_mut(at));
+        let at = self.slots.find(key);
+        let entry = at.map(|at| &mut self.slots[at].entry);
         let mut new = Entry::NEW;
         let entry = entry.unwrap_or(&mut new);
         match entry.verdict {
-            Verdict::Admitted(end) if !end.is_over(now) => return None,
-            Verdict::Refused(end, reason) if !end.is_over(now) => {
+            Verdict::Admitted(end) if !end.is_expired(now) => return None,
+            Verdict::Refused(end, reason) if !end.is_expired(now) => {
                 return Some(Decision::Refuse(reason));
             }
-            _ => entry.fade(self.limits.cache_ttl_ms),
+            _ => entry.expire(self.limits.cache_ttl_ms),
         }
         let Entry {
-            verdict, asking, ..
+            verdict, lookup, ..
         } = *entry;
-        let dropped = match asking {
-            Some(asking) if asking.held < self.limits.held_per_key => return None,
+        let dropped = match lookup {
+            Some(lookup) if lookup.held < self.limits.held_per_key => return None,
             Some(_) => SourceDrop::HoldFull,
-            None => match self.place(now, verdict) {
+            None => match self.placement(now, verdict) {
                 Err(full) => full,
-                Ok(place) if budget(place.known) => return None,
+                Ok(placement) if budget(placement.known) => return None,
                 Ok(_) => SourceDrop::WindowSpent,
             },
         };
         Some(Decision::Drop(dropped))
     }
 
-    /// Its verdict is about to end: the fact does not wait for the next.
+    /// Admits a fact whose verdict expires soon, and starts a background lookup if possible.
     fn refresh(&mut self, now: Now, at: u32, budget: impl FnOnce(bool) -> bool) -> Decision {
-        let entry = self.slots.get(at);
-        let may =
-            entry.is_some_and(|(_, entry)| entry.asking.is_none() && entry.rests_until <= now.mono);
-        Decision::Admit(match may && budget(true) {
-            true => Some(self.begin(now, at, 0)),
-            false => None,
-        })
+        let entry = &self.slots[at].entry;
+        let due = entry.lookup.is_none() && entry.next_refresh <= now.mono;
+        Decision::Admit((due && budget(true)).then(|| self.start_lookup(now, at, 0)))
     }
 
-    /// No verdict is there, but an entry.
-    #[inline(never)]
+    /// Handles a fact whose publisher has an entry but no valid verdict.
     fn wait(&mut self, now: Now, at: u32, key: &K, budget: impl FnOnce(bool) -> bool) -> Decision {
-        let most = self.limits.held_per_key;
-        let remembered = self.limits.cache_ttl_ms;
-        let Some(entry) = self.slots.get_mut(at) else {
-            return Decision::Drop(SourceDrop::VerdictsFull);
-        };
-        entry.fade(remembered);
-        if let Some(asking) = &mut entry.asking {
-            if asking.held >= most {
+        let limit = self.limits.held_per_key;
+        let known_for = self.limits.cache_ttl_ms;
+        let entry = &mut self.slots[at].entry;
+        entry.expire(known_for);
+        if let Some(lookup) = &mut entry.lookup {
+            if lookup.held >= limit {
                 return Decision::Drop(SourceDrop::HoldFull);
             }
-            asking.held += 1;
+            lookup.held += 1;
             let id = LookupId {
                 slot: at,
-                turn: asking.turn,
+                turn: lookup.turn,
             };
             self.held += 1;
             return Decision::Wait(id);
         }
-        self.ask(now, key, Some(at), budget)
+        self.try_lookup(now, key, Some(at), budget)
     }
 
-    /// Nobody has asked for it, whose slot is known if it has one.
-    #[inline(never)]
-    fn ask(
+    /// Starts a lookup if there is a slot and a budget for it. `at` is the publisher's slot, if
+    /// any.
+    fn try_lookup(
         &mut self,
         now: Now,
         key: &K,
         at: Option<u32>,
         budget: impl FnOnce(bool) -> bool,
     ) -> Decision {
-        let verdict = at.and_then(|at| self.slots.get(at));
-        let verdict = verdict.map_or(Verdict::None, |(_, entry)| entry.verdict);
-        let Place {
+        let verdict = at.map_or(Verdict::None, |at| self.slots[at].entry.verdict);
+        let Placement {
             known,
-            kept,
-            makes_room,
-        } = match self.place(now, verdict) {
-            Ok(place) => place,
+            reuses_slot,
+            evict,
+        } = match self.placement(now, verdict) {
+            Ok(placement) => placement,
             Err(full) => return Decision::Drop(full),
         };
         if !budget(known) {
             return Decision::Drop(SourceDrop::WindowSpent);
         }
-        if let Some(over) = makes_room {
+        if let Some(over) = evict {
             self.forget(over);
         }
-        // A refusal that is over gives its place among them up.
+        // The lookup replaces an expired refusal.
         if let (Some(at), Verdict::Refused(..)) = (at, verdict) {
             self.forget(at);
         }
-        let at = match at.filter(|_| kept) {
+        let at = match at.filter(|_| reuses_slot) {
             Some(at) => Some(at),
-            None => self.slots.insert(*key, Entry::NEW),
+            None => self.slots.insert(|slot| slot.key = Some(*key)),
         };
         let Some(at) = at else {
             return Decision::Drop(SourceDrop::VerdictsFull);
         };
         self.held += 1;
-        Decision::Ask(self.begin(now, at, 1))
+        Decision::Ask(self.start_lookup(now, at, 1))
     }
 
-    /// Where a lookup would have its place.
-    fn place(&self, now: Now, verdict: Verdict) -> Result<Place, SourceDrop> {
-        let known = matches!(verdict, Verdict::Before(until) if now.mono < until);
-        let kept = matches!(verdict, Verdict::Before(_));
-        let makes_room = match kept || self.has_room() {
+    /// Finds a slot for a new lookup without changing anything.
+    fn placement(&self, now: Now, verdict: Verdict) -> Result<Placement, SourceDrop> {
+        let known = matches!(verdict, Verdict::Expired(until) if now.mono < until);
+        let reuses_slot = matches!(verdict, Verdict::Expired(_));
+        let evict = match reuses_slot || self.has_room() {
             true => None,
-            false => Some(self.oldest_over(now).ok_or(SourceDrop::VerdictsFull)?),
+            false => Some(self.oldest_expired(now).ok_or(SourceDrop::VerdictsFull)?),
         };
-        Ok(Place {
+        Ok(Placement {
             known,
-            kept,
-            makes_room,
+            reuses_slot,
+            evict,
         })
     }
 
     /// Begins a lookup.
-    fn begin(&mut self, now: Now, at: u32, held: u32) -> Lookup {
+    fn start_lookup(&mut self, now: Now, at: u32, held: u32) -> Lookup {
         self.turn = self.turn.wrapping_add(1);
         let turn = self.turn;
         let wait = self.limits.lookup_timeout_ms;
         let deadline = now.mono.saturating_add_millis(wait);
-        if let Some(entry) = self.slots.get_mut(at) {
-            entry.asking = Some(PendingLookup {
-                turn,
-                deadline,
-                held,
-            });
-        }
-        self.slots.attach(&mut self.asked, at);
+        let entry = &mut self.slots[at].entry;
+        entry.lookup = Some(PendingLookup {
+            turn,
+            deadline,
+            held,
+        });
+        self.slots.attach(&mut self.pending, at);
         let id = LookupId { slot: at, turn };
         Lookup { id, deadline }
     }
 
-    /// Those who were admitted or are looked up, the refused aside, are fewer than may be.
+    /// Whether another admission or lookup fits.
     fn has_room(&self) -> bool {
-        let most = self.slots.capacity() - self.most_refusals;
-        self.slots.len() - self.refusals.len() < most
+        let limit = self.slots.capacity() - self.max_refusals;
+        self.slots.len() - self.refusals.len() < limit
     }
 
-    /// The first whose verdict is over, among those that were answered longest ago.
-    fn oldest_over(&self, now: Now) -> Option<u32> {
-        let mut oldest = self.slots.walk(&self.verdicts).take(MAKE_ROOM);
+    /// The oldest expired admission without a pending lookup.
+    fn oldest_expired(&self, now: Now) -> Option<u32> {
+        let mut oldest = self.slots.walk(&self.verdicts).take(EVICTION_CANDIDATES);
         let over = oldest.find(|(_, entry)| {
             let over = match entry.verdict {
-                Verdict::Admitted(end) => end.is_over(now),
+                Verdict::Admitted(end) => end.is_expired(now),
                 _ => true,
             };
-            over && entry.asking.is_none()
+            over && entry.lookup.is_none()
         });
         over.map(|(at, _)| at)
     }
 
-    /// Gives up what is known of somebody who is not looked up.
+    /// Removes an entry that has no pending lookup.
     fn forget(&mut self, at: u32) {
         self.unlist(at);
         self.slots.remove(at);
     }
 
-    /// Takes a verdict out of the list it is in.
+    /// Removes a verdict from its list.
     fn unlist(&mut self, at: u32) {
-        match self.slots.get(at).map(|(_, entry)| entry.verdict) {
-            Some(Verdict::Admitted(_) | Verdict::Before(_)) => {
+        match self.slots[at].entry.verdict {
+            Verdict::Admitted(_) | Verdict::Expired(_) => {
                 self.slots.detach(&mut self.verdicts, at);
             }
-            Some(Verdict::Refused(..)) => self.slots.detach(&mut self.refusals, at),
-            Some(Verdict::None) | None => {}
+            Verdict::Refused(..) => self.slots.detach(&mut self.refusals, at),
+            Verdict::None => {}
         }
     }
 
-    /// A lookup has its answer. `None`, and nothing has changed, where it comes too late: the lookup was settled before, or its deadline has
-    /// come, whether that was handled or not.
+    /// Completes a lookup. Returns `None` and changes nothing if the lookup has ended or its
+    /// deadline has passed.
     pub fn answer(&mut self, now: Now, id: LookupId, answer: SourceAnswer) -> Option<LookupResult> {
         let at = self.slot_of(id)?;
-        let asking = self.slots.get(at)?.1.asking?;
-        if asking.deadline <= now.mono {
+        let lookup = self.slots[at].entry.lookup?;
+        if lookup.deadline <= now.mono {
             return None;
         }
-        Some(self.settle(now, at, answer, SourceDrop::Undecided))
+        Some(self.finish_lookup(now, at, answer, SourceDrop::Undecided))
     }
 
-    /// The publisher a lookup is about, while it is under way.
+    /// The key of a pending lookup.
     pub fn key(&self, id: LookupId) -> Option<&K> {
-        self.slots.get(self.slot_of(id)?).map(|(key, _)| key)
+        self.slots[self.slot_of(id)?].key.as_ref()
     }
 
     fn slot_of(&self, id: LookupId) -> Option<u32> {
-        let (_, entry) = self.slots.get(id.slot)?;
-        let asking = entry.asking.filter(|asking| asking.turn == id.turn);
-        asking.map(|_| id.slot)
+        let entry = &self.slots.slots().get(id.slot as usize)?.entry;
+        let lookup = entry.lookup.filter(|lookup| lookup.turn == id.turn);
+        lookup.map(|_| id.slot)
     }
 
-    /// Gives up one lookup whose deadline has come, the first asked first. Call until `None`.
+    /// Ends the oldest lookup if it has timed out. Call until it returns `None`.
     pub fn handle_timeout(&mut self, now: Now) -> Option<(LookupId, LookupResult)> {
-        let at = self.asked.first()?;
-        let asking = self.slots.get(at)?.1.asking?;
-        if asking.deadline > now.mono {
+        let at = self.pending.first()?;
+        let lookup = self.slots[at].entry.lookup?;
+        if lookup.deadline > now.mono {
             return None;
         }
         let id = LookupId {
             slot: at,
-            turn: asking.turn,
+            turn: lookup.turn,
         };
-        let settled = self.settle(now, at, SourceAnswer::Unknown, SourceDrop::Unanswered);
+        let settled = self.finish_lookup(now, at, SourceAnswer::Unknown, SourceDrop::Unanswered);
         Some((id, settled))
     }
 
-    /// When the first lookup is given up.
+    /// The deadline of the oldest lookup.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let (_, entry) = self.slots.get(self.asked.first()?)?;
-        entry.asking.map(|asking| asking.deadline)
+        let entry = &self.slots[self.pending.first()?].entry;
+        entry.lookup.map(|lookup| lookup.deadline)
     }
 
-    fn settle(
+    fn finish_lookup(
         &mut self,
         now: Now,
         at: u32,
         answer: SourceAnswer,
         unknown: SourceDrop,
     ) -> LookupResult {
-        self.slots.detach(&mut self.asked, at);
-        let rests = self.limits.lookup_timeout_ms;
-        if let Some(entry) = self.slots.get_mut(at) {
-            let asking = entry.asking.take();
-            self.held -= asking.map_or(0, |asking| asking.held as usize);
-            entry.rests_until = now.mono.saturating_add_millis(rests);
-        }
+        self.slots.detach(&mut self.pending, at);
+        let interval = self.limits.lookup_timeout_ms;
+        let entry = &mut self.slots[at].entry;
+        let lookup = entry.lookup.take();
+        self.held -= lookup.map_or(0, |lookup| lookup.held as usize);
+        entry.next_refresh = now.mono.saturating_add_millis(interval);
         match answer {
             SourceAnswer::Admit { until } if until > now.wall => {
                 let end = Expiry::after(now, self.limits.cache_ttl_ms, until);
                 self.unlist(at);
-                self.set(at, Verdict::Admitted(end));
+                self.slots[at].entry.verdict = Verdict::Admitted(end);
                 self.slots.attach(&mut self.verdicts, at);
                 LookupResult::Admit
             }
             SourceAnswer::Admit { .. } => self.refuse(now, at, SourceRefusal::Expired),
             SourceAnswer::Refuse(reason) => self.refuse(now, at, reason),
             SourceAnswer::Unknown => {
-                let verdict = self.slots.get(at).map(|(_, entry)| entry.verdict);
-                if let Some(Verdict::None) = verdict {
+                if let Verdict::None = self.slots[at].entry.verdict {
                     self.slots.remove(at);
                 }
                 LookupResult::Drop(unknown)
@@ -420,108 +413,80 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         }
     }
 
-    fn set(&mut self, at: u32, verdict: Verdict) {
-        if let Some(entry) = self.slots.get_mut(at) {
-            entry.verdict = verdict;
-        }
-    }
-
     fn refuse(&mut self, now: Now, at: u32, reason: SourceRefusal) -> LookupResult {
         self.unlist(at);
         let lasts = self.limits.refusal_ttl_ms;
-        if lasts == 0 || self.most_refusals == 0 {
-            self.set(at, Verdict::None);
+        if lasts == 0 || self.max_refusals == 0 {
             self.slots.remove(at);
             return LookupResult::Refuse(reason);
         }
-        if self.refusals.len() >= self.most_refusals
+        if self.refusals.len() >= self.max_refusals
             && let Some(oldest) = self.refusals.first()
         {
             self.forget(oldest);
         }
         let end = Expiry::after(now, lasts, WallMs::new(u64::MAX));
-        self.set(at, Verdict::Refused(end, reason));
+        self.slots[at].entry.verdict = Verdict::Refused(end, reason);
         self.slots.attach(&mut self.refusals, at);
         LookupResult::Refuse(reason)
     }
 
-    /// A fact that waited for a lookup waits no more: its life is over, or nobody wants it. The lookup goes on.
+    /// Stops counting one waiting fact, because it expired or is no longer wanted. The lookup
+    /// continues.
     pub fn leave(&mut self, id: LookupId) {
         let Some(at) = self.slot_of(id) else { return };
-        if let Some(entry) = self.slots.get_mut(at)
-            && let Some(asking) = &mut entry.asking
-            && asking.held > 0
+        if let Some(lookup) = &mut self.slots[at].entry.lookup
+            && lookup.held > 0
         {
-            asking.held -= 1;
+            lookup.held -= 1;
             self.held -= 1;
         }
     }
 
-    /// Forgets verdicts that nothing is asked of any more, the oldest first and `budget` at most.
+    /// Removes up to `budget` obsolete refusals and as many obsolete admissions, oldest first.
     pub fn sweep(&mut self, now: Now, budget: usize) {
+        let known_for = self.limits.cache_ttl_ms;
         for _ in 0..budget {
-            let Some(at) = self.refusals.first() else {
-                break;
-            };
-            let over = self.slots.get(at).is_some_and(
-                |(_, entry)| matches!(entry.verdict, Verdict::Refused(end, _) if end.is_over(now)),
-            );
-            if !over {
+            let obsolete = |at: &u32| self.slots[*at].entry.is_obsolete(now, known_for);
+            let oldest = [&self.refusals, &self.verdicts].map(|list| list.first().filter(obsolete));
+            if oldest == [None; 2] {
                 break;
             }
-            self.forget(at);
+            oldest.into_iter().flatten().for_each(|at| self.forget(at));
         }
-        let remembered = self.limits.cache_ttl_ms;
-        for _ in 0..budget {
-            let Some(at) = self.verdicts.first() else {
-                break;
-            };
-            let long_over = self.slots.get(at).is_some_and(|(_, entry)| {
-                let until = match entry.verdict {
-                    Verdict::Admitted(end) => end.mono.saturating_add_millis(remembered),
-                    Verdict::Before(until) => until,
-                    Verdict::None | Verdict::Refused(..) => now.mono,
-                };
-                entry.asking.is_none() && until <= now.mono
-            });
-            if !long_over {
-                break;
-            }
-            self.forget(at);
-        }
-        self.slots.shrink();
+        self.slots.shrink(|_| ());
     }
 
-    /// Publishers that are admitted now. Looks at every verdict.
+    /// The number of publishers that are admitted now. Takes linear time.
     pub fn admitted(&self, now: Now) -> usize {
         let verdicts = self.slots.walk(&self.verdicts);
         let live = verdicts.filter(
-            |(_, entry)| matches!(entry.verdict, Verdict::Admitted(end) if !end.is_over(now)),
+            |(_, entry)| matches!(entry.verdict, Verdict::Admitted(end) if !end.is_expired(now)),
         );
         live.count()
     }
 
-    /// Lookups under way.
+    /// The number of pending lookups.
     pub fn lookups(&self) -> usize {
-        self.asked.len()
+        self.pending.len()
     }
 
-    /// Facts that wait for one.
+    /// The number of facts that wait for a lookup.
     pub fn held(&self) -> usize {
         self.held
     }
 
-    /// Publishers of whom something is kept.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.slots.len()
     }
 
-    /// Whether nothing is kept.
+    /// Whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.slots.len() == 0
     }
 
-    /// Publishers there is room for.
+    /// The maximum number of entries.
     pub fn capacity(&self) -> usize {
         self.slots.capacity()
     }

@@ -11,11 +11,11 @@ fn rng() -> Rng {
     Seed::new([3; 32]).fork("table")
 }
 
-/// A key whose prefix says less than the key: only full equality tells some of them apart.
+/// A key with many equal prefixes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Clash(u8);
+struct Colliding(u8);
 
-impl TableKey for Clash {
+impl TableKey for Colliding {
     fn prefix(&self) -> [u64; 2] {
         [u64::from(self.0 % 4), 0]
     }
@@ -40,24 +40,24 @@ fn script() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// Runs a script on a table and on a sorted map side by side.
-fn compare<S>(mut table: Table<Clash, u16, S>, steps: Vec<Step>)
+fn compare<S>(mut table: Table<Colliding, u16, S>, steps: Vec<Step>)
 where
-    S: AsRef<[Slot<Clash, u16>]> + AsMut<[Slot<Clash, u16>]>,
+    S: AsRef<[Slot<Colliding, u16>]> + AsMut<[Slot<Colliding, u16>]>,
 {
     let mut model = BTreeMap::new();
     let mut hand = 0;
     for step in steps {
         match step {
-            Step::Get(key) => assert_eq!(table.get(&Clash(key)), model.get(&key)),
+            Step::Get(key) => assert_eq!(table.get(&Colliding(key)), model.get(&key)),
             Step::Insert(key, value) => {
                 let expected = if model.contains_key(&key) || model.len() < table.capacity() {
                     Ok(model.insert(key, value))
                 } else {
-                    Err(Full((Clash(key), value)))
+                    Err(Full((Colliding(key), value)))
                 };
-                assert_eq!(table.insert(Clash(key), value), expected);
+                assert_eq!(table.insert(Colliding(key), value), expected);
             }
-            Step::Remove(key) => assert_eq!(table.remove(&Clash(key)), model.remove(&key)),
+            Step::Remove(key) => assert_eq!(table.remove(&Colliding(key)), model.remove(&key)),
             Step::Sweep(budget, of) => {
                 let mut refused = Vec::new();
                 let mut looked = 0;
@@ -78,10 +78,10 @@ where
         }
         assert_eq!(table.len(), model.len());
         for key in 0..24 {
-            assert_eq!(table.get(&Clash(key)), model.get(&key));
+            assert_eq!(table.get(&Colliding(key)), model.get(&key));
         }
     }
-    // Nothing is left of what one round refuses, wherever it begins.
+    // One full sweep removes every rejected entry, wherever it starts.
     table.sweep(&mut hand, usize::MAX, |_, value| *value % 2 == 0);
     assert_eq!(
         table.len(),
@@ -91,15 +91,15 @@ where
 
 proptest! {
     #[test]
-    fn every_script_gives_what_a_sorted_map_gives(
+    fn fixed_table_matches_a_map(
         steps in script(), capacity in 0..12usize, more in 0..3usize
     ) {
-        let slots: Vec<Slot<Clash, u16>> = (0..capacity + more).map(|_| None).collect();
+        let slots: Vec<Slot<Colliding, u16>> = (0..capacity + more).map(|_| None).collect();
         compare(Table::new(slots.into_boxed_slice(), capacity, &mut rng()), steps);
     }
 
     #[test]
-    fn a_table_that_grows_gives_the_same(steps in script(), capacity in 0..26usize) {
+    fn growing_table_matches_a_map(steps in script(), capacity in 0..26usize) {
         compare(HeapTable::with_capacity(capacity, &mut rng()), steps);
     }
 }
@@ -135,7 +135,7 @@ fn equality_is_on_the_whole_key() {
 }
 
 #[test]
-fn ten_thousand_strangers_leave_memory_where_it_was() {
+fn memory_is_freed_after_a_burst() {
     let mut table = HeapTable::with_capacity(100_000, &mut rng());
     assert_eq!(table.memory(), 0);
     for key in 0..4u64 {
@@ -166,7 +166,7 @@ fn one_round_of_a_sweep_sees_every_entry_wherever_it_begins() {
 }
 
 #[test]
-fn churn_without_end_costs_what_it_cost_at_first() {
+fn churn_keeps_probe_lengths_short() {
     let slots: Vec<Slot<u64, ()>> = (0..114).map(|_| None).collect();
     let mut table = Table::new(slots, 100, &mut rng());
     for key in 0..100_000u64 {

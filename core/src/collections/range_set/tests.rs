@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn what_touches_or_overlaps_becomes_one_range() {
+fn adjacent_and_overlapping_ranges_merge() {
     let mut ranges = RangeSet::<4>::new(0);
     ranges.insert(5, 6);
     ranges.insert(9, 9);
@@ -38,7 +38,7 @@ fn over_its_bound_the_lowest_range_is_forgotten_and_the_floor_rises() {
 }
 
 #[test]
-fn taking_one_out_splits_and_a_split_may_cost_the_lowest() {
+fn removal_splits_and_may_overflow() {
     let mut ranges = RangeSet::<2>::new(0);
     ranges.insert(5, 9);
     assert!(ranges.remove(7) && !ranges.remove(7));
@@ -100,7 +100,7 @@ fn compare<const N: usize>(script: &[(bool, u64, u64)]) {
 
 proptest! {
     #[test]
-    fn it_is_a_set_with_a_floor(
+    fn matches_a_set_with_a_floor(
         script in proptest::collection::vec((any::<bool>(), 0..50_u64, 0..6_u64), 0..100)
     ) {
         compare::<1>(&script);

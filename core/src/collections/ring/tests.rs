@@ -9,7 +9,7 @@ fn ring(capacity: usize) -> Ring<u64, Vec<RingSlot<u64>>> {
 }
 
 #[test]
-fn br_15_exact_at_the_brim() {
+fn br_15_capacity_is_exact() {
     for n in [1, 2, 3, 5, 8u64] {
         for mut ring in [
             ring(n as usize),
@@ -49,7 +49,7 @@ fn br_44_a_position_out_of_range_is_never_an_empty_success() {
     (8..=10).for_each(|item| {
         ring.push(item, 1);
     });
-    // "After 10" wants 11 next, and so on.
+    // A reader that has read 10 resumes at 11.
     assert_eq!(ring.resume(11), ReadFrom::Live);
     let all = ReadFrom::From {
         position: 8,
@@ -62,7 +62,7 @@ fn br_44_a_position_out_of_range_is_never_an_empty_success() {
     assert_eq!(ring.resume(12), gone(0));
     assert_eq!(ring.resume(100), gone(0));
     assert_eq!(ring.resume(u64::MAX), gone(0));
-    // What the ring handed back is a position it knows.
+    // The `oldest` position of an `Expired` can be resumed from.
     assert_eq!(ring.resume(8), all);
     while ring.give_up_oldest().is_some() {}
     assert_eq!(
@@ -98,7 +98,7 @@ fn a_lag_of_exactly_the_ring_replays_in_full_and_one_more_expires() {
 }
 
 #[test]
-fn an_item_heavier_than_the_ring_is_missed_not_forgotten() {
+fn oversized_item_counts_as_missed() {
     let mut ring = Ring::new([const { None }; 4], 10);
     ring.push('a', 4);
     assert_eq!(ring.push('b', 11), 1);
@@ -139,7 +139,7 @@ fn a_large_ring_with_few_items_is_small_and_shrinks_again() {
         "never rounded up"
     );
     while ring.give_up_oldest().is_some() {}
-    assert!(ring.memory() <= KEPT * size_of::<RingSlot<u64>>());
+    assert!(ring.memory() <= SPARE_SLOTS * size_of::<RingSlot<u64>>());
 }
 
 #[derive(Clone, Debug)]
@@ -218,7 +218,7 @@ fn compare<S: AsRef<[RingSlot<u64>]> + AsMut<[RingSlot<u64>]>>(
 
 proptest! {
     #[test]
-    fn every_script_gives_what_a_list_of_all_items_gives(
+    fn matches_the_model(
         steps in script(), capacity in 0..40usize, max_bytes in 0..60usize
     ) {
         let slots: Vec<RingSlot<u64>> = (0..capacity).map(|_| None).collect();

@@ -10,7 +10,7 @@ fn cache(capacity: usize) -> SubkeyCache<Vec<SubkeySlot>> {
     SubkeyCache::new(slots, &mut Seed::new([9; 32]).fork("subkeys"))
 }
 
-/// Differs from the others in its id and its secret.
+/// A period whose id and secret depend on `number`.
 fn period(number: u8) -> PeriodKey {
     PeriodKey::new([number; 8], [number ^ 0x55; 32])
 }
@@ -19,9 +19,9 @@ fn node(number: u8) -> NodeId {
     NodeId::new([number; 32])
 }
 
-/// Whether a subkey is that of period and publisher, by what it opens.
+/// Whether `subkey` opens a message that this publisher sealed in this period.
 fn is_of(subkey: &Subkey, number: u8, publisher: u8) -> bool {
-    let place = crate::crypto::Place {
+    let place = crate::crypto::SealContext {
         realm: crate::RealmId::new([0; 32]),
         topic: "a",
         publisher: node(publisher),
@@ -60,14 +60,14 @@ fn a_subkey_is_derived_once_per_period_and_publisher() {
 }
 
 #[test]
-fn where_all_slots_are_taken_one_that_was_not_used_lately_makes_room() {
+fn full_cache_evicts_an_unused_entry() {
     let mut cache = cache(3);
     for publisher in [1, 2, 3, 1, 4] {
         cache.subkey(&period(0), &node(publisher));
     }
     assert_eq!((cache.derivations(), cache.evictions()), (4, 1));
-    for kept in [1, 3, 4] {
-        cache.subkey(&period(0), &node(kept));
+    for occupied in [1, 3, 4] {
+        cache.subkey(&period(0), &node(occupied));
     }
     assert_eq!(cache.derivations(), 4);
     cache.subkey(&period(0), &node(2));
@@ -75,7 +75,7 @@ fn where_all_slots_are_taken_one_that_was_not_used_lately_makes_room() {
 }
 
 #[test]
-fn strangers_heard_once_make_room_for_each_other_and_not_for_who_goes_on() {
+fn one_time_publishers_do_not_evict_an_active_one() {
     let mut cache = cache(4);
     for stranger in 10..110 {
         cache.subkey(&period(0), &node(stranger));
@@ -85,7 +85,7 @@ fn strangers_heard_once_make_room_for_each_other_and_not_for_who_goes_on() {
 }
 
 #[test]
-fn what_was_found_is_the_subkey_and_the_number_of_that_period() {
+fn slot_holds_subkey_and_period_index() {
     let mut cache = cache(8);
     for (number, publisher) in [(1, 7), (2, 7), (1, 8)] {
         assert_eq!(cache.find(period(number).id(), &node(publisher)), None);
@@ -119,7 +119,7 @@ fn holds_nothing(slots: &[SubkeySlot]) -> bool {
 }
 
 #[test]
-fn nothing_is_left_in_a_slot_whose_period_ended() {
+fn forget_wipes_the_slots() {
     let mut cache = cache(8);
     for number in 0..2 {
         for publisher in 0..4 {
@@ -128,7 +128,8 @@ fn nothing_is_left_in_a_slot_whose_period_ended() {
     }
     assert_eq!(cache.forget(period(0).id()), 4);
     assert_eq!(cache.forget(period(0).id()), 0);
-    let (left, freed): (Vec<_>, Vec<_>) = cache.slots.iter().partition(|slot| slot.kept);
+    let (left, freed): (Vec<_>, Vec<_>) =
+        cache.slots.slots().iter().partition(|slot| slot.occupied);
     assert_eq!(left.len(), 4);
     assert!(
         freed
@@ -136,12 +137,12 @@ fn nothing_is_left_in_a_slot_whose_period_ended() {
             .all(|slot| slot.subkey.bytes() == &[0; 32] && slot.key == [0; 3])
     );
     assert_eq!(cache.forget(period(1).id()), 4);
-    assert!(holds_nothing(&cache.slots));
+    assert!(holds_nothing(cache.slots.slots()));
     assert!(cache.is_empty());
 }
 
 #[test]
-fn nothing_is_left_in_storage_that_was_lent() {
+fn drop_wipes_borrowed_storage() {
     let mut slots = [const { SubkeySlot::EMPTY }; 4];
     let mut rng = Seed::new([9; 32]).fork("subkeys");
     let mut cache = SubkeyCache::new(&mut slots[..], &mut rng);
@@ -153,12 +154,12 @@ fn nothing_is_left_in_storage_that_was_lent() {
     assert!(holds_nothing(&slots));
 }
 
-/// The subkeys kept, each at its place and whether it was used since the hand came by.
+/// A naive second-chance cache. Each slot holds a key and its reference bit.
 struct Model {
-    kept: Vec<Option<((u8, u8), bool)>>,
-    /// Places that were given up, the last one last, and the places never taken before them.
+    occupied: Vec<Option<((u8, u8), bool)>>,
+    /// A stack of free slots.
     free: Vec<usize>,
-    hand: usize,
+    cursor: usize,
     derivations: u64,
     evictions: u64,
 }
@@ -166,25 +167,25 @@ struct Model {
 impl Model {
     fn new(capacity: usize) -> Self {
         Self {
-            kept: std::vec![None; capacity],
+            occupied: std::vec![None; capacity],
             free: (0..capacity).rev().collect(),
-            hand: 0,
+            cursor: 0,
             derivations: 0,
             evictions: 0,
         }
     }
 
     fn subkey(&mut self, wanted: (u8, u8)) {
-        let mut kept = self.kept.iter_mut().flatten();
-        if let Some((_, used)) = kept.find(|(kept, _)| *kept == wanted) {
+        let mut occupied = self.occupied.iter_mut().flatten();
+        if let Some((_, used)) = occupied.find(|(occupied, _)| *occupied == wanted) {
             *used = true;
             return;
         }
         self.derivations += 1;
         while self.free.is_empty() {
-            let at = self.hand;
-            self.hand = (at + 1) % self.kept.len();
-            match &mut self.kept[at] {
+            let at = self.cursor;
+            self.cursor = (at + 1) % self.occupied.len();
+            match &mut self.occupied[at] {
                 Some((_, used)) if *used => *used = false,
                 place => {
                     *place = None;
@@ -194,12 +195,12 @@ impl Model {
             }
         }
         let at = self.free.pop().unwrap();
-        self.kept[at] = Some((wanted, false));
+        self.occupied[at] = Some((wanted, false));
     }
 
     fn forget(&mut self, number: u8) -> usize {
         let before = self.free.len();
-        for (at, place) in self.kept.iter_mut().enumerate() {
+        for (at, place) in self.occupied.iter_mut().enumerate() {
             if place.is_some_and(|((of, _), _)| of == number) {
                 *place = None;
                 self.free.push(at);
@@ -224,7 +225,7 @@ fn any_op() -> impl Strategy<Value = Op> {
 
 proptest! {
     #[test]
-    fn it_keeps_what_the_model_keeps(
+    fn matches_the_model(
         capacity in prop::sample::select(&[1usize, 2, 3, 5, 8, 40][..]),
         ops in proptest::collection::vec(any_op(), 0..200),
     ) {
@@ -243,7 +244,7 @@ proptest! {
             prop_assert_eq!(cache.derivations(), model.derivations);
             prop_assert_eq!(cache.evictions(), model.evictions);
             let mut wanted: Vec<(u8, u8)> = Vec::new();
-            for ((number, publisher), _) in model.kept.iter().flatten() {
+            for ((number, publisher), _) in model.occupied.iter().flatten() {
                 let found = cache.find(period(*number).id(), &node(*publisher));
                 prop_assert!(found.is_some(), "{number} {publisher}");
                 wanted.push((*number, *publisher));

@@ -1,23 +1,20 @@
-//! One station's part in the continuity of a subscription.
-//!
-//! Decides: how far its stream is known to have been read, and when a promised replay has come. Leaves to others: what that means for the
-//! readers. Believes: the moments it is told. Bounded by: a fixed size.
+//! The read position and replay state of one subscription at one station.
 
 use crate::NodeId;
 use crate::time::{Instant, Now};
 use crate::wire::Position;
 
-/// What the station said of a resume.
+/// A station's answer to a request to resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Resume {
-    /// It cannot replay what was missed.
+    /// The station cannot replay the missed publications.
     Expired,
-    /// Nothing was to be resumed.
+    /// No resume was requested.
     None,
-    /// All that was missed follows.
+    /// All missed publications follow.
     Resumed {
-        /// How many.
+        /// The number of publications in the replay.
         count: u64,
     },
 }
@@ -34,42 +31,43 @@ impl Resume {
 /// A station's acceptance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Accepted<L> {
-    /// On which link.
+    /// The link that now carries the subscription.
     pub link: L,
-    /// Which station.
+    /// The station's id.
     pub station: NodeId,
-    /// Its mesh; a lone station is its own.
+    /// The station's mesh. A standalone station is a mesh of its own.
     pub mesh: [u8; 32],
-    /// From when on it counts: the latest moment at or after which it can be taken to have been said.
+    /// A lower bound on the time at which the station sent the acceptance.
     pub since: Now,
-    /// What it said of the position it was asked to resume from.
+    /// The outcome of the resume.
     pub resume: Resume,
     /// Where live reading begins.
     pub position: Position,
 }
 
 impl<L> Accepted<L> {
-    /// Whether it goes on from what was kept. An offset before that is no continuation, whatever the station says.
-    pub(super) fn continues(&self, kept: &Carrier<L>) -> bool {
+    /// Whether this continues the saved position. A lower offset never does, even if the station
+    /// claims so.
+    pub(super) fn continues(&self, saved: &Carrier<L>) -> bool {
         matches!(self.resume, Resume::Resumed { .. })
-            && self.position.run == kept.position.run
-            && self.position.offset >= kept.position.offset
+            && self.position.run == saved.position.run
+            && self.position.offset >= saved.position.offset
     }
 }
 
-/// A replay that was promised and has not come whole.
+/// A replay in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Replay {
-    /// Live reading begins behind this offset.
+    /// The last offset of the replay.
     pub(super) until: u64,
-    pub(super) left: u64,
-    /// All that was admitted before is part of it.
+    pub(super) remaining: u64,
+    /// The replay covers everything that the station accepted before this time.
     since: Now,
-    /// Readers were told of it.
-    pub(super) relied: bool,
+    /// The readers have received `Resumed` for this replay.
+    pub(super) announced: bool,
 }
 
-/// A link that carries, or the position kept of a station that did.
+/// A link that carries a subscription, or the saved position of a former one.
 #[derive(Clone, Copy, Debug)]
 pub struct Carrier<L> {
     pub(super) station: NodeId,
@@ -77,46 +75,46 @@ pub struct Carrier<L> {
     pub(super) link: Option<L>,
     pub(super) position: Position,
     pub(super) level: Now,
-    /// Its level when it was accepted: nothing before is asked of this acceptance.
+    /// The level at the time of acceptance. A `progress` never sets a lower one.
     pub(super) floor: Now,
-    /// The last `progress` said that it is behind.
+    /// The last `progress` reported a backlog.
     pub(super) lagging: bool,
-    /// Since when it has brought everything, or promised to.
-    pub(super) covers: Instant,
+    /// The time since which the station has sent, or promised to replay, everything.
+    pub(super) covers_since: Instant,
     pub(super) replay: Option<Replay>,
-    /// Where its part ends without a mate, and when it ended.
-    pub(super) hole: Instant,
+    /// The time from which another carrier must cover for this one.
+    pub(super) uncovered_from: Instant,
     pub(super) ended: Instant,
-    /// Nobody covered its end, and readers were not told.
-    pub(super) owes: bool,
-    /// It was given up: readers were told of all up to its level.
-    pub(super) told: bool,
-    /// It carried in this period: since the last interruption was over.
-    pub(super) counts: bool,
+    /// No other carrier covered this one's end.
+    pub(super) has_gap: bool,
+    /// A gap up to the level has been reported.
+    pub(super) gap_reported: bool,
+    /// The carrier was live at some time since the last interruption ended.
+    pub(super) recently_live: bool,
 }
 
 impl<L> Carrier<L> {
-    /// Which station.
+    /// The station's id.
     pub const fn station(&self) -> NodeId {
         self.station
     }
 
-    /// Its mesh.
+    /// The station's mesh.
     pub const fn mesh(&self) -> [u8; 32] {
         self.mesh
     }
 
-    /// Up to where its stream was read.
+    /// The position up to which events have been received.
     pub const fn position(&self) -> Position {
         self.position
     }
 
-    /// What it admitted before this was read.
+    /// Everything that the station accepted before this time has been received.
     pub const fn level(&self) -> Now {
         self.level
     }
 
-    /// Whether it carries.
+    /// Whether a link to the station carries the subscription now.
     pub const fn is_live(&self) -> bool {
         self.link.is_some()
     }
@@ -133,13 +131,13 @@ impl<L> Carrier<L> {
             level: accepted.since,
             floor: accepted.since,
             lagging: false,
-            covers: now.mono,
+            covers_since: now.mono,
             replay: None,
-            hole: Instant::ORIGIN,
+            uncovered_from: Instant::ORIGIN,
             ended: Instant::ORIGIN,
-            owes: false,
-            told: false,
-            counts: true,
+            has_gap: false,
+            gap_reported: false,
+            recently_live: true,
         }
     }
 
@@ -158,17 +156,17 @@ impl<L> Carrier<L> {
             level,
             floor: level,
             lagging: false,
-            covers: Instant::ORIGIN,
+            covers_since: Instant::ORIGIN,
             replay: None,
-            hole: Instant::ORIGIN,
+            uncovered_from: Instant::ORIGIN,
             ended,
-            owes: true,
-            told: false,
-            counts: true,
+            has_gap: true,
+            gap_reported: false,
+            recently_live: true,
         }
     }
 
-    /// The same, carrying again from where it was.
+    /// Makes a saved position live again.
     pub(super) fn resume(self, accepted: &Accepted<L>) -> Self
     where
         L: Copy,
@@ -181,50 +179,50 @@ impl<L> Carrier<L> {
             lagging: false,
             replay: Some(Replay {
                 until: accepted.position.offset,
-                left: count,
+                remaining: count,
                 since: accepted.since,
-                relied: false,
+                announced: false,
             }),
-            told: false,
-            counts: true,
+            gap_reported: false,
+            recently_live: true,
             ..self
         };
-        // None is missing, or none can be.
+        // An empty replay ends at once.
         resumed.end_replay(self.position.offset);
         resumed
     }
 
-    /// Ends the replay when nothing is left of it or its stream was read past it. Answers whether it ended.
+    /// Ends the replay if its count or its last offset is reached. Returns whether it ended.
     pub(super) fn end_replay(&mut self, offset: u64) -> bool {
-        let over = |replay: &mut Replay| replay.left == 0 || offset >= replay.until;
+        let over = |replay: &mut Replay| replay.remaining == 0 || offset >= replay.until;
         let Some(replay) = self.replay.take_if(over) else {
             return false;
         };
-        // The rest of it concerned others.
+        // The remaining offsets belong to other topics.
         self.position.offset = self.position.offset.max(replay.until);
         self.level = replay.since;
         true
     }
 
-    /// It carries no more. Answers whether readers rely on a replay that has not come.
+    /// Ends the carrier. Returns whether this breaks off a replay that readers expect.
     pub(super) fn end(&mut self, now: Now) -> bool {
         let replay = self.replay.take();
         self.link = None;
         self.ended = now.mono;
-        self.hole = match self.lagging || replay.is_some() {
+        self.uncovered_from = match self.lagging || replay.is_some() {
             true => self.level.mono,
             false => now.mono,
         };
-        replay.is_some_and(|replay| replay.relied)
+        replay.is_some_and(|replay| replay.announced)
     }
 
-    /// An interruption is not over before its mesh is back.
+    /// Whether the interruption lasts until this carrier's mesh returns.
     pub(super) fn is_waited_for(&self) -> bool {
-        self.link.is_none() && self.owes && !self.told && self.counts
+        self.link.is_none() && self.has_gap && !self.gap_reported && self.recently_live
     }
 
-    /// It has not come back, and readers were not told of its hole.
+    /// Whether the carrier has ended and left an unreported gap.
     pub(super) fn is_overdue(&self) -> bool {
-        self.link.is_none() && self.owes && !self.told
+        self.link.is_none() && self.has_gap && !self.gap_reported
     }
 }

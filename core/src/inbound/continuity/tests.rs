@@ -40,7 +40,7 @@ fn accepted(
 }
 
 #[test]
-fn no_slot_carries_nothing_and_panics_nowhere() {
+fn zero_slots_do_not_panic() {
     let mut none: Machine = Continuity::new(Vec::new());
     let accepted = accepted(0, 1, 1, Resume::None, position(1, 0));
     assert_eq!(none.handle_accepted(at(0), accepted), None);
@@ -56,7 +56,7 @@ fn no_slot_carries_nothing_and_panics_nowhere() {
 }
 
 #[test]
-fn it_lives_in_an_array() {
+fn works_on_an_array() {
     let mut one: Continuity<u16, [CarrierSlot<u16>; 1]> = Continuity::new([None]);
     let plain = accepted(5, 1, 1, Resume::None, position(1, 3));
     assert_eq!(one.handle_accepted(at(6), plain), None);
@@ -72,9 +72,9 @@ fn it_lives_in_an_array() {
     assert_eq!(one.interrupted_since(), Some(at(5).wall));
 }
 
-/// Mono does not reach back to what an earlier run had read, an hour before this one began.
+/// The imported level is an hour before monotonic time 0.
 #[test]
-fn a_window_that_began_in_an_earlier_run_is_told_by_the_wall_of_now() {
+fn imported_window_uses_the_current_wall_clock() {
     const HOUR: u64 = 3_600_000;
     let started = Now::new(at(5000).mono, at(HOUR).wall);
     for (step, begins) in [(0, 0), (600_000, -600_000), (-600_000, 0)] {
@@ -101,7 +101,7 @@ fn a_window_that_began_in_an_earlier_run_is_told_by_the_wall_of_now() {
     }
 }
 
-/// One station as plainly as possible: whether it is there, what it was asked last.
+/// One step of a random script.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Accept { station: u8, resume: u8, count: u64 },
@@ -122,10 +122,10 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// An interruption is told once and ended once, by one of two notices; nothing is told of a time in which a mate carried; every
-    /// window begins before it ends; deadlines are kept.
+    /// Each interruption is reported once and ended once. Covered time is never reported. Windows
+    /// are ordered, and deadlines are met.
     #[test]
-    fn interruptions_and_their_ends_take_turns(steps in prop::collection::vec(step(), 1..120)) {
+    fn each_interruption_ends_exactly_once(steps in prop::collection::vec(step(), 1..120)) {
         let mut machine: Machine = Continuity::new(vec![None; 8]);
         let (mut now, mut link) = (0u64, 0u16);
         let mut links = [None; 4];
@@ -170,7 +170,7 @@ proptest! {
                 }
                 Step::Wait { millis } => {
                     now += millis;
-                    // One for each mesh that is given up.
+                    // Each lost mesh causes one notice.
                     told.extend(core::iter::from_fn(|| machine.handle_timeout(at(now))).take(2));
                     prop_assert!(machine.poll_timeout().is_none_or(|due| due > at(now).mono));
                 }
@@ -192,13 +192,14 @@ proptest! {
                     ContinuityEvent::Gap { from, to, .. } => {
                         prop_assert!(from <= to && to <= at(now).wall);
                         let Step::Accept { station, .. } = step else {
-                            // A deadline ends an interruption, or tells of a mesh that is lost while another carries.
+                            // A deadline ends an interruption, or reports a mesh that was lost
+                            // while another carries.
                             prop_assert!(links.iter().any(Option::is_some), "somebody carries");
                             interrupted = false;
                             continue;
                         };
                         prop_assert_eq!(to, at(now).wall);
-                        // A gap beside an interruption is between meshes.
+                        // A gap outside an interruption requires that the whole mesh was lost.
                         let mates = (0..4u8).any(|of| of != station && of % 2 == station % 2 && before[usize::from(of)].is_some());
                         prop_assert!(interrupted || !mates || machine.carriers().count() > 1);
                         interrupted = false;

@@ -1,46 +1,44 @@
-//! What a dedup is told, and what it answers.
-//!
-//! Decides: nothing. Leaves to others: all of it (the dedup). Believes: no clock. Bounded by: nothing of its own.
+//! Arguments and results of a [`Dedup`](super::Dedup).
 
 use core::fmt;
 
 use crate::id::PublicationHash;
 use crate::time::WallMs;
 
-/// 112 bits of a keyed hash over key id and signature, and 16 of one over the key id alone; only [`Dedup::signature_key`](super::Dedup::signature_key) makes one.
+/// The result of [`Dedup::signature_key`](super::Dedup::signature_key): 112 bits of a keyed hash of
+/// publisher and signature, and 16 bits that depend only on the publisher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignatureKey(pub(super) [u64; 2]);
 
-/// Names an entry until it ends; never another one after that.
+/// A reference to an entry. It never refers to another entry after this one is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryRef {
     pub(super) index: u32,
-    pub(super) mark: u32,
+    pub(super) generation: u32,
 }
 
-/// What to remember of a verified publication.
+/// The data to record for a verified publication.
 #[derive(Clone, Copy, Debug)]
 pub struct NewEntry<'a> {
-    /// Its identity.
+    /// The publication's hash.
     pub id: &'a PublicationHash,
-    /// Its signature and its publisher's share, see [`Dedup::signature_key`](super::Dedup::signature_key).
+    /// The key from [`Dedup::signature_key`](super::Dedup::signature_key).
     pub signature: SignatureKey,
     /// The last wall millisecond at which a copy could still be accepted.
     pub until: WallMs,
-    /// The caller's number for early reuse, such as one for each numbering. Nothing is counted by it.
+    /// An opaque value for early eviction, such as the id of a sequence. Quotas ignore it.
     pub tag: u32,
-    /// The caller's mark for early reuse, such as its seq.
+    /// A second opaque value for early eviction, such as the sequence number.
     pub seq: u64,
 }
 
-/// Why a publication could not be remembered. Nothing changed; [`Dedup::make_room`](super::Dedup::make_room) may help.
+/// The reason why a commit failed. [`Dedup::make_room`](super::Dedup::make_room) may help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DedupFull {
-    /// More than half of the table is full and this publisher, with those that share its counter, holds a quarter of it: only their own
-    /// entries make room for it.
+    /// The table is more than half full, and this publisher's quota of a quarter is used up.
     Share,
-    /// Every slot holds an entry whose life is not over.
+    /// Every slot holds an unexpired entry.
     Table,
 }
 

@@ -1,68 +1,38 @@
-//! The lists a dedup's slots wait in: for their end, or to be used again.
+//! The timer wheel and the free lists of a dedup table, as intrusive FIFO lists.
 //!
-//! Decides: nothing; first in, first out. Leaves to others: which list (the dedup). Believes: no clock. Bounded by: one word for each list,
-//! two in each slot.
-//!
-//! Lives are mostly equally long. Slots that are freed in the order they were filled, and filled in the order they were freed, keep lying in
-//! memory in the order in which they are looked at, and so are read before anybody asks.
+//! Most entries have the same lifetime. FIFO order therefore visits slots in memory order, which
+//! lets the processor prefetch them.
 
-use super::{DedupSlot, GRAIN, NONE};
+use super::{DedupSlot, NONE, TICK};
 use crate::time::Instant;
 
-/// Lists of waiting entries, one for each grain of the time to come. Their horizon, 136 minutes, is beyond the longest life there is.
-pub(super) const WAITING: usize = 512;
+/// The number of lists in the wheel. They span 136 minutes, more than the longest lifetime.
+pub(super) const WHEEL_LISTS: usize = 512;
 
-/// Lists of free slots: in the front half of those in use, and in the back half.
-pub(super) const FREE_FRONT: usize = WAITING;
-pub(super) const FREE_BACK: usize = WAITING + 1;
-const ALL_LISTS: usize = WAITING + 2;
+/// The free lists for the front half and the back half of the slots.
+pub(super) const FREE_FRONT: usize = WHEEL_LISTS;
+pub(super) const FREE_BACK: usize = WHEEL_LISTS + 1;
+const ALL_LISTS: usize = WHEEL_LISTS + 2;
 
-/// From here on the neighbour before a slot says which list it is the first of.
+/// The first slot of a list has `HEADS + list` as its backward link.
 const HEADS: u32 = NONE - ALL_LISTS as u32;
 
-/// Which neighbour.
+/// Indexes into a slot's links.
 const BEFORE: usize = 0;
 const AFTER: usize = 1;
 
-/// The last slot of each list, behind which the first is.
+/// The last slot of each list. Its forward link points to the first slot.
 #[derive(Debug)]
 pub(super) struct ExpiryLists([u32; ALL_LISTS]);
 
 impl ExpiryLists {
     pub(super) const EMPTY: Self = Self([NONE; ALL_LISTS]);
 
-    #[inline]
-    pub(super) fn is_empty(&self, list: usize) -> bool {
-        self.0[list] == NONE
+    pub(super) fn first(&self, slots: &[DedupSlot], list: usize) -> Option<u32> {
+        Some(slots.get(self.0[list] as usize)?.links[AFTER])
     }
 
-    /// Takes slots out of a list, the first ones, until `batch` is full or the list empty; answers how many.
-    #[inline]
-    pub(super) fn take(
-        &mut self,
-        slots: &mut [DedupSlot],
-        list: usize,
-        batch: &mut [u32],
-    ) -> usize {
-        let last = self.0[list];
-        if last == NONE {
-            return 0;
-        }
-        let mut next = slots[last as usize].links[AFTER];
-        for (taken, place) in batch.iter_mut().enumerate() {
-            *place = next;
-            if next == last {
-                self.0[list] = NONE;
-                return taken + 1;
-            }
-            next = slots[next as usize].links[AFTER];
-        }
-        slots[last as usize].links[AFTER] = next;
-        slots[next as usize].links[BEFORE] = HEADS + list as u32;
-        batch.len()
-    }
-
-    /// Puts a slot at the end of a list.
+    /// Appends a slot to a list.
     #[inline]
     pub(super) fn attach(&mut self, slots: &mut [DedupSlot], list: usize, index: u32) {
         let last = core::mem::replace(&mut self.0[list], index);
@@ -76,7 +46,7 @@ impl ExpiryLists {
         slots[index as usize].links = links;
     }
 
-    /// Takes a slot out of the list it is in.
+    /// Removes a slot from its list.
     #[inline]
     pub(super) fn detach(&mut self, slots: &mut [DedupSlot], index: u32) {
         let [before, after] = slots[index as usize].links;
@@ -92,14 +62,14 @@ impl ExpiryLists {
         }
         slots[before as usize].links[AFTER] = after;
         match slots[after as usize].links[BEFORE].checked_sub(HEADS) {
-            // Behind the last one is the first.
+            // The next slot is the first, so this one was the last.
             Some(list) => self.0[list as usize] = before,
             None => slots[after as usize].links[BEFORE] = before,
         }
     }
 }
 
-/// Which grain a time lies in.
-pub(super) fn grains(mono: Instant) -> u64 {
-    mono.as_micros() / GRAIN.as_micros() as u64
+/// The tick of the wheel that contains `mono`.
+pub(super) fn tick_of(mono: Instant) -> u64 {
+    mono.as_micros() / TICK.as_micros() as u64
 }

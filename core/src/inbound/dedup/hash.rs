@@ -1,55 +1,58 @@
-//! The keyed hashes of a dedup.
+//! The keyed hashes of a dedup table.
 //!
-//! Decides: where keys go in the indexes, and what of a signature is remembered. Leaves to others: everything else. Believes: no clock.
-//! Bounded by: a fixed number of multiplications.
+//! Publisher and signature are hashed with NH, as in UMAC. Of the 128-bit sum, 112 bits are kept:
+//! the XOR of both halves, and 48 bits of the high half. Two inputs chosen without the key have the
+//! same sum with a probability of at most 2⁻⁶⁴. A new signature matches one of 2²² entries by
+//! accident with a probability of 2⁻⁹⁰.
 //!
-//! For signatures: the sum of products of key-masked words (NH, as in UMAC) of key id and signature, 128 bits, of which 112 are kept: the halves folded, and
-//! 48 of the high one. Two different inputs chosen without knowing the key have one sum with a chance of 2⁻⁶⁴ at most. That is enough, though it is no
-//! cryptographic hash: nothing computed with the key ever leaves the process, so collisions cannot be searched for, and entries are made
-//! of verified signatures only, so a table holds nothing a stranger put there. By accident a new signature meets one of 2²² known ones with a
-//! chance of 2⁻⁹⁰.
+//! NH is not a cryptographic hash, but it is sufficient here. No output leaves the process, so an
+//! attacker cannot search for collisions. The table holds only verified signatures.
 //!
-//! The last 16 bits are the publisher's share, by which a table counts what it holds of whom: the sum of its key id's products alone, folded, with
-//! the high bits of a product with a secret odd number taken; two publishers get the same 16 bits with a chance of about 2⁻¹⁵ at most.
+//! The other 16 bits select the quota. They are a multiply-shift hash of the publisher's part of
+//! the sum. Two publishers get the same bits with a probability of at most about 2⁻¹⁵.
 
 use core::fmt;
 
 use super::quota::SHARE_BITS;
 use super::{BY_ID, BY_SIGNATURE, SignatureKey};
-use crate::id::PublicationHash;
+use crate::collections::hash_index::HashKey;
+use crate::collections::key::{KeyedHash, TableKey, fold};
 use crate::rng::Rng;
 
-/// The keys, secret and never used elsewhere.
+/// The secret hash keys of one table.
 #[derive(Clone)]
 pub(super) struct Hashes {
-    id: [u64; 2],
+    id: KeyedHash,
     signature: [u64; 12],
-    /// Odd.
+    /// The odd multiplier of the quota hash.
     share: u64,
 }
 
 impl Hashes {
     pub(super) fn new(rng: &mut Rng) -> Self {
         Self {
-            id: [rng.next_u64(), rng.next_u64()],
+            id: KeyedHash::new(rng),
             signature: core::array::from_fn(|_| rng.next_u64()),
             share: rng.next_u64() | 1,
         }
     }
 
-    /// Where a key goes in its index. A signature key is a keyed hash already.
+    /// The index hash of a key. A signature key is already a keyed hash.
     #[inline]
-    pub(super) fn of(&self, which: usize, key: [u64; 2]) -> u64 {
-        if which == BY_SIGNATURE {
+    pub(super) fn of(&self, way: usize, key: [u64; 2]) -> u64 {
+        if way == BY_SIGNATURE {
             return key[0];
         }
-        fold(u128::from(key[0] ^ self.id[0]) * u128::from(key[1] ^ self.id[1]))
+        self.id.of(key)
     }
 
-    /// Where both keys of an entry go.
+    /// The hashes of an entry in both indexes.
     #[inline]
-    pub(super) fn both(&self, keys: [[u64; 2]; 2]) -> [u64; 2] {
-        [BY_ID, BY_SIGNATURE].map(|which| self.of(which, keys[which]))
+    pub(super) fn both(&self, keys: [[u64; 2]; 2]) -> [HashKey; 2] {
+        [BY_ID, BY_SIGNATURE].map(|way| HashKey {
+            way,
+            hash: self.of(way, keys[way]),
+        })
     }
 
     #[inline]
@@ -63,37 +66,20 @@ impl Hashes {
     }
 }
 
-/// Adds the products of words two by two, each masked by its key.
+/// Adds the NH hash of `bytes` to `sum`.
 #[inline]
 fn products(sum: u128, bytes: &[u8], keys: &[u64]) -> u128 {
     let (pairs, _) = bytes.as_chunks::<16>();
     let (keys, _) = keys.as_chunks::<2>();
     pairs.iter().zip(keys).fold(sum, |sum, (pair, [a, b])| {
-        let a = word(pair, 0).wrapping_add(*a);
-        let b = word(pair, 1).wrapping_add(*b);
+        let a = pair.prefix()[0].wrapping_add(*a);
+        let b = pair.prefix()[1].wrapping_add(*b);
         sum.wrapping_add(u128::from(a) * u128::from(b))
     })
-}
-
-#[inline]
-fn fold(sum: u128) -> u64 {
-    sum as u64 ^ (sum >> 64) as u64
 }
 
 impl fmt::Debug for Hashes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Hashes")
     }
-}
-
-#[inline]
-pub(super) fn prefix(id: &PublicationHash) -> [u64; 2] {
-    [word(id.as_bytes(), 0), word(id.as_bytes(), 1)]
-}
-
-#[inline]
-fn word(bytes: &[u8], at: usize) -> u64 {
-    let mut eight = [0; 8];
-    eight.copy_from_slice(&bytes[at * 8..at * 8 + 8]);
-    u64::from_le_bytes(eight)
 }

@@ -1,25 +1,21 @@
-//! How much of a table each publisher holds.
+//! Counts the dedup entries of each publisher, across all its topics and epochs.
 //!
-//! Decides: which publishers are counted together. Leaves to others: how much is too much, and the hash (hashes). Believes: no clock. Bounded
-//! by: its counters, at most 65,536.
-//!
-//! A publisher's share is the low 16 bits of its signature keys, a keyed hash of its key id alone, so that it is counted as one whatever topics and
-//! epochs it numbers in. Two publishers that share a counter share a quarter; which ones do is another chance with every seed,
-//! among 4096 counters one in 4096.
+//! The low 16 bits of a signature key select the counter. Publishers with the same counter share a
+//! quota. With 4096 counters that affects one pair in 4096, and the pairs depend on the seed.
 
 use crate::collections::growth::Growth;
 
-/// Bits of a signature key that are its publisher's share.
+/// The number of bits of a signature key that select the counter.
 pub(super) const SHARE_BITS: u32 = 16;
 
-/// Counters where nothing speaks for another number: 16 KiB.
+/// The default number of quota counters (16 KiB).
 pub const SHARES: usize = 4096;
 
-/// A power of two of counters, or none.
+/// The counters. Their number is zero or a power of two.
 #[derive(Debug)]
 pub(super) struct PublisherQuota<C> {
     counts: C,
-    room: Growth<C>,
+    growth: Growth<C>,
 }
 
 #[cfg(feature = "alloc")]
@@ -27,25 +23,25 @@ impl PublisherQuota<alloc::vec::Vec<u32>> {
     pub(super) fn heap(wanted: usize) -> Self {
         Self {
             counts: alloc::vec::Vec::new(),
-            room: Growth::heap(used_of(wanted)),
+            growth: Growth::heap(counter_count(wanted)),
         }
     }
 }
 
 impl<C: AsRef<[u32]> + AsMut<[u32]>> PublisherQuota<C> {
     pub(super) fn new(counts: C) -> Self {
-        let room = Growth::fixed(used_of(counts.as_ref().len()));
-        Self { counts, room }
+        let growth = Growth::fixed(counter_count(counts.as_ref().len()));
+        Self { counts, growth }
     }
 
-    /// Which counter the publisher of this signature key has; `None` when nothing is counted.
+    /// The index of the publisher's counter, or `None` if quotas are disabled.
     #[inline]
     pub(super) fn of(&self, signature: [u64; 2]) -> Option<usize> {
-        let last = self.room.max.checked_sub(1)?;
+        let last = self.growth.max.checked_sub(1)?;
         Some(share_of(signature) & last)
     }
 
-    /// What it counts; `None` when nothing is counted.
+    /// The value of the publisher's counter, or `None` if quotas are disabled.
     pub(super) fn held(&self, signature: [u64; 2]) -> Option<u32> {
         let index = self.of(signature)?;
         Some(self.counts.as_ref().get(index).map_or(0, |held| *held))
@@ -55,38 +51,37 @@ impl<C: AsRef<[u32]> + AsMut<[u32]>> PublisherQuota<C> {
         let Some(index) = self.of(signature) else {
             return;
         };
-        if self.counts.as_ref().len() < self.room.max {
-            self.room.ask(&mut self.counts, self.room.max);
+        if self.counts.as_ref().len() < self.growth.max {
+            self.growth.resize(&mut self.counts, self.growth.max);
         }
         if let Some(held) = self.counts.as_mut().get_mut(index) {
             *held = held.saturating_add_signed(change);
         }
     }
 
-    /// Gives the storage back; every counter is 0.
-    pub(super) fn give_back(&mut self) {
-        self.room.ask(&mut self.counts, 0);
+    /// Frees the storage. Every counter must be 0.
+    pub(super) fn shrink(&mut self) {
+        self.growth.resize(&mut self.counts, 0);
     }
 
     pub(super) fn memory(&self) -> usize {
         size_of_val(self.counts.as_ref())
     }
 
-    /// How many there may be.
     #[cfg(test)]
     pub(super) fn capacity(&self) -> usize {
-        self.room.max
+        self.growth.max
     }
 }
 
-/// The publisher's share in a signature key's words.
+/// The publisher's bits of a signature key.
 #[inline]
 pub(super) fn share_of(signature: [u64; 2]) -> usize {
     (signature[1] & ((1 << SHARE_BITS) - 1)) as usize
 }
 
-/// How many of so many counters are used: a power of two, no more than there are shares.
-fn used_of(wanted: usize) -> usize {
+/// Rounds a number of counters down to a power of two that the bits can address.
+fn counter_count(wanted: usize) -> usize {
     wanted
         .min(1 << SHARE_BITS)
         .checked_ilog2()

@@ -19,7 +19,7 @@ fn id(n: u64) -> PublicationHash {
     PublicationHash::of_tbs(&n.to_le_bytes())
 }
 
-/// Of one publisher in a thousand.
+/// A signature key from one of a thousand publishers.
 fn signature(n: u64) -> SignatureKey {
     signed_by(n % 1000, n)
 }
@@ -88,7 +88,7 @@ fn the_capacity_is_exact() {
             assert_eq!(refused, Err(DedupFull::Table));
             assert!(dedup.check(&more).is_none() && dedup.check_signature(signature(99)).is_none());
             assert!((0..capacity as u64).all(|n| dedup.check(&id(n)).is_some()));
-            // Their time is over: one more finds room without being asked twice.
+            // The entries have expired, so the next commit succeeds at the first attempt.
             assert!(
                 dedup
                     .commit(now(40_000, 200), entry(&more, 99, 200, 0))
@@ -106,7 +106,7 @@ fn br_37_no_instant_at_which_a_copy_is_acceptable_and_unknown() {
     for at in [60_000, 599_000, 899_000, LIFE] {
         dedup.sweep(now(at, at), 4);
         assert!(dedup.check(&id(1)).is_some(), "{at}");
-        // A repeat is not a new sighting: it moves nothing.
+        // A repeated commit does not extend the lifetime.
         assert!(dedup.commit(now(at, at), entry(&id(1), 1, LIFE, 0)).is_ok());
     }
     assert_eq!(dedup.sweep(now(LIFE + 16_000, LIFE + 1), 4), 1);
@@ -114,7 +114,7 @@ fn br_37_no_instant_at_which_a_copy_is_acceptable_and_unknown() {
 }
 
 #[test]
-fn br_37_a_life_ends_by_the_clock_that_says_so_last() {
+fn br_37_entry_expires_when_both_clocks_agree() {
     let committed = || {
         let mut dedup = fixed(4, 1);
         assert!(
@@ -160,12 +160,12 @@ fn br_40_the_same_payload_under_another_seq_is_another_publication() {
 }
 
 #[test]
-fn over_half_full_nobody_holds_more_than_a_quarter() {
-    // One counter is left over: their number is a power of two.
+fn quota_applies_above_half_full() {
+    // Five counters are rounded down to four.
     let mut dedup = fixed(16, 5);
     let mut commit =
         |publisher, n, tag| dedup.commit(now(0, 0), of(publisher, &id(n), n, tag)).err();
-    // Under a tag of its own each, as one publisher on many topics has them.
+    // Each entry has its own tag, as for one publisher on many topics.
     for n in 0..9 {
         assert_eq!(commit(0, n, n as u32), None, "{n}");
     }
@@ -176,7 +176,7 @@ fn over_half_full_nobody_holds_more_than_a_quarter() {
         assert_eq!(commit(1, n, n as u32 % 2), None);
     }
     assert_eq!(commit(1, 50, 99), Some(DedupFull::Share));
-    // This one has the counter of the second one.
+    // This publisher shares the second publisher's counter.
     assert_eq!(commit(5, 50, 99), Some(DedupFull::Share));
     assert_eq!(commit(2, 24, 0), None);
     let held = [0, 1, 2, 3, 5].map(|publisher| dedup.held_by(signed_by(publisher, 7)));
@@ -184,7 +184,7 @@ fn over_half_full_nobody_holds_more_than_a_quarter() {
 }
 
 #[test]
-fn only_its_own_entries_make_room_for_a_publisher_that_holds_its_quarter() {
+fn quota_overflow_evicts_only_that_publisher() {
     let mut dedup = fixed(16, 4);
     for n in 0..12 {
         let (publisher, id) = (n / 4, id(n));
@@ -195,7 +195,7 @@ fn only_its_own_entries_make_room_for_a_publisher_that_holds_its_quarter() {
     let new = of(1, &next, 50, 1);
     assert_eq!(dedup.commit(now(0, 0), new), Err(DedupFull::Share));
     let key = new.signature;
-    // All are covered but two of its own.
+    // All entries are covered, except two of this publisher.
     let mut asked = Vec::new();
     let gone = dedup.make_room(now(0, 0), DedupFull::Share, key, 16, |tag, seq| {
         asked.push((tag, seq));
@@ -205,7 +205,7 @@ fn only_its_own_entries_make_room_for_a_publisher_that_holds_its_quarter() {
     assert_eq!(gone, 2);
     assert!(dedup.commit(now(0, 0), new).is_ok());
     assert_eq!(dedup.held_by(key), 3);
-    // When there is no slot left, anybody's make room.
+    // A full table evicts entries of any publisher.
     let gone = dedup.make_room(now(0, 0), DedupFull::Table, key, 16, |_, seq| seq < 8);
     assert_eq!(gone, 6);
 }
@@ -225,9 +225,9 @@ fn a_publisher_has_the_same_share_under_every_signature() {
         assert!((1..20).all(|n| share(publisher, n) == first));
         seen.insert(first);
     }
-    // Of a thousand among 65,536, eight share with another one.
+    // About eight collisions are expected for 1,000 publishers and 65,536 counters.
     assert!(seen.len() > 975, "{}", seen.len());
-    // Key ids that differ in one bit, wherever it is, do not have shares that do.
+    // Ids that differ in one bit get unrelated counters.
     let mut near = BTreeSet::new();
     for bit in 0..256 {
         let mut publisher = [0; 32];
@@ -238,7 +238,7 @@ fn a_publisher_has_the_same_share_under_every_signature() {
 }
 
 #[test]
-fn a_full_table_reuses_what_is_covered_and_nothing_else() {
+fn full_table_evicts_only_covered_entries() {
     let mut dedup = fixed(8, 0);
     for n in 0..8 {
         assert!(dedup.commit(now(0, 0), entry(&id(n), n, 100, 0)).is_ok());
@@ -272,7 +272,7 @@ fn a_reference_names_one_entry_and_never_another() {
     let new = dedup.commit(now(0, 0), entry(&id(2), 2, 100, 0)).unwrap();
     assert_ne!(new, old);
     assert_eq!(dedup.entry(old), None);
-    // Nor after the storage was given back and came again.
+    // References also stay invalid after the storage shrinks and grows.
     let refs = |dedup: &mut HeapDedup, from: u64, until| -> Vec<EntryRef> {
         let commit = |n| dedup.commit(now(0, 0), entry(&id(n), n, until, 0)).unwrap();
         (from..from + 5000).map(commit).collect()
@@ -286,7 +286,7 @@ fn a_reference_names_one_entry_and_never_another() {
 }
 
 #[test]
-fn churn_leaves_memory_flat_and_strangers_leave_it_where_it_was() {
+fn memory_is_flat_under_churn_and_freed_afterwards() {
     const LIFE: u64 = 1_000_000;
     let mut dedup = HeapDedup::with_capacity(1_000_000, 1000, &mut rng());
     assert_eq!(dedup.memory(), 0);
@@ -360,7 +360,7 @@ fn an_index_is_blank_again_when_the_last_entry_goes() {
         fixed(capacity, 0),
         HeapDedup::with_capacity(capacity, 0, &mut rng()),
     ] {
-        // Again and again, and the heap's index moves in the middle of it.
+        // Several rounds make the heap index resize in between.
         for round in 0..3 {
             let ids = || (0..capacity as u64).map(|n| n + round * 1000);
             for n in ids() {
@@ -400,7 +400,7 @@ fn every_bit_of_key_id_and_signature_counts() {
 }
 
 #[test]
-fn room_is_told_in_per_cent_and_seconds() {
+fn fill_is_reported_in_per_cent_and_seconds() {
     let mut dedup = fixed(10, 0);
     for n in 0..8 {
         assert!(dedup.commit(now(0, 0), entry(&id(n), n, 100, 0)).is_ok());
@@ -447,14 +447,14 @@ fn script() -> impl Strategy<Value = Vec<Step>> {
             Step::MakeRoom { budget, below, publisher, full }
         }),
         1 => (0..30usize).prop_map(Step::Sweep),
-        // Both run; a suspend with mono standing or running; steps both ways.
+        // Normal time, a suspend with or without monotonic time, and wall steps in both directions.
         3 => (0..150_000u64).prop_map(|by| Step::Turn { mono: by, wall: by as i64 }),
         1 => (0..400_000u64, -400_000..400_000i64).prop_map(|(mono, wall)| Step::Turn { mono, wall }),
     ];
     proptest::collection::vec(step, 0..200)
 }
 
-/// One entry as a list keeps it. `lapsed`: both clocks once agreed that its life was over, so it may be gone.
+/// A model entry. `lapsed` means that it once expired by both clocks and may have been removed.
 #[derive(Clone, Debug)]
 struct Known {
     n: u64,
@@ -464,12 +464,12 @@ struct Known {
     lapsed: bool,
 }
 
-/// The `n`th publication is the `n`th publisher's, whatever its tag.
+/// Publication `n` belongs to publisher `n`, regardless of its tag.
 fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
     let mut model: Vec<Known> = Vec::new();
     let (mut mono, mut wall) = (0u64, 1_000_000u64);
     let share = capacity.div_ceil(4);
-    // Until the clocks first disagree it is known, too, when an entry is gone at the latest.
+    // While the clocks agree, the model also knows the latest time of removal.
     let mut agree = true;
     for step in steps {
         let at = now(mono, wall);
@@ -577,7 +577,7 @@ fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
             assert_eq!(dedup.held_by(signature(publisher)) as usize, held);
         }
     }
-    // With time, everything ends.
+    // Every entry expires eventually.
     let end = now(mono + 10_000_000, wall + 10_000_000);
     dedup.sweep(end, capacity);
     assert!(dedup.is_empty());
@@ -585,7 +585,7 @@ fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
 
 proptest! {
     #[test]
-    fn every_script_gives_what_a_list_gives(
+    fn matches_the_model(
         steps in script(), capacity in 1..30usize, shares in prop_oneof![Just(0usize), Just(1), Just(4)]
     ) {
         let on_heap = HeapDedup::with_capacity(capacity, shares, &mut rng());

@@ -8,18 +8,18 @@ fn at(ms: u64) -> Now {
     Now::new(Instant::from_millis(ms), WallMs::new(1_000_000 + ms))
 }
 
-fn episodes<const N: usize>() -> DropReports<u8, [ReportSlot<u8>; N]> {
+fn reports<const N: usize>() -> DropReports<u8, [ReportSlot<u8>; N]> {
     DropReports::new([None; N])
 }
 
 #[test]
-fn one_second_of_quiet_ends_an_episode_exactly() {
-    let mut episodes = episodes::<2>();
+fn one_quiet_second_ends_a_report() {
+    let mut reports = reports::<2>();
     for ms in [0, 999, 1998] {
-        assert_eq!(episodes.record(at(ms), 1, 7, 2), None);
+        assert_eq!(reports.record(at(ms), 1, 7, 2), None);
     }
-    assert_eq!(episodes.poll_timeout(), Some(Instant::from_millis(2998)));
-    assert_eq!(episodes.handle_timeout(Instant::from_millis(2997)), None);
+    assert_eq!(reports.poll_timeout(), Some(Instant::from_millis(2998)));
+    assert_eq!(reports.handle_timeout(Instant::from_millis(2997)), None);
     let dropped = Dropped {
         reason: 1,
         count: 6,
@@ -28,19 +28,19 @@ fn one_second_of_quiet_ends_an_episode_exactly() {
         to: WallMs::new(1_001_998),
     };
     assert_eq!(
-        episodes.handle_timeout(Instant::from_millis(2998)),
+        reports.handle_timeout(Instant::from_millis(2998)),
         Some(dropped)
     );
-    assert_eq!(episodes.handle_timeout(Instant::from_millis(2998)), None);
-    assert_eq!(episodes.poll_timeout(), None);
+    assert_eq!(reports.handle_timeout(Instant::from_millis(2998)), None);
+    assert_eq!(reports.poll_timeout(), None);
 }
 
 #[test]
-fn an_episode_without_quiet_is_reported_after_ten_seconds() {
-    let mut episodes = episodes::<1>();
+fn continuous_drops_are_reported_after_ten_seconds() {
+    let mut reports = reports::<1>();
     let mut ended = Vec::new();
     for ms in (0..25_000).step_by(500) {
-        ended.extend(episodes.record(at(ms), 1, ms, 1));
+        ended.extend(reports.record(at(ms), 1, ms, 1));
     }
     let counts: Vec<_> = ended.iter().map(|dropped| dropped.count).collect();
     assert_eq!(counts, [20, 20]);
@@ -48,16 +48,16 @@ fn an_episode_without_quiet_is_reported_after_ten_seconds() {
         ended[0].publishers, PUBLISHERS as u32,
         "and no more are told apart"
     );
-    assert_eq!(episodes.finish().map(|dropped| dropped.count), Some(10));
-    assert_eq!(episodes.finish(), None);
+    assert_eq!(reports.finish().map(|dropped| dropped.count), Some(10));
+    assert_eq!(reports.finish(), None);
 }
 
 #[test]
-fn a_reason_too_many_ends_the_one_that_would_end_first() {
-    let mut episodes = episodes::<2>();
-    assert_eq!(episodes.record(at(0), 1, 0, 5), None);
-    assert_eq!(episodes.record(at(1), 2, 0, 1), None);
-    let ended = episodes.record(at(2), 3, 0, 1);
+fn extra_reason_ends_the_earliest_report() {
+    let mut reports = reports::<2>();
+    assert_eq!(reports.record(at(0), 1, 0, 5), None);
+    assert_eq!(reports.record(at(1), 2, 0, 1), None);
+    let ended = reports.record(at(2), 3, 0, 1);
     assert_eq!(
         ended.map(|dropped| (dropped.reason, dropped.count)),
         Some((1, 5))
@@ -103,8 +103,8 @@ fn script() -> impl Strategy<Value = Vec<Event>> {
     })
 }
 
-/// What a reason's events come to, cut by hand wherever one comes too late for the episode before it.
-fn by_hand(events: &[Event], reason: u8) -> Vec<(u64, Dropped<u8>)> {
+/// The expected reports for `reason`. An event after a report's deadline starts the next one.
+fn expected_reports(events: &[Event], reason: u8) -> Vec<(u64, Dropped<u8>)> {
     let of_reason: Vec<&Event> = events
         .iter()
         .filter(|event| event.reason == reason)
@@ -138,29 +138,29 @@ fn by_hand(events: &[Event], reason: u8) -> Vec<(u64, Dropped<u8>)> {
 
 proptest! {
     #[test]
-    fn every_script_ends_in_the_episodes_cut_by_hand(events in script(), timers in any::<bool>()) {
-        let mut episodes = episodes::<3>();
+    fn matches_the_model(events in script(), timers in any::<bool>()) {
+        let mut reports = reports::<3>();
         let mut ended: [Vec<(u64, Dropped<u8>)>; 3] = Default::default();
         for event in &events {
-            while let Some(due) = episodes.poll_timeout().filter(|due| timers && due.as_micros() <= event.mono * 1000) {
-                let dropped = episodes.handle_timeout(due).unwrap();
+            while let Some(due) = reports.poll_timeout().filter(|due| timers && due.as_micros() <= event.mono * 1000) {
+                let dropped = reports.handle_timeout(due).unwrap();
                 ended[usize::from(dropped.reason)].push((due.as_micros() / 1000, dropped));
-                prop_assert!(episodes.poll_timeout().is_none_or(|next| next >= due));
+                prop_assert!(reports.poll_timeout().is_none_or(|next| next >= due));
             }
             let now = Now::new(Instant::from_millis(event.mono), WallMs::new(event.wall));
-            if let Some(dropped) = episodes.record(now, event.reason, event.publisher, event.count) {
+            if let Some(dropped) = reports.record(now, event.reason, event.publisher, event.count) {
                 prop_assert!(!timers, "with timers nothing is overdue");
                 ended[usize::from(dropped.reason)].push((event.mono, dropped));
             }
         }
-        while let Some(due) = episodes.poll_timeout() {
-            while let Some(dropped) = episodes.handle_timeout(due) {
+        while let Some(due) = reports.poll_timeout() {
+            while let Some(dropped) = reports.handle_timeout(due) {
                 ended[usize::from(dropped.reason)].push((due.as_micros() / 1000, dropped));
             }
-            prop_assert!(episodes.poll_timeout().is_none_or(|next| next > due));
+            prop_assert!(reports.poll_timeout().is_none_or(|next| next > due));
         }
         for reason in 0..3 {
-            let expected = by_hand(&events, reason);
+            let expected = expected_reports(&events, reason);
             let got = &ended[usize::from(reason)];
             let contents = |all: &[(u64, Dropped<u8>)]| all.iter().map(|(_, dropped)| *dropped).collect::<Vec<_>>();
             prop_assert_eq!(contents(got), contents(&expected));

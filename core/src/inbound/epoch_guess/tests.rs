@@ -33,14 +33,14 @@ fn an_old_straggler_does_not_flip_the_epoch_back() {
 }
 
 #[test]
-fn made_up_epochs_only_grow_and_stay_below_the_clocks() {
+fn synthetic_epochs_grow_and_stay_below_real_ones() {
     let mut guess = EpochGuess::new(false);
     guess.commit(5);
     guess.commit(3);
     guess.commit(1_700_000_000_000_000);
     assert_eq!(guess.epoch_of(1, &[(1_700_000_000_000_000, Some(0))]), 6);
-    guess.commit(CLOCKS - 1);
-    assert_eq!(guess.epoch_of(1, &[]), CLOCKS - 1);
+    guess.commit(FIRST_REAL_EPOCH - 1);
+    assert_eq!(guess.epoch_of(1, &[]), FIRST_REAL_EPOCH - 1);
 }
 
 #[test]

@@ -1,40 +1,37 @@
-//! A lane in which nothing waits, in a few words.
-//!
-//! Decides: of which lanes nothing is lost that way. Leaves to others: where the words are kept, and a lane to go on in. Believes: mono for
-//! when it was heard. Bounded by: 40 bytes.
+//! The 40-byte form of a lane that has one epoch, no gaps and nothing pending.
 
 use core::num::NonZeroU64;
 
 use super::{
-    Coverage, DuplicatePublisher, EpochGuess, GapClock, Lane, LaneConfig, LatestFilter, Mode,
-    Offer, OrderSlot, REST_AFTER, TrackedEpoch, Unreported,
+    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
+    REST_AFTER, Unreported,
 };
 use crate::time::{Instant, WallMs};
 
-/// What stands in the low bits of [`CompactLane::until`].
+/// The number of flag bits at the low end of [`CompactLane::until`].
 const FLAGS: u32 = 4;
-/// Not all of it was replayed.
-const COUNTED: u64 = 1;
+/// At least one fact arrived live instead of in a replay.
+const SEEN_LIVE: u64 = 1;
 const SPARSE: u64 = 2;
-/// It has an order, in which a fact that is not newer than all before may matter.
+/// The mode is not `latest_only`.
 const ORDERED: u64 = 4;
-/// All before where its knowledge begins is missing: it was joined there.
+/// The lane joined in mid-sequence, and all earlier numbers are unreported.
 const JOINED: u64 = 8;
 
-/// All that a lane knows which follows one epoch, misses nothing since it was joined and has nothing to hand out.
+/// The complete state of a lane with one epoch, no gaps since it joined, and nothing to poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CompactLane {
-    /// One more than the epoch.
+    /// The epoch plus 1.
     epoch: NonZeroU64,
-    /// Below the greatest number there is.
+    /// Always less than `u64::MAX`.
     edge: u64,
-    heard: Instant,
-    /// Until when what it delivered lives, wall ms, above the flags.
+    last_seen: Instant,
+    /// The latest expiry of a delivered fact in wall ms, shifted above the flags.
     until: u64,
-    /// How far below what follows the edge knowledge begins.
+    /// How many numbers up to the edge are known to be delivered.
     known: u32,
-    /// One more than how far below the edge is what an earlier run delivered, 0 where there was none.
-    vouched: u32,
+    /// The distance from an earlier run's edge to this edge, plus 1. Zero without an earlier run.
+    delivered_before: u32,
 }
 
 impl CompactLane {
@@ -51,14 +48,14 @@ impl CompactLane {
 
     /// As `Lane::is_told`.
     pub(crate) fn is_told(&self, epoch: u64, seq: u64) -> bool {
-        self.covers(epoch, seq) && (self.until & JOINED == 0 || seq >= self.begins())
+        self.covers(epoch, seq) && (self.until & JOINED == 0 || seq >= self.first_known())
     }
 
     /// As `Lane::reaches`.
     pub(crate) fn reach(&self) -> Coverage {
         let mut untold = Unreported::new(0);
         if self.until & JOINED != 0 {
-            untold.insert(1, self.begins().saturating_sub(1));
+            untold.insert(1, self.first_known().saturating_sub(1));
         }
         Coverage {
             epoch: self.epoch(),
@@ -67,41 +64,42 @@ impl CompactLane {
         }
     }
 
-    /// Takes the next fact of a lane with an order, as that lane would that hands it out at once. `false`: the lane itself has to judge it,
-    /// nothing has changed.
+    /// Advances the edge if `offer` is the next fact, which the caller then delivers itself.
+    /// Otherwise returns `false` and changes nothing.
     #[inline]
     pub(crate) fn follow(&mut self, now: Instant, offer: &Offer) -> bool {
         let next = offer.epoch == self.epoch() && offer.seq == self.edge + 1;
         let plain = !offer.replayed && !offer.anycast && offer.epoch != 0;
-        // The last number there is has none behind it, by which a fold knows where it is.
+        // `edge + 1` must not overflow.
         if !next || !plain || self.until & ORDERED == 0 || offer.seq == u64::MAX {
             return false;
         }
-        let (Some(known), Some(vouched), Some(until)) = (
+        let (Some(known), Some(delivered_before), Some(until)) = (
             self.known.checked_add(1),
-            self.vouched.checked_add(u32::from(self.vouched > 0)),
+            self.delivered_before
+                .checked_add(u32::from(self.delivered_before > 0)),
             above_flags(offer.until),
         ) else {
             return false;
         };
-        (self.edge, self.known, self.vouched) = (offer.seq, known, vouched);
-        self.heard = self.heard.max(now);
-        let flags = self.until & ((1 << FLAGS) - 1) | COUNTED;
+        (self.edge, self.known, self.delivered_before) = (offer.seq, known, delivered_before);
+        self.last_seen = self.last_seen.max(now);
+        let flags = self.until & ((1 << FLAGS) - 1) | SEEN_LIVE;
         self.until = (self.until >> FLAGS << FLAGS).max(until) | flags;
         true
     }
 
     /// As `Lane::rest_at`.
     pub(crate) fn rest_at(&self) -> Instant {
-        self.heard.saturating_add(REST_AFTER)
+        self.last_seen.saturating_add(REST_AFTER)
     }
 
     fn epoch(&self) -> u64 {
         self.epoch.get() - 1
     }
 
-    /// Where its knowledge begins.
-    fn begins(&self) -> u64 {
+    /// The lowest number known to be delivered.
+    fn first_known(&self) -> u64 {
         self.edge + 1 - u64::from(self.known)
     }
 
@@ -122,98 +120,92 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         self.expand(lane)
     }
 
-    /// This lane in a few words, unless something would be lost but what was counted.
+    /// The compact form, or `None` if it would lose more than the counters.
     pub(crate) fn compact(&self) -> Option<CompactLane> {
-        let calm = self.front.is_none() && self.due.is_none() && self.still.runs();
-        if !calm || self.resync || self.replaced.is_some() || self.lost > 0 {
+        let is_quiet = self.front.is_none() && self.due.is_none() && self.gap_clock.is_running();
+        if !is_quiet || self.resync || self.replaced.is_some() || self.forgotten_epoch > 0 {
             return None;
         }
         let mut flags = 0;
-        let (epoch, edge, floor, vouched) = if self.config.mode == Mode::LatestOnly {
-            let (epoch, edge) = self.latest.alone(self.heard)?;
+        let (epoch, edge, floor, delivered_before) = if self.config.mode == Mode::LatestOnly {
+            let (epoch, edge) = self.latest.only_position(self.last_seen)?;
             (epoch, edge, edge, None)
         } else {
             flags |= ORDERED;
-            let index = match self.followed {
+            let index = match self.tracked {
                 [Some(_), None] => 0,
                 [None, Some(_)] => 1,
                 _ => return None,
             };
-            let (followed, order) = (self.followed[index]?, &self.orders[index]);
-            if followed.heard != self.heard {
+            let (tracked, history) = (self.tracked[index]?, self.orders[index].history());
+            if tracked.last_seen != self.last_seen {
                 return None;
             }
-            let (floor, joined) = order.knows_from()?;
+            let (floor, joined) = history.contiguous_from()?;
             flags |= if joined { JOINED } else { 0 };
-            (followed.epoch, order.edge()?, floor, order.vouched())
+            (
+                tracked.epoch,
+                history.edge?,
+                floor,
+                history.delivered_before,
+            )
         };
-        let counted = self.pair.is_only(self.heard, epoch, edge)?;
-        flags |= if counted { COUNTED } else { 0 };
+        let seen_live = self
+            .duplicate_publisher
+            .is_only(self.last_seen, epoch, edge)?;
+        flags |= if seen_live { SEEN_LIVE } else { 0 };
         flags |= if self.config.sparse { SPARSE } else { 0 };
         Some(CompactLane {
             epoch: NonZeroU64::MIN.checked_add(epoch)?,
             edge,
             known: below(edge.checked_add(1)?, floor)?,
-            vouched: match vouched {
-                Some(vouched) => below(edge, vouched)?.checked_add(1)?,
+            delivered_before: match delivered_before {
+                Some(delivered_before) => below(edge, delivered_before)?.checked_add(1)?,
                 None => 0,
             },
-            heard: self.heard,
+            last_seen: self.last_seen,
             until: above_flags(self.until)? | flags,
         })
     }
 
-    /// As it was when it was folded, counts aside. For a lane that was renewed.
-    pub(crate) fn expand(&mut self, folded: &CompactLane) {
-        let CompactLane { edge, heard, .. } = *folded;
-        let epoch = folded.epoch();
-        self.clock = self.clock.max(heard);
-        (self.heard, self.until) = (heard, WallMs::new(folded.until >> FLAGS));
+    /// Restores a compacted lane, except its counters. This lane must be new or renewed.
+    pub(crate) fn expand(&mut self, compact: &CompactLane) {
+        let CompactLane {
+            edge, last_seen, ..
+        } = *compact;
+        let epoch = compact.epoch();
+        self.clock = self.clock.max(last_seen);
+        (self.last_seen, self.until) = (last_seen, WallMs::new(compact.until >> FLAGS));
         self.guess.commit(epoch);
-        if folded.until & COUNTED != 0 {
-            self.pair.note(heard, epoch, edge);
+        if compact.until & SEEN_LIVE != 0 {
+            self.duplicate_publisher.record(last_seen, epoch, edge);
         }
         if self.config.mode == Mode::LatestOnly {
-            self.latest = LatestFilter::after(epoch, edge, None, heard);
+            self.latest = LatestFilter::after(epoch, edge, None, last_seen);
             return;
         }
-        self.followed[0] = Some(TrackedEpoch { epoch, heard });
-        self.orders[0].go_on(
-            epoch,
+        let summary = EpochSummary {
             edge,
-            (folded.begins(), folded.until & JOINED != 0),
-            (folded.vouched.checked_sub(1)).map(|below| edge - u64::from(below)),
-        );
-    }
-
-    /// Makes a lane in which nothing waits as good as new: another one goes on in its storage.
-    pub(crate) fn renew(&mut self, config: LaneConfig) {
-        debug_assert!(self.front.is_none() && self.due.is_none());
-        for order in &mut self.orders {
-            order.renew(config.order());
-        }
-        self.followed = [None; 2];
-        (self.replaced, self.lost) = (None, 0);
-        self.latest = LatestFilter::default();
-        self.guess = EpochGuess::new(config.sparse);
-        self.pair = DuplicatePublisher::default();
-        self.still = GapClock::default();
-        self.place = 0;
-        (self.clock, self.heard) = (Instant::ORIGIN, Instant::ORIGIN);
-        self.awake_until = Instant::ORIGIN;
-        self.until = WallMs::new(0);
-        self.resync = config.forgotten;
-        self.stats = super::LaneStats::default();
-        self.config = config;
+            unreported: compact.reach().untold,
+            delivered_before: (compact.delivered_before.checked_sub(1))
+                .map(|below| edge - u64::from(below)),
+            history_lost: false,
+        };
+        let floor = if compact.until & JOINED != 0 {
+            1
+        } else {
+            compact.first_known()
+        };
+        self.restore_epoch(0, epoch, &summary, Missing::new(floor));
     }
 }
 
-/// How far below the edge, if that can be said in 32 bits.
+/// `edge - seq`, if it fits in 32 bits.
 fn below(edge: u64, seq: u64) -> Option<u32> {
     edge.checked_sub(seq)?.try_into().ok()
 }
 
-/// Wall ms with room for the flags, unless they are too many for that.
+/// Shifts a wall time above the flag bits, if it fits.
 fn above_flags(until: WallMs) -> Option<u64> {
     until.as_millis().checked_mul(1 << FLAGS)
 }

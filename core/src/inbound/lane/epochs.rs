@@ -1,97 +1,99 @@
-//! Which epochs a lane follows.
+//! The epochs that a lane tracks.
 //!
-//! Decides: the place of an epoch, which one makes room for it, and what is known when one begins, again or for the first time. Leaves to
-//! others: the order inside an epoch. Believes: mono for what was heard longest ago, the wall of the subscription for what can be joined.
-//! Bounded by: two epochs, what is left of a third, and the number of the greatest that was forgotten.
+//! A lane orders two epochs and keeps a summary of a third. Of older epochs it remembers only the
+//! greatest.
 
 use super::{
-    EpochGuess, JOIN_TOLERANCE_MS, Lane, LaneNotice, Mode, NOTES_PER_CALL, OrderSlot, RangeSet,
-    TrackedEpoch,
+    EpochGuess, History, JOIN_TOLERANCE_MS, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot,
+    RangeSet, TrackedEpoch,
 };
 
 impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
-    /// The index of that epoch, which is followed from now on; `None` when something must be handed out first.
-    pub(super) fn follow(&mut self, epoch: u64) -> Option<usize> {
+    /// Returns the index of `epoch` and starts to track it if necessary. Returns `None` if the
+    /// caller must poll first.
+    pub(super) fn track(&mut self, epoch: u64) -> Option<usize> {
         if let Some(index) = self.index_of(epoch) {
             return Some(index);
         }
-        if !self.can_follow() {
+        if !self.can_track() {
             return None;
         }
         let index = self.next_index();
-        let known = self.followed.iter().flatten().count() > 0;
+        let known = self.tracked.iter().flatten().count() > 0;
         let greater = self
-            .followed
+            .tracked
             .iter()
             .flatten()
-            .all(|followed| followed.epoch < epoch);
+            .all(|tracked| tracked.epoch < epoch);
         let mut forgotten = core::mem::take(&mut self.resync);
-        let old = self.followed[index].map(|old| old.epoch);
-        let ended = old.and_then(|old| self.clashes.end(old));
+        let old = self.tracked[index].map(|old| old.epoch);
+        let ended = old.and_then(|old| self.conflicts.end(old));
         let at_one = !forgotten && self.starts_at_one(epoch);
-        let back = self.replaced.take_if(|replaced| replaced.0 == epoch);
-        // It may be the one that was forgotten, or be heard for the first time.
-        let anew = back.is_none() && epoch <= self.lost;
-        let (left, begun) = self.with_order(index, |order| {
-            let left = order.leave();
-            let begun = match back {
-                Some((_, back)) => {
-                    order.begin_after(epoch, &back, RangeSet::new(back.edge.saturating_add(1)))
+        let returning = self.replaced.take_if(|replaced| replaced.0 == epoch);
+        // Such an epoch may be a forgotten one or a new one. The lane cannot tell which.
+        let history_lost = returning.is_none() && epoch <= self.forgotten_epoch;
+        let (summary, begun) = self.with_order(index, |order| {
+            order.flush();
+            let summary = order.history().summary();
+            let begun = match returning {
+                Some((_, returning)) => {
+                    let missing = RangeSet::new(returning.edge.saturating_add(1));
+                    order.begin_with(epoch, History::restore(&returning, missing))
                 }
-                None if anew => order.begin_anew(epoch),
+                None if history_lost => order.begin_with(epoch, History::discarded()),
                 None => order.begin(epoch, at_one),
             };
-            (left, begun)
+            (summary, begun)
         });
-        debug_assert!(begun, "can_follow asked the order");
-        if let Some(left) = old.zip(left)
-            && let Some((lost, _)) = self.replaced.replace(left)
+        debug_assert!(begun, "checked by can_track");
+        if let Some(summary) = old.zip(summary)
+            && let Some((forgotten_epoch, _)) = self.replaced.replace(summary)
         {
-            self.lost = self.lost.max(lost);
+            self.forgotten_epoch = self.forgotten_epoch.max(forgotten_epoch);
         }
-        forgotten |= anew;
-        if let Some(clash) = ended {
-            self.end_clash(clash);
+        forgotten |= history_lost;
+        if let Some(conflict) = ended {
+            self.report_conflict(conflict);
         }
-        self.followed[index] = Some(TrackedEpoch {
+        self.tracked[index] = Some(TrackedEpoch {
             epoch,
-            heard: self.clock,
+            last_seen: self.clock,
         });
         self.mark_outdated();
         self.guess.commit(epoch);
         if forgotten {
-            self.note(LaneNotice::Resynced { epoch });
+            self.notify(LaneNotice::Resynced { epoch });
         } else if known {
             self.stats.restarts += 1;
-            self.note(LaneNotice::Restarted { epoch, greater });
+            self.notify(LaneNotice::Restarted { epoch, greater });
         }
         Some(index)
     }
 
-    pub(super) fn can_follow(&self) -> bool {
+    pub(super) fn can_track(&self) -> bool {
         let order = &self.orders[self.next_index()];
-        order.can_begin() && order.has_room() && self.has_notes(NOTES_PER_CALL)
+        order.can_begin() && order.has_room() && self.has_notice_room(NOTICES_PER_CALL)
     }
 
-    /// A free one, or that of the epoch heard longest ago.
+    /// The index for a new epoch: a free one, or that of the epoch seen least recently.
     pub(super) fn next_index(&self) -> usize {
         let age =
-            |index: usize| self.followed[index].map(|followed| (followed.heard, followed.epoch));
+            |index: usize| self.tracked[index].map(|tracked| (tracked.last_seen, tracked.epoch));
         usize::from(age(1) < age(0))
     }
 
     pub(super) fn index_of(&self, epoch: u64) -> Option<usize> {
-        self.followed
+        self.tracked
             .iter()
-            .position(|followed| followed.is_some_and(|f| f.epoch == epoch))
+            .position(|tracked| tracked.is_some_and(|f| f.epoch == epoch))
     }
 
     pub(super) fn greatest(&self) -> Option<usize> {
         let epoch = self
-            .followed
+            .tracked
             .iter()
             .flatten()
-            .map(|followed| followed.epoch)
+            .map(|tracked| tracked.epoch)
             .max()?;
         self.index_of(epoch)
     }
@@ -99,7 +101,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     pub(super) fn mark_outdated(&mut self) {
         let greatest = self.greatest();
         for (index, order) in self.orders.iter_mut().enumerate() {
-            order.set_outdated(self.followed[index].is_some() && greatest != Some(index));
+            order.set_outdated(self.tracked[index].is_some() && greatest != Some(index));
         }
     }
 
@@ -108,7 +110,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         !EpochGuess::made_up(epoch) && epoch > joined.as_millis().saturating_mul(1000)
     }
 
-    /// The epoch of a publication, made up where it has none.
+    /// The epoch of a publication, or a synthetic one if `epoch` is 0.
     pub(super) fn epoch_of(&self, epoch: u64, seq: u64) -> u64 {
         if epoch != 0 {
             return epoch;
@@ -121,7 +123,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             return self.guess.epoch_of(seq, &[known]);
         }
         let known = |index: usize| {
-            self.followed[index].map_or((0, Some(0)), |f| (f.epoch, self.orders[index].edge()))
+            self.tracked[index].map_or((0, Some(0)), |f| (f.epoch, self.orders[index].edge()))
         };
         let first = self.greatest().unwrap_or(0);
         self.guess.epoch_of(seq, &[known(first), known(1 - first)])

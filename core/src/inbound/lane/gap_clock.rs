@@ -1,60 +1,62 @@
-//! A clock for gaps that stands still while a replay may bring what is missing.
-//!
-//! Decides: nothing. Leaves to others: when a replay runs. Believes: mono. Bounded by: 10 s without progress.
+//! The clock for gap timeouts. It pauses while a replay may still fill the gaps.
 
 use crate::time::{Duration, Instant};
 
-/// A replay that brings nothing for this long is no longer waited for.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+/// The clock resumes after a replay has made no progress for this long.
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// Maps mono to the time that gaps have been waited for, and back.
+/// Converts between monotonic time and gap time, which excludes pauses.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct GapClock {
-    stood: Duration,
-    standing: Option<(Instant, Instant)>,
+    total_paused: Duration,
+    pause: Option<(Instant, Instant)>,
 }
 
 impl GapClock {
-    /// A replay began or brought something: stand still from now, for 10 s at most.
-    pub(super) fn hold(&mut self, now: Instant) {
-        self.settle(now);
-        let since = self.standing.map_or(now, |(since, _)| since);
-        self.standing = Some((since, now.saturating_add(PATIENCE)));
+    /// Starts a pause, or extends it to [`MAX_PAUSE`] from now.
+    pub(super) fn pause(&mut self, now: Instant) {
+        self.advance(now);
+        let since = self.pause.map_or(now, |(since, _)| since);
+        self.pause = Some((since, now.saturating_add(MAX_PAUSE)));
     }
 
-    /// The replay has ended.
-    pub(super) fn go_on(&mut self, now: Instant) {
-        self.settle(now);
-        if let Some((since, _)) = self.standing.take() {
-            self.stood = self.stood.saturating_add(now.saturating_since(since));
+    /// Ends the pause.
+    pub(super) fn resume(&mut self, now: Instant) {
+        self.advance(now);
+        if let Some((since, _)) = self.pause.take() {
+            self.total_paused = self
+                .total_paused
+                .saturating_add(now.saturating_since(since));
         }
     }
 
-    /// Time has come to `now`.
-    pub(super) fn settle(&mut self, now: Instant) {
-        if let Some((since, until)) = self.standing.take_if(|(_, until)| *until <= now) {
-            self.stood = self.stood.saturating_add(until.saturating_since(since));
+    /// Ends the pause if it has timed out.
+    pub(super) fn advance(&mut self, now: Instant) {
+        if let Some((since, until)) = self.pause.take_if(|(_, until)| *until <= now) {
+            self.total_paused = self
+                .total_paused
+                .saturating_add(until.saturating_since(since));
         }
     }
 
-    /// It stands for no replay.
     #[cfg(feature = "alloc")]
-    pub(super) fn runs(&self) -> bool {
-        self.standing.is_none()
+    pub(super) fn is_running(&self) -> bool {
+        self.pause.is_none()
     }
 
-    /// What the gaps' clock shows at `now`, not before the last `settle`.
+    /// The gap time at `now`, which must not precede the last call of `advance`.
     pub(super) fn at(&self, now: Instant) -> Instant {
-        let now = self.standing.map_or(now, |(since, _)| now.min(since));
+        let now = self.pause.map_or(now, |(since, _)| now.min(since));
         Instant::ORIGIN
-            .saturating_add(now.saturating_since(Instant::ORIGIN.saturating_add(self.stood)))
+            .saturating_add(now.saturating_since(Instant::ORIGIN.saturating_add(self.total_paused)))
     }
 
-    /// When the gaps' clock will show `due`, which it does not yet, if nothing more comes.
+    /// The monotonic time of the future gap time `due`, if the pause is not changed.
     pub(super) fn when(&self, due: Instant) -> Instant {
-        let stands = self.standing.map_or(Duration::ZERO, |(since, until)| {
+        let current_pause = self.pause.map_or(Duration::ZERO, |(since, until)| {
             until.saturating_since(since)
         });
-        due.saturating_add(self.stood).saturating_add(stands)
+        due.saturating_add(self.total_paused)
+            .saturating_add(current_pause)
     }
 }

@@ -1,57 +1,57 @@
-//! What is left of a lane that nobody speaks on.
+//! The 64-byte record that replaces a lane whose publisher is silent.
 //!
-//! Decides: when a lane may shrink, and whether what is left still answers for anything. Leaves to others: keeping the records. Believes:
-//! mono for the idle time; both clocks for the end, whichever says last. Bounded by: 64 bytes, two edges, one missing range, and for each edge
-//! one range from 1 that nobody was told of; a lane that knows more does not rest before all it answers for has expired.
+//! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
+//! with more state stays active until all its publications have expired.
 
-use super::{EpochSummary, Lane, LatestFilter, Mode, OrderSlot, TrackedEpoch, Unreported};
+use super::{EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, TrackedEpoch, Unreported};
 use crate::collections::RangeSet;
 use crate::time::{Duration, Instant, Now, WallMs};
 
-/// A lane that was silent for this long with nothing held may rest.
+/// A lane with nothing pending may become idle after this much silence.
 pub const REST_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// What stands in the low bits of [`IdleLane::until`]: an earlier run delivered what is below the greatest edge, and the lower.
-const VOUCHED: [u64; 2] = [1, 2];
+/// Flag bits of [`IdleLane::until`], one per epoch: an earlier run delivered up to its edge.
+const EARLIER_RUN: [u64; 2] = [1, 2];
 const FLAGS: u32 = 2;
 
-/// How far an epoch has come.
+/// The progress of one epoch.
 #[derive(Clone, Copy, Debug)]
 #[cfg(feature = "alloc")]
 pub(crate) struct Coverage {
     pub(crate) epoch: u64,
-    /// All up to here was decided.
+    /// Every number up to this one has been decided.
     pub(crate) edge: u64,
-    /// But nobody was told of this.
+    /// Numbers below the edge that were neither delivered nor reported.
     pub(crate) untold: Unreported,
 }
 
-/// A lane's edges, its highest missing range, and up to where nobody was told of what was before it was joined.
+/// The record of a silent lane: its edges, its highest missing range and its unreported numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdleLane {
-    /// The greatest epoch; 0 where nothing was numbered.
+    /// The newest epoch, or 0 if the lane tracked none.
     epoch: u64,
     edge: u64,
     lower: u64,
     lower_edge: u64,
     until_mono: Instant,
-    /// Wall ms when the last publication expires, above the flags.
+    /// The latest expiry of a publication in wall ms, shifted above the flags.
     until: u64,
-    /// How far below what follows the edge the highest missing range begins, or knowledge where there is none.
+    /// The start of the highest missing range, or else the lowest known number, as a distance below
+    /// `edge + 1`.
     first: u32,
-    /// How far below that it ends; 0 where there is none.
+    /// The end of that range as a distance below `edge + 1`, or 0 without a range.
     last: u32,
-    /// How far below what follows each edge that ends which nobody was told of; 0 where there is none.
+    /// The end of each epoch's unreported range as a distance below its `edge + 1`, or 0.
     untold: [u32; 2],
 }
 
 impl IdleLane {
-    /// The last publication it answers for has expired, by both clocks: a lane made from it knows nothing.
+    /// Whether both clocks agree that every publication of the lane has expired.
     pub fn is_expired(&self, now: Now) -> bool {
         now.wall > self.until() && now.mono >= self.until_mono
     }
 
-    /// When the last publication it answers for expires by the wall.
+    /// The wall time at which the lane's last publication expires.
     pub fn until(&self) -> WallMs {
         WallMs::new(self.until >> FLAGS)
     }
@@ -91,7 +91,7 @@ impl IdleLane {
         })
     }
 
-    /// What was neither delivered nor told of, of the greatest epoch or of the lower.
+    /// The unreported numbers of the newest epoch (0) or the other one (1).
     fn untold(&self, at: usize) -> Unreported {
         let mut untold = Unreported::new(0);
         let edge = [self.edge, self.lower_edge][at];
@@ -101,108 +101,115 @@ impl IdleLane {
         untold
     }
 
-    fn left(&self, at: usize) -> EpochSummary {
+    fn summary(&self, at: usize) -> EpochSummary {
         let edge = [self.edge, self.lower_edge][at];
         EpochSummary {
             edge,
-            untold: self.untold(at),
-            vouched: (self.until & VOUCHED[at] != 0).then_some(edge),
-            anew: false,
+            unreported: self.untold(at),
+            delivered_before: (self.until & EARLIER_RUN[at] != 0).then_some(edge),
+            history_lost: false,
         }
     }
 }
 
-/// How far a number is below what follows the edge.
+/// The distance of `seq` below `edge + 1`.
 fn below(edge: u64, seq: u64) -> u64 {
     edge.saturating_add(1).saturating_sub(seq)
 }
 
-/// The number so far below what follows the edge.
+/// The inverse of [`below`].
 fn from_above(edge: u64, far: u32) -> u64 {
     edge.saturating_add(1).saturating_sub(far.into())
 }
 
 impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
-    /// When this lane may rest, if nothing more comes; `None` while something is held or waits for `poll`.
+    /// The time from which the lane may become idle, or `None` while anything is pending.
     pub fn rest_at(&self) -> Option<Instant> {
         let idle = self.front.is_none() && self.due.is_none();
-        let silent = self.heard.saturating_add(REST_AFTER);
-        idle.then(|| silent.max(self.awake_until))
+        let silent = self.last_seen.saturating_add(REST_AFTER);
+        idle.then(|| silent.max(self.active_until))
     }
 
-    /// What to keep in this lane's stead; `None` when it may not rest yet.
+    /// Returns the record that replaces this lane, or `None` if the lane must stay active.
     pub fn rest(&mut self, now: Now) -> Option<IdleLane> {
         self.rest_at().filter(|at| *at <= now.mono)?;
-        let mut resting = IdleLane {
+        let mut idle = IdleLane {
             epoch: 0,
             edge: 0,
             lower: 0,
             lower_edge: 0,
-            until_mono: now.mono.saturating_add(left(self.until, now.wall)),
+            until_mono: now.mono.saturating_add(time_until(self.until, now.wall)),
             until: self.until.as_millis().min(u64::MAX >> FLAGS) << FLAGS,
             first: 0,
             last: 0,
             untold: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
-        if latest_only && self.latest.knows_three() && now.wall <= self.until {
-            self.stay_awake(now);
+        if latest_only && self.latest.has_three_epochs() && now.wall <= self.until {
+            self.stay_active(now);
             return None;
         }
         if latest_only {
-            (resting.epoch, resting.edge) = self.latest.current().unwrap_or_default();
-            (resting.lower, resting.lower_edge) = self.latest.left().unwrap_or_default();
-            return Some(resting);
+            (idle.epoch, idle.edge) = self.latest.current().unwrap_or_default();
+            (idle.lower, idle.lower_edge) = self.latest.previous().unwrap_or_default();
+            return Some(idle);
         }
         let Some(greatest) = self.greatest() else {
-            return Some(resting);
+            return Some(idle);
         };
-        let edge = |index: usize| Some((self.followed[index]?.epoch, self.orders[index].edge()?));
-        (resting.epoch, resting.edge) = edge(greatest).unwrap_or_default();
-        (resting.lower, resting.lower_edge) = edge(1 - greatest).unwrap_or_default();
-        let mut fits = self.replaced.is_none() && self.lost == 0;
+        let edge = |index: usize| Some((self.tracked[index]?.epoch, self.orders[index].edge()?));
+        (idle.epoch, idle.edge) = edge(greatest).unwrap_or_default();
+        (idle.lower, idle.lower_edge) = edge(1 - greatest).unwrap_or_default();
+        let mut fits_record = self.replaced.is_none() && self.forgotten_epoch == 0;
         for (at, index) in [greatest, 1 - greatest].into_iter().enumerate() {
             let order = &self.orders[index];
-            let Some(edge) = order.edge().filter(|_| self.followed[index].is_some()) else {
+            let Some(edge) = order.edge().filter(|_| self.tracked[index].is_some()) else {
                 continue;
             };
-            resting.until |= order.vouched().map_or(0, |_| VOUCHED[at]);
-            let untold = match order.untold().as_slice() {
+            idle.until |= order
+                .history()
+                .delivered_before
+                .map_or(0, |_| EARLIER_RUN[at]);
+            let untold = match order.history().unreported.as_slice() {
                 [] => Some(0),
                 [(1, last)] => u32::try_from(below(edge, *last)).ok(),
                 _ => None,
             };
-            fits &= untold.is_some();
-            resting.untold[at] = untold.unwrap_or(0);
+            fits_record &= untold.is_some();
+            idle.untold[at] = untold.unwrap_or(0);
         }
-        if !fits && now.wall <= self.until {
-            self.stay_awake(now);
+        if !fits_record && now.wall <= self.until {
+            self.stay_active(now);
             return None;
         }
-        if !fits {
-            // What it answers for has expired.
-            resting.until = 0;
+        if !fits_record {
+            // Every publication has expired. The record stays expired even if the wall clock goes
+            // back.
+            idle.until = 0;
         }
         let order = &self.orders[greatest];
-        // What is known of the numbers below the range is given up.
-        let (first, last) = match order.missing() {
-            [] => (order.floor().max(1), None),
+        // The record drops the history below the highest missing range.
+        let (first, last) = match order.history().missing.as_slice() {
+            [] => (order.history().floor().max(1), None),
             [.., (first, last)] => (*first, Some(*last)),
         };
-        let range = u32::try_from(last.map_or(0, |last| below(resting.edge, last)));
-        resting.first = u32::try_from(below(resting.edge, first)).unwrap_or(u32::MAX);
-        resting.last = range.unwrap_or(0);
-        Some(resting)
+        let range = u32::try_from(last.map_or(0, |last| below(idle.edge, last)));
+        idle.first = u32::try_from(below(idle.edge, first)).unwrap_or(u32::MAX);
+        idle.last = range.unwrap_or(0);
+        Some(idle)
     }
 
-    /// A record does not hold all it knows, so it keeps it until what it answers for has expired.
-    fn stay_awake(&mut self, now: Now) {
-        let more = left(self.until, now.wall).saturating_add(Duration::from_millis(1));
-        self.awake_until = now.mono.saturating_add(more);
+    /// Keeps the lane active until its last publication has expired.
+    fn stay_active(&mut self, now: Now) {
+        let more = time_until(self.until, now.wall).saturating_add(Duration::from_millis(1));
+        self.active_until = now.mono.saturating_add(more);
     }
 
-    /// An earlier run delivered all of `epoch` up to `seq`, but what is in `untold`, ranges that lie apart and rise. For a lane that was
-    /// not offered anything yet, at most twice; `false` when it cannot be used.
+    /// Continues after an earlier run that delivered `epoch` up to `seq`, except for the ascending,
+    /// disjoint ranges in `untold`.
+    ///
+    /// Call this at most twice, before the first offer. Returns `false` if the position is
+    /// unusable.
     #[must_use]
     pub fn resume(&mut self, epoch: u64, seq: u64, untold: &[(u64, u64)]) -> bool {
         if self.config.mode == Mode::LatestOnly {
@@ -215,80 +222,78 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             }
             return newer;
         }
-        let Some(index) = self.followed.iter().position(Option::is_none) else {
+        let Some(index) = self.tracked.iter().position(Option::is_none) else {
             return false;
         };
-        let mut left = EpochSummary {
+        let mut summary = EpochSummary {
             edge: seq,
-            untold: Unreported::new(0),
-            vouched: Some(seq),
-            anew: false,
+            unreported: Unreported::new(0),
+            delivered_before: Some(seq),
+            history_lost: false,
         };
         for (first, last) in untold {
-            left.untold.insert(*first, *last);
+            summary.unreported.insert(*first, *last);
         }
-        // Of what is in no range it is known that it is in none.
+        // The numbers between the ranges are known to be delivered.
         let floor = match untold {
             [] => seq.saturating_add(1),
             _ => 1,
         };
         let missing = RangeSet::new(floor);
-        if self.index_of(epoch).is_some() || !self.orders[index].begin_after(epoch, &left, missing)
-        {
-            return false;
-        }
-        self.followed[index] = Some(TrackedEpoch {
-            epoch,
-            heard: self.clock,
-        });
-        self.mark_outdated();
-        true
+        self.index_of(epoch).is_none() && self.restore_epoch(index, epoch, &summary, missing)
     }
 
-    /// Goes on from what is left of an earlier lane. For a lane that was not offered anything yet. Where the record has expired only
-    /// `Resynced` is left of it.
-    pub fn wake(&mut self, now: Now, resting: IdleLane) {
+    /// Restores the lane from its idle record. Call this before the first offer. An expired record
+    /// only causes a `Resynced`.
+    pub fn wake(&mut self, now: Now, idle: IdleLane) {
         self.advance(now.mono);
-        self.heard = self.clock;
-        if resting.epoch == 0 {
+        self.last_seen = self.clock;
+        if idle.epoch == 0 {
             return;
         }
-        self.guess.commit(resting.epoch.max(resting.lower));
-        if resting.is_expired(now) {
+        self.guess.commit(idle.epoch.max(idle.lower));
+        if idle.is_expired(now) {
             self.resync = true;
             return;
         }
-        self.until = self.until.max(resting.until());
+        self.until = self.until.max(idle.until());
         if self.config.mode == Mode::LatestOnly {
-            let left = (resting.lower != 0).then_some((resting.lower, resting.lower_edge));
-            self.latest = LatestFilter::after(resting.epoch, resting.edge, left, self.clock);
+            let summary = (idle.lower != 0).then_some((idle.lower, idle.lower_edge));
+            self.latest = LatestFilter::after(idle.epoch, idle.edge, summary, self.clock);
             return;
         }
-        let first = from_above(resting.edge, resting.first);
+        let first = from_above(idle.edge, idle.first);
         let mut missing = RangeSet::new(first);
-        if resting.last > 0 {
-            missing.insert(first, from_above(resting.edge, resting.last));
+        if idle.last > 0 {
+            missing.insert(first, from_above(idle.edge, idle.last));
         }
-        self.wake_one(0, resting.epoch, &resting.left(0), missing);
-        if resting.lower != 0 {
-            let missing = RangeSet::new(resting.lower_edge.saturating_add(1));
-            self.wake_one(1, resting.lower, &resting.left(1), missing);
+        self.restore_epoch(0, idle.epoch, &idle.summary(0), missing);
+        if idle.lower != 0 {
+            let missing = RangeSet::new(idle.lower_edge.saturating_add(1));
+            self.restore_epoch(1, idle.lower, &idle.summary(1), missing);
         }
-        self.mark_outdated();
     }
 
-    fn wake_one(&mut self, index: usize, epoch: u64, left: &EpochSummary, missing: super::Missing) {
-        if self.orders[index].begin_after(epoch, left, missing) {
-            self.followed[index] = Some(TrackedEpoch {
-                epoch,
-                heard: self.clock,
-            });
+    /// Tracks `epoch` at `index`, continuing from a summary. Returns whether that was possible.
+    pub(super) fn restore_epoch(
+        &mut self,
+        index: usize,
+        epoch: u64,
+        summary: &EpochSummary,
+        missing: super::Missing,
+    ) -> bool {
+        let begun = self.orders[index].begin_with(epoch, History::restore(summary, missing));
+        if begun {
+            let last_seen = self.clock;
+            self.tracked[index] = Some(TrackedEpoch { epoch, last_seen });
+            self.mark_outdated();
         }
+        begun
     }
 }
 
-/// How long after `now` it is `until`.
-fn left(until: WallMs, now: WallMs) -> Duration {
+/// The time from `now` to `until`.
+fn time_until(until: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(until.as_millis().saturating_sub(now.as_millis()))
 }
 

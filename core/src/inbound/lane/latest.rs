@@ -1,82 +1,80 @@
-//! The newest fact of one publisher on one topic, and nothing older.
-//!
-//! Decides: whether a fact is newer than all that was delivered, and when a lower epoch has taken over. Leaves to others: handing facts
-//! out, the notices. Believes: mono. Bounded by: four (epoch, number) pairs.
+//! The mode `latest_only`: a fact is delivered only if it is newer than all earlier ones.
 
+use super::{Lane, LaneNotice, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
 use crate::time::{Duration, Instant};
 
-/// Facts a lower epoch must bring before it may take over.
-const FACTS: u8 = 3;
+/// The number of facts that a lower epoch needs to take over.
+const TAKEOVER_FACTS: u8 = 3;
 /// How long the greater epoch must have been silent by then.
-const SILENCE: Duration = Duration::from_secs(10);
+const TAKEOVER_SILENCE: Duration = Duration::from_secs(10);
 
-/// What [`LatestFilter::judge`] found.
+/// The result of [`LatestFilter::judge`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 #[non_exhaustive]
 pub enum LatestDecision {
-    /// Newer than all before: deliver it.
+    /// The fact is the newest so far and should be delivered.
     Newer {
-        /// The epoch is another than that of the fact before; `true` when it is greater.
+        /// `Some` if the epoch changed. The value is `true` if the new epoch is greater.
         restarted: Option<bool>,
     },
-    /// The number of a fact that was delivered.
+    /// A fact with this number was already delivered.
     Same,
-    /// Older than what was delivered.
+    /// A newer fact was already delivered.
     Superseded,
 }
 
 /// A lower epoch that may take over.
 #[derive(Clone, Copy, Debug)]
-struct Rival {
+struct Candidate {
     epoch: u64,
     newest: u64,
     facts: u8,
-    heard: Instant,
+    last_seen: Instant,
 }
 
 /// The newest (epoch, number) of one publisher on one topic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LatestFilter {
     current: Option<(u64, u64)>,
-    /// Where the epoch before was left, so that neither moves back when they take turns.
-    left: Option<(u64, u64)>,
-    /// Where the one before that was: who remembers publications may have given up what is below, as it is for two epochs.
+    /// The last position of the previous epoch. It keeps alternating epochs from moving back.
+    previous: Option<(u64, u64)>,
+    /// The last position of the epoch before that. Dedup may have evicted the facts below it.
     replaced: Option<(u64, u64)>,
-    heard: Instant,
-    rival: Option<Rival>,
+    last_seen: Instant,
+    candidate: Option<Candidate>,
     superseded: u64,
 }
 
 impl LatestFilter {
-    /// Goes on after what an earlier lane knew.
-    pub(crate) fn after(epoch: u64, seq: u64, left: Option<(u64, u64)>, now: Instant) -> Self {
+    /// Restores a filter from saved positions.
+    pub(crate) fn after(epoch: u64, seq: u64, previous: Option<(u64, u64)>, now: Instant) -> Self {
         Self {
             current: Some((epoch, seq)),
-            left,
-            heard: now,
+            previous,
+            last_seen: now,
             ..Self::default()
         }
     }
 
-    /// The newest (epoch, number), heard then, where nothing else is known and nothing was counted.
+    /// The current position, if it was seen at `last_seen` and is the filter's only state.
     #[cfg(feature = "alloc")]
-    pub(crate) fn alone(&self, heard: Instant) -> Option<(u64, u64)> {
-        let alone = self.left.is_none()
+    pub(crate) fn only_position(&self, last_seen: Instant) -> Option<(u64, u64)> {
+        let only_position = self.previous.is_none()
             && self.replaced.is_none()
-            && self.rival.is_none()
+            && self.candidate.is_none()
             && self.superseded == 0;
-        self.current.filter(|_| alone && self.heard == heard)
+        self.current
+            .filter(|_| only_position && self.last_seen == last_seen)
     }
 
-    /// It knows of three epochs.
-    pub(crate) fn knows_three(&self) -> bool {
+    pub(crate) fn has_three_epochs(&self) -> bool {
         self.replaced.is_some()
     }
 
-    /// Where the epoch before the current one was left.
-    pub(crate) fn left(&self) -> Option<(u64, u64)> {
-        self.left
+    /// The last position of the previous epoch.
+    pub(crate) fn previous(&self) -> Option<(u64, u64)> {
+        self.previous
     }
 
     /// The newest (epoch, number) that was delivered.
@@ -89,45 +87,45 @@ impl LatestFilter {
         self.superseded
     }
 
-    /// The fact was delivered or can no longer be.
+    /// Whether the fact was delivered or has been superseded.
     pub fn is_covered(&self, epoch: u64, seq: u64) -> bool {
         let covers = |at: Option<(u64, u64)>| at.is_some_and(|at| at.0 == epoch && seq <= at.1);
-        [self.current, self.left, self.replaced]
+        [self.current, self.previous, self.replaced]
             .into_iter()
             .any(covers)
     }
 
-    /// Judges a fact and remembers it. A replayed one never helps a lower epoch to take over.
+    /// Classifies and records a fact. A replayed fact never helps a lower epoch to take over.
     pub fn judge(&mut self, now: Instant, epoch: u64, seq: u64, replayed: bool) -> LatestDecision {
         let Some((current, newest)) = self.current else {
             self.current = Some((epoch, seq));
-            self.heard = now;
+            self.last_seen = now;
             return LatestDecision::Newer { restarted: None };
         };
         if epoch == current {
-            self.heard = self.heard.max(now);
+            self.last_seen = self.last_seen.max(now);
             if seq > newest {
                 self.current = Some((epoch, seq));
                 return LatestDecision::Newer { restarted: None };
             }
             return self.not_newer(seq == newest);
         }
-        let mut earlier = [self.left, self.replaced].into_iter().flatten();
+        let mut earlier = [self.previous, self.replaced].into_iter().flatten();
         let covers = |at: &(u64, u64)| at.0 == epoch && seq <= at.1;
-        if let Some((_, left)) = earlier.find(covers) {
+        if let Some((_, previous)) = earlier.find(covers) {
             if epoch < current {
-                self.heard_rival(now, epoch, seq, replayed);
+                self.count_candidate(now, epoch, seq, replayed);
             }
-            return self.not_newer(seq == left);
+            return self.not_newer(seq == previous);
         }
-        if epoch > current || self.heard_rival(now, epoch, seq, replayed) {
-            if self.left.is_some_and(|left| left.0 != epoch) {
-                self.replaced = self.left;
+        if epoch > current || self.count_candidate(now, epoch, seq, replayed) {
+            if self.previous.is_some_and(|previous| previous.0 != epoch) {
+                self.replaced = self.previous;
             }
-            self.left = self.current;
+            self.previous = self.current;
             self.current = Some((epoch, seq));
-            self.heard = self.heard.max(now);
-            self.rival = None;
+            self.last_seen = self.last_seen.max(now);
+            self.candidate = None;
             return LatestDecision::Newer {
                 restarted: Some(epoch > current),
             };
@@ -135,31 +133,36 @@ impl LatestFilter {
         self.not_newer(false)
     }
 
-    /// A fact of a lower epoch came; `true` when it takes over with it.
-    fn heard_rival(&mut self, now: Instant, epoch: u64, seq: u64, replayed: bool) -> bool {
+    /// Counts a fact of a lower epoch. Returns whether that epoch takes over.
+    fn count_candidate(&mut self, now: Instant, epoch: u64, seq: u64, replayed: bool) -> bool {
         if replayed {
             return false;
         }
-        // The greatest of several lower epochs is the rival, while it is heard.
-        let rival = match self.rival {
-            Some(rival) if rival.epoch == epoch => Rival {
-                newest: rival.newest.max(seq),
-                facts: rival.facts.saturating_add(1).min(FACTS),
-                heard: now,
-                ..rival
+        // Of several lower epochs, the greatest active one is the candidate.
+        let candidate = match self.candidate {
+            Some(candidate) if candidate.epoch == epoch => Candidate {
+                newest: candidate.newest.max(seq),
+                facts: candidate.facts.saturating_add(1).min(TAKEOVER_FACTS),
+                last_seen: now,
+                ..candidate
             },
-            Some(rival) if rival.epoch > epoch && now.saturating_since(rival.heard) < SILENCE => {
+            Some(candidate)
+                if candidate.epoch > epoch
+                    && now.saturating_since(candidate.last_seen) < TAKEOVER_SILENCE =>
+            {
                 return false;
             }
-            _ => Rival {
+            _ => Candidate {
                 epoch,
                 newest: seq,
                 facts: 1,
-                heard: now,
+                last_seen: now,
             },
         };
-        self.rival = Some(rival);
-        rival.facts == FACTS && seq == rival.newest && now.saturating_since(self.heard) >= SILENCE
+        self.candidate = Some(candidate);
+        candidate.facts == TAKEOVER_FACTS
+            && seq == candidate.newest
+            && now.saturating_since(self.last_seen) >= TAKEOVER_SILENCE
     }
 
     fn not_newer(&mut self, same: bool) -> LatestDecision {
@@ -168,6 +171,53 @@ impl LatestFilter {
         }
         self.superseded += 1;
         LatestDecision::Superseded
+    }
+}
+
+impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
+    pub(super) fn judge_latest(&mut self, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
+        if !self.latest_has_room(epoch) {
+            return OfferResult::Busy(item);
+        }
+        self.guess.commit(epoch);
+        if core::mem::take(&mut self.resync) {
+            self.notify(LaneNotice::Resynced { epoch });
+        }
+        let decision = self
+            .latest
+            .judge(self.clock, epoch, offer.seq, offer.replayed);
+        let result = match decision {
+            LatestDecision::Newer { restarted } => {
+                if let Some(greater) = restarted {
+                    self.stats.restarts += 1;
+                    self.notify(LaneNotice::Restarted { epoch, greater });
+                }
+                self.bypass(epoch, offer.seq, item)
+            }
+            LatestDecision::Same if offer.copy_possible => OfferResult::Duplicate(item),
+            LatestDecision::Same => {
+                self.record_conflict(epoch, offer.seq);
+                OfferResult::Conflict(item)
+            }
+            LatestDecision::Superseded => OfferResult::Superseded(item),
+        };
+        if !offer.replayed {
+            self.check_duplicate_publisher(epoch, offer.seq);
+        }
+        result
+    }
+
+    pub(super) fn latest_has_room(&self, epoch: u64) -> bool {
+        let known = self
+            .latest
+            .current()
+            .is_some_and(|current| current.0 == epoch);
+        let notices = if known {
+            self.can_report_conflict(epoch)
+        } else {
+            self.has_notice_room(NOTICES_PER_CALL)
+        };
+        self.orders[0].has_room() && notices
     }
 }
 

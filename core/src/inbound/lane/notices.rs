@@ -1,9 +1,9 @@
-//! A lane's own notices, until they are handed out.
+//! The queue of a lane's own notices.
 //!
-//! Decides: nothing; the end of an episode cannot be refused, so each open one has a place kept. Leaves to others: what they say. Believes:
-//! no clock. Bounded by: six.
+//! A conflict report ends by a timeout, which cannot be refused. Each open report therefore
+//! reserves a slot.
 
-const PLACES: usize = 6;
+const CAPACITY: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LaneNotice {
@@ -25,38 +25,35 @@ pub(super) enum LaneNotice {
     },
 }
 
-/// Notices with their rank among all that the lane decided.
+/// Notices, each with its rank among the lane's outputs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct NoticeQueue {
-    notes: [Option<(u64, LaneNotice)>; PLACES],
+    notices: [Option<(u64, LaneNotice)>; CAPACITY],
     len: usize,
 }
 
 impl NoticeQueue {
-    /// Places a command may fill while `open` episodes will need one each.
+    /// The number of free slots after one is reserved for each of `open` conflict reports.
     pub(super) fn free(&self, open: usize) -> usize {
-        PLACES.saturating_sub(self.len + open)
+        CAPACITY.saturating_sub(self.len + open)
     }
 
-    pub(super) fn push(&mut self, place: u64, note: LaneNotice) {
-        debug_assert!(
-            self.len < PLACES,
-            "commands look for room, episodes have theirs"
-        );
-        if let Some(free) = self.notes.get_mut(self.len) {
-            *free = Some((place, note));
+    pub(super) fn push(&mut self, rank: u64, notice: LaneNotice) {
+        debug_assert!(self.len < CAPACITY, "callers check for room");
+        if let Some(free) = self.notices.get_mut(self.len) {
+            *free = Some((rank, notice));
             self.len += 1;
         }
     }
 
-    pub(super) fn front_place(&self) -> Option<u64> {
-        self.notes[0].map(|(place, _)| place)
+    pub(super) fn front_rank(&self) -> Option<u64> {
+        self.notices[0].map(|(rank, _)| rank)
     }
 
     pub(super) fn pop(&mut self) -> Option<LaneNotice> {
-        let (_, note) = self.notes[0].take()?;
-        self.notes.rotate_left(1);
+        let (_, notice) = self.notices[0].take()?;
+        self.notices.rotate_left(1);
         self.len -= 1;
-        Some(note)
+        Some(notice)
     }
 }

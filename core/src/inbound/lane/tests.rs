@@ -6,7 +6,7 @@ use super::*;
 
 mod model;
 mod property;
-mod untold;
+mod unreported;
 
 type Growing = Lane<u32, Vec<Option<OrderSlot<u32>>>>;
 
@@ -42,7 +42,7 @@ fn lane(mode: Mode) -> Growing {
     })
 }
 
-/// Epochs by name, everything else as in the cases' notation.
+/// Formats an item briefly. `D` is a delivery and `D*` a late one.
 fn show(item: LaneItem<u32>) -> String {
     let e = |epoch: u64| match epoch {
         E1 => String::from("e1"),
@@ -142,7 +142,7 @@ fn br_26_a_skipped_fact_that_comes_is_late_once() {
 }
 
 #[test]
-fn br_28_a_restart_at_one_is_heard_in_every_mode() {
+fn br_28_restart_at_one_is_reported_in_every_mode() {
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         let mut lane = lane(mode);
         taken(&mut lane, 0, E1, 5_000_000);
@@ -161,8 +161,8 @@ fn joined_at(wall_ms: u64) -> Growing {
 }
 
 fn offered(lane: &mut Growing, ms: u64, offer: Offer) -> (OfferResult<u32>, String) {
-    let admit = lane.offer(at(ms), offer, 0);
-    (admit, drain(lane))
+    let result = lane.offer(at(ms), offer, 0);
+    (result, drain(lane))
 }
 
 #[test]
@@ -206,14 +206,14 @@ fn an_unknown_lower_epoch_gives_one_restarted_too() {
     assert_eq!(
         taken(&mut lane, 0, E2, 1),
         "D(e2:1)",
-        "not for the first one heard"
+        "the first epoch is no restart"
     );
     assert_eq!(taken(&mut lane, 1, E1, 1), "RST(e1 lower) D*(e1:1)");
     assert_eq!(taken(&mut lane, 2, E1, 2), "D*(e1:2)");
 }
 
 #[test]
-fn a_third_epoch_replaces_the_one_heard_longest_ago_its_holes_as_skipped() {
+fn third_epoch_replaces_the_least_recent_and_skips_its_gaps() {
     let mut lane = lane(Mode::Ordered);
     taken(&mut lane, 0, E1, 1);
     taken(&mut lane, 1, E1, 3);
@@ -222,7 +222,7 @@ fn a_third_epoch_replaces_the_one_heard_longest_ago_its_holes_as_skipped() {
         taken(&mut lane, 3, E3, 1),
         "SKIP(e1:2..2) D*(e1:3) RST(e3) D(e3:1)"
     );
-    // What was replaced is remembered by its edge: it comes back without a second life.
+    // A replaced epoch keeps its edge, so its facts are not delivered twice.
     assert_eq!(
         offered(
             &mut lane,
@@ -240,16 +240,16 @@ fn a_third_epoch_replaces_the_one_heard_longest_ago_its_holes_as_skipped() {
 }
 
 #[test]
-fn both_counters_on_for_a_minute_are_told_once() {
+fn two_active_counters_are_reported_once() {
     for mode in [Mode::Ordered, Mode::AsArrives, Mode::LatestOnly] {
         let mut lane = lane(mode);
-        let mut told = 0;
+        let mut reported = 0;
         for second in 0..200 {
             for epoch in [E1, E2] {
                 let (_, out) = offered(&mut lane, second * 1000, fact(epoch, second + 1));
-                told += out.matches("TWO(e2)").count();
+                reported += out.matches("TWO(e2)").count();
             }
-            assert_eq!(told, usize::from(second >= 60), "{mode:?} {second}");
+            assert_eq!(reported, usize::from(second >= 60), "{mode:?} {second}");
         }
     }
 }
@@ -276,7 +276,7 @@ fn a_restart_and_its_stragglers_are_not_two_counters() {
 }
 
 #[test]
-fn conflicts_are_one_notice_per_episode_that_a_second_of_quiet_ends() {
+fn conflicts_are_merged_until_a_quiet_second() {
     let mut lane = lane(Mode::Ordered);
     for seq in 1..=5 {
         taken(&mut lane, 0, E1, seq);
@@ -291,12 +291,12 @@ fn conflicts_are_one_notice_per_episode_that_a_second_of_quiet_ends() {
     assert_eq!(tick(&mut lane, 2799), "");
     assert_eq!(tick(&mut lane, 2800), "CONF(e1:2..4 x3)");
     assert_eq!(due(&lane), None);
-    // One that never becomes quiet is told all the same.
-    let mut told = String::new();
+    // Continuous conflicts are reported after 10 s.
+    let mut reported = String::new();
     for tenth in 0..101 {
-        told += &offered(&mut lane, 3000 + tenth * 100, fact(E1, 5)).1;
+        reported += &offered(&mut lane, 3000 + tenth * 100, fact(E1, 5)).1;
     }
-    assert_eq!(told, "CONF(e1:5..5 x100)");
+    assert_eq!(reported, "CONF(e1:5..5 x100)");
     assert_eq!(lane.stats().conflicts, 104);
 }
 
@@ -344,7 +344,7 @@ fn while_a_replay_makes_progress_a_missing_seq_is_not_timed() {
     taken(&mut lane, 0, E1, 1);
     taken(&mut lane, 100, E1, 3);
     lane.replay_progress(at(200));
-    // 100 ms were waited; 10 s at most without progress, then the other 150.
+    // The gap has waited 100 ms. The other 150 ms follow a pause of at most 10 s.
     assert_eq!(due(&lane), Some(10_350));
     lane.replay_progress(at(5_000));
     assert_eq!(due(&lane), Some(15_150));
@@ -366,12 +366,12 @@ fn while_a_replay_makes_progress_a_missing_seq_is_not_timed() {
 }
 
 #[test]
-fn publications_without_epoch_get_one_that_is_made_up() {
+fn publications_without_epoch_get_a_synthetic_one() {
     let mut lane = lane(Mode::Ordered);
     assert_eq!(taken(&mut lane, 0, 0, 5_000_000), "");
     assert_eq!(tick(&mut lane, 250), "D(1:5000000)");
     assert_eq!(taken(&mut lane, 251, 0, 1), "RST(2) D(2:1)");
-    // A straggler of the numbering before does not flip it back.
+    // A delayed fact of the previous sequence does not make that sequence current again.
     assert_eq!(taken(&mut lane, 252, 0, 5_000_001), "D*(1:5000001)");
     assert_eq!(taken(&mut lane, 253, 0, 2), "D(2:2)");
     // Exactly 10,000 from the next one is a gap, one more a restart.
@@ -417,7 +417,7 @@ fn br_27_a_sparse_source_is_reordered_within_the_timeout_and_never_skipped() {
 }
 
 #[test]
-fn a_closed_place_is_passed_over_and_begins_an_epoch() {
+fn closed_number_can_begin_an_epoch() {
     let mut lane = lane(Mode::Ordered);
     assert!(lane.close(at(0), E1, 1));
     assert_eq!(taken(&mut lane, 1, E1, 2), "D(e1:2)");
@@ -464,7 +464,7 @@ fn an_idle_lane_shrinks_to_64_bytes_and_wakes_as_it_was() {
 }
 
 #[test]
-fn heard_again_after_the_last_publication_expired_resynced_precedes() {
+fn expired_idle_record_causes_resynced() {
     let mut first = lane(Mode::Ordered);
     taken(&mut first, 0, E1, 7);
     tick(&mut first, 250);
@@ -491,7 +491,7 @@ fn heard_again_after_the_last_publication_expired_resynced_precedes() {
 }
 
 #[test]
-fn a_record_lives_as_long_as_the_longest_life_it_saw() {
+fn idle_record_lasts_until_the_latest_expiry() {
     let mut first = lane(Mode::LatestOnly);
     let long = fact(E1, 7);
     let short = Offer {
@@ -506,7 +506,7 @@ fn a_record_lives_as_long_as_the_longest_life_it_saw() {
 }
 
 #[test]
-fn latest_only_rests_and_wakes_with_both_epochs() {
+fn latest_only_idle_record_keeps_both_epochs() {
     let mut first = lane(Mode::LatestOnly);
     taken(&mut first, 0, E1, 7);
     taken(&mut first, 1, E2, 2);
@@ -521,7 +521,7 @@ fn latest_only_rests_and_wakes_with_both_epochs() {
 }
 
 #[test]
-fn what_an_earlier_run_delivered_is_a_duplicate_and_the_stream_goes_on_there() {
+fn resume_continues_after_an_earlier_run() {
     let mut lane = lane(Mode::Ordered);
     assert!(lane.resume(E1, 5, &[]) && lane.resume(E2, 2, &[]) && !lane.resume(E3, 1, &[]));
     assert_eq!(
@@ -536,7 +536,7 @@ fn what_an_earlier_run_delivered_is_a_duplicate_and_the_stream_goes_on_there() {
 }
 
 #[test]
-fn a_full_lane_is_busy_and_what_is_given_up_is_skipped_at_its_place() {
+fn full_lane_is_busy_and_give_up_skips_in_order() {
     let config = LaneConfig {
         accepted_wall: WallMs::new(1_800_000_000_000),
         ..LaneConfig::default()
@@ -556,7 +556,7 @@ fn a_full_lane_is_busy_and_what_is_given_up_is_skipped_at_its_place() {
 }
 
 #[test]
-fn a_place_that_cannot_be_closed_is_told_once_by_giving_it_up() {
+fn give_up_reports_a_number_that_cannot_be_closed() {
     let config = LaneConfig {
         accepted_wall: WallMs::new(1_800_000_000_000),
         ..LaneConfig::default()
@@ -569,29 +569,29 @@ fn a_place_that_cannot_be_closed_is_told_once_by_giving_it_up() {
     assert!(!lane.close(at(0), E1, 4));
     assert_eq!(format!("{lane:?}"), before, "a refusal changes nothing");
     assert!(lane.give_up(at(0), E1, 4));
-    assert!(lane.close(at(0), E1, 4), "its place is decided");
+    assert!(lane.close(at(0), E1, 4), "the number is decided");
     let items: Vec<String> = core::iter::from_fn(|| lane.poll()).map(show).collect();
     assert_eq!(items.join(" "), "D(e1:1) D(e1:2) SKIP(e1:3..4)");
 }
 
 #[test]
-fn a_lane_joined_in_the_middle_folds_and_knows_what_it_has_not_delivered() {
+fn compact_lane_keeps_its_unreported_range() {
     let mut joined = lane(Mode::Ordered);
     taken(&mut joined, 0, E1, 7);
     assert_eq!(tick(&mut joined, 250), "D(e1:7)");
-    let mut folded = joined.compact().expect("all is handed out");
+    let mut compact = joined.compact().expect("the lane is drained");
     let replayed = Offer {
         replayed: true,
         ..fact(E1, 8)
     };
     assert!(
-        !folded.follow(at(251).mono, &replayed),
-        "the lane's to know"
+        !compact.follow(at(251).mono, &replayed),
+        "replayed facts need the full lane"
     );
-    assert!(folded.follow(at(251).mono, &fact(E1, 8)));
-    assert!(!folded.follow(at(251).mono, &fact(E1, 10)));
+    assert!(compact.follow(at(251).mono, &fact(E1, 8)));
+    assert!(!compact.follow(at(251).mono, &fact(E1, 10)));
     joined.renew(joined.config);
-    joined.expand(&folded);
+    joined.expand(&compact);
     let copy = |seq| Offer {
         copy_possible: true,
         ..fact(E1, seq)
@@ -602,7 +602,7 @@ fn a_lane_joined_in_the_middle_folds_and_knows_what_it_has_not_delivered() {
             OfferResult::Duplicate(0)
         );
     }
-    // The last before it leaves it one range as before, one further down does not.
+    // Number 6 shortens the single unreported range. Number 4 splits it.
     for (seq, folds) in [(6, true), (4, false), (5, true)] {
         assert_eq!(joined.offer(at(252), copy(seq), 0), OfferResult::Taken);
         assert_eq!(drain(&mut joined), format!("D*(e1:{seq})"));
@@ -611,11 +611,11 @@ fn a_lane_joined_in_the_middle_folds_and_knows_what_it_has_not_delivered() {
 }
 
 #[test]
-fn where_there_is_room_not_even_a_conflict_is_busy() {
+fn has_room_accounts_for_conflicts() {
     let mut lane = lane(Mode::Ordered);
     assert_eq!(lane.offer(at(0), fact(E1, 1), 0), OfferResult::Taken);
     let mut ms = 1;
-    // Each episode leaves one notice that waits.
+    // Each report adds one notice to the queue.
     while lane.has_room(E1, 1) {
         assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), OfferResult::Conflict(0));
         ms += 1000;

@@ -1,38 +1,40 @@
-//! What goes into a lane and what comes out.
-//!
-//! Decides: nothing. Leaves to others: everything. Believes: no clock. Bounded by: nothing is kept here.
+//! Configuration, inputs and outputs of a [`Lane`](super::Lane).
 
 use super::notices::LaneNotice;
 use crate::inbound::order::{OrderConfig, Release};
 use crate::time::{Duration, WallMs};
 
-/// How a subscription wants its facts.
+/// The delivery order of a subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mode {
-    /// At once; what is missing is still reported.
+    /// Deliver on arrival. Gaps are still reported.
     AsArrives,
-    /// Only what is newer than all before.
+    /// Deliver only facts that are newer than all earlier ones.
     LatestOnly,
-    /// In the publisher's order.
+    /// Deliver in the publisher's order.
     #[default]
     Ordered,
 }
 
-/// How a [`Lane`](super::Lane) works.
+/// Configuration of a [`Lane`](super::Lane).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaneConfig {
-    /// How facts are given out.
+    /// The delivery order.
     pub mode: Mode,
-    /// How long a missing number is waited for; default 250 ms.
+    /// How long to wait for a missing number. Default 250 ms.
     pub order_timeout: Duration,
-    /// Facts held in one epoch before the head gap is given up early; default 1024, at least 1.
+    /// The number of held facts per epoch at which the first gap is skipped early. Default 1024,
+    /// minimum 1.
     pub order_max_buffer: usize,
-    /// When the subscription was first accepted by a station. An epoch that began more than 5 minutes later starts at 1.
+    /// When the subscription was first accepted by a station. An epoch that began more than 5
+    /// minutes later starts at 1.
     pub accepted_wall: WallMs,
-    /// The publisher's numbers are not contiguous: order them within the timeout, report nothing as skipped.
+    /// The sequence numbers are not contiguous. Facts are sorted within the timeout, and gaps are
+    /// not reported.
     pub sparse: bool,
-    /// A record of this stream may have been given up: `Resynced` precedes its first fact, and it is joined in the middle.
+    /// The lane's idle record may have been evicted. The lane then reports `Resynced` and joins in
+    /// mid-sequence.
     pub forgotten: bool,
 }
 
@@ -49,28 +51,28 @@ impl Default for LaneConfig {
     }
 }
 
-/// What a lane needs to know about a fact it does not look into.
+/// The metadata of an offered fact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// When the publisher's numbering began, in wall µs; 0 where the publication does not say.
+    /// The start of the publisher's sequence in wall µs, or 0 if the publication has no epoch.
     pub epoch: u64,
-    /// Its number.
+    /// The sequence number.
     pub seq: u64,
-    /// When the publication expires for good.
+    /// When the publication expires.
     pub until: WallMs,
-    /// It came from a station's replay.
+    /// The fact came from a station's replay.
     pub replayed: bool,
-    /// It went to one subscriber: no numbering, no order.
+    /// The fact was sent to a single subscriber and bypasses ordering.
     pub anycast: bool,
-    /// Dedup may have forgotten facts at or below this lane's edge before their time.
+    /// Dedup may have evicted this number early, so the fact may be a copy.
     pub copy_possible: bool,
 }
 
-/// What a lane hands out.
+/// An output of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LaneItem<T> {
-    /// `count` facts carried numbers of other facts, `first..=last`; they are not delivered.
+    /// `count` facts reused numbers within `first..=last` and were not delivered.
     Conflict {
         /// Their epoch.
         epoch: u64,
@@ -83,25 +85,25 @@ pub enum LaneItem<T> {
     },
     /// A fact.
     Fact {
-        /// Its epoch, made up where the publication has none.
+        /// The epoch, which is synthetic if the publication has none.
         epoch: u64,
-        /// Its number.
+        /// The sequence number.
         seq: u64,
-        /// It comes after its place, or a greater epoch is known.
+        /// The number was already skipped, or a newer epoch is known.
         late: bool,
-        /// What was offered.
+        /// The offered item.
         item: T,
     },
-    /// The first fact of another numbering was heard.
+    /// The first fact of another epoch has arrived.
     Restarted {
-        /// The new one.
+        /// The new epoch.
         epoch: u64,
-        /// It is greater than those before.
+        /// Whether the epoch ranks above the earlier ones.
         greater: bool,
     },
-    /// What was known of this stream was given up, while it was idle or for other epochs.
+    /// The lane's history was discarded, while it was idle or to make room for other epochs.
     Resynced {
-        /// The epoch that is heard now.
+        /// The current epoch.
         epoch: u64,
     },
     /// `first..=last` did not arrive in time.
@@ -113,27 +115,27 @@ pub enum LaneItem<T> {
         /// The highest number.
         last: u64,
     },
-    /// Two numberings have gone on side by side for a minute.
+    /// Two epochs have both been active for a minute.
     TwoCounters {
-        /// The greater one.
+        /// The greater epoch.
         epoch: u64,
     },
 }
 
-/// What a lane has counted since it was made.
+/// A lane's counters since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LaneStats {
-    /// Facts that left as late.
+    /// Facts delivered as late.
     pub late: u64,
-    /// Ranges that were given up.
+    /// Skipped ranges.
     pub skips: u64,
-    /// Facts that carried the number of another one.
+    /// Facts that reused a sequence number.
     pub conflicts: u64,
     /// Copies that dedup had forgotten.
     pub duplicates: u64,
     /// Facts older than the newest (`latest_only`).
     pub superseded: u64,
-    /// Numberings after the first.
+    /// Changes of epoch.
     pub restarts: u64,
 }
 
@@ -168,8 +170,8 @@ impl<T> From<Release<T>> for LaneItem<T> {
 }
 
 impl<T> From<LaneNotice> for LaneItem<T> {
-    fn from(note: LaneNotice) -> Self {
-        match note {
+    fn from(notice: LaneNotice) -> Self {
+        match notice {
             LaneNotice::Conflict {
                 epoch,
                 first,

@@ -1,339 +1,178 @@
-//! A queue over the caller's slots, with room for one entry beside them, and a window behind it.
-//!
-//! Decides: where an entry lies, and when growing storage grows or is given back. Leaves to others: what an entry is and when it may
-//! be added. Believes: no clock. Bounded by: the length of the slots (or the limit of growing ones), plus one.
-//!
-//! Entries lie one behind another and are found by their position. Or the last of them lie apart, each as far behind the others as its
-//! number says (`window`), so that none is moved to make room for one.
-
-mod window;
-
-use core::hint::select_unpredictable;
-use core::mem;
+//! A bounded queue that also supports insertion in the middle.
 
 use crate::collections::growth::Growth;
 
-/// One entry lives beside the slots, so that a queue that never holds two at once never touches them and, where they grow, never
-/// allocates.
+/// The number of slots in the first allocation.
+const MIN_SLOTS: usize = 4;
+/// An empty buffer frees its heap storage if it has more slots than this.
+const MAX_SPARE_SLOTS: usize = 64;
+
+/// The first entry is stored inline and the others in a ring, so one entry needs no allocation.
 #[derive(Debug)]
-#[repr(C)]
-pub(crate) struct ReorderBuffer<E, S> {
-    /// Entries, the lone one included; first, for who asks no more than that.
-    len: usize,
-    /// Entries in the slots, those of the window aside.
-    slotted: usize,
-    head: usize,
-    /// The places behind those that hold an entry of the window.
-    window: u64,
+pub(super) struct ReorderBuffer<E, S> {
+    first: Option<E>,
     slots: S,
-    lone: Option<E>,
-    room: Growth<S>,
+    /// The index of the second entry in `slots`.
+    head: usize,
+    len: usize,
+    growth: Growth<S>,
 }
 
-/// The first step of storage that grows.
-const FIRST: usize = 4;
-/// Growing storage above this many slots is given back when the queue runs empty: who needed a window needs it again.
-const KEPT: usize = 64;
-
 impl<E, S: AsRef<[Option<E>]> + AsMut<[Option<E>]>> ReorderBuffer<E, S> {
-    pub(crate) fn new(slots: S) -> Self {
-        let room = Growth::fixed(slots.as_ref().len());
+    pub(super) fn new(slots: S) -> Self {
+        let growth = Growth::fixed(slots.as_ref().len());
         Self {
-            len: 0,
-            slotted: 0,
-            head: 0,
-            window: 0,
+            first: None,
             slots,
-            lone: None,
-            room,
+            head: 0,
+            len: 0,
+            growth,
         }
     }
 
-    #[inline]
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    /// How many more entries fit.
-    pub(crate) fn free(&self) -> usize {
-        self.capacity() - self.len()
+    pub(super) fn capacity(&self) -> usize {
+        self.growth.max.saturating_add(1)
     }
 
-    pub(crate) fn capacity(&self) -> usize {
-        self.room.max + 1
+    pub(super) fn slot_bytes(&self) -> usize {
+        size_of_val(self.slots.as_ref())
     }
 
-    /// Bytes of the slots that are there now.
-    pub(crate) fn slot_bytes(&self) -> usize {
-        mem::size_of_val(self.slots.as_ref())
-    }
-
-    #[inline]
-    pub(crate) fn get(&self, at: usize) -> Option<&E> {
-        match (&self.lone, at) {
-            (Some(lone), 0) => Some(lone),
-            (Some(_), at) => self.slots.as_ref().get(self.index(at - 1)?)?.as_ref(),
-            (None, at) => self.slots.as_ref().get(self.index(at)?)?.as_ref(),
+    pub(super) fn get(&self, at: usize) -> Option<&E> {
+        match at {
+            0 => self.first.as_ref(),
+            _ if at < self.len => self.slots.as_ref()[self.index(at - 1)].as_ref(),
+            _ => None,
         }
     }
 
-    #[inline]
-    pub(crate) fn get_mut(&mut self, at: usize) -> Option<&mut E> {
-        match (self.lone.is_some(), at) {
-            (true, 0) => self.lone.as_mut(),
-            (lone, at) => {
-                let index = self.index(at - usize::from(lone))?;
-                self.slots.as_mut().get_mut(index)?.as_mut()
-            }
-        }
+    pub(super) fn get_mut(&mut self, at: usize) -> Option<&mut E> {
+        (at < self.len).then(|| self.cell(at))?.as_mut()
     }
 
-    /// The first position in `from..len` whose entry is not `below`; the entries must be sorted by that.
-    pub(crate) fn partition_point(&self, from: usize, below: impl Fn(&E) -> bool) -> usize {
-        let (mut low, mut high) = (from, self.len());
-        // An append is the common case.
-        if high > low && self.get(high - 1).is_some_and(&below) {
-            return high;
-        }
-        // Which half it is cannot be foreseen, so nothing branches on it.
+    /// The first position whose entry fails `below`. Entries that satisfy it must come first.
+    pub(super) fn partition_point(&self, below: impl Fn(&E) -> bool) -> usize {
+        let (mut low, mut high) = (0, self.len);
         while low < high {
-            let middle = low + (high - low) / 2;
-            let upper = self.get(middle).is_some_and(&below);
-            low = select_unpredictable(upper, middle + 1, low);
-            high = select_unpredictable(upper, high, middle);
+            let middle = low.midpoint(high);
+            match self.get(middle).is_some_and(&below) {
+                true => low = middle + 1,
+                false => high = middle,
+            }
         }
         low
     }
 
-    /// Puts `entry` before position `at`, or hands it back when there is no room.
-    pub(crate) fn insert(&mut self, at: usize, entry: E) -> Result<(), E> {
-        if self.free() == 0 {
-            return Err(entry);
+    /// Inserts `entry` at position `at` by shifting the shorter side. The buffer must have room.
+    pub(super) fn insert(&mut self, at: usize, entry: E) {
+        debug_assert!(self.len < self.capacity(), "the caller checks for room");
+        let slots = self.slots.as_ref().len();
+        if self.len > slots {
+            self.slots.as_mut().rotate_left(self.head);
+            self.head = 0;
+            self.growth
+                .resize(&mut self.slots, (slots * 2).max(MIN_SLOTS));
         }
-        if self.window != 0 {
-            if self.slotted == 0 && self.lone.is_none() {
-                // Before the window there is nothing.
-                self.len += 1;
-                self.lone = Some(entry);
-                return Ok(());
-            }
-            self.close_window();
+        let mut carried = Some(entry);
+        if at < self.len / 2 {
+            // Moving the head back frees position 1. Move that hole to position 0 and fill it.
+            self.head = self.index(self.slots.as_ref().len() - 1);
+            *self.cell(1) = self.first.take();
+            (0..=at)
+                .rev()
+                .for_each(|at| core::mem::swap(self.cell(at), &mut carried));
+        } else {
+            (at..=self.len).for_each(|at| core::mem::swap(self.cell(at), &mut carried));
         }
         self.len += 1;
-        if self.len == 1 {
-            self.lone = Some(entry);
-            return Ok(());
-        }
-        if self.lone.is_none() && self.slotted == self.room.max {
-            self.lone = self.take_first_slot();
-        }
-        self.make_slot();
-        match (self.lone.take(), at) {
-            (Some(lone), 0) => {
-                self.insert_slot(0, lone);
-                self.lone = Some(entry);
-            }
-            (Some(lone), at) => {
-                self.insert_slot(at - 1, entry);
-                self.lone = Some(lone);
-            }
-            (None, at) => self.insert_slot(at, entry),
-        }
-        Ok(())
     }
 
-    /// Takes the entry at `at` out.
-    pub(crate) fn remove(&mut self, at: usize) -> Option<E> {
-        if at == 0 {
-            return self.pop();
-        }
-        self.close_window();
-        let at = at - usize::from(self.lone.is_some());
-        let index = self.index(at)?;
-        let entry = self.slots.as_mut()[index].take();
-        if at < self.slotted / 2 {
-            self.shift_up(0, at);
-            self.head = self.wrap(1);
-        } else {
-            self.shift_down(at, self.slotted - 1);
-        }
-        self.slotted -= 1;
+    /// Removes the first entry.
+    pub(super) fn pop(&mut self) -> Option<E> {
+        let first = self.first.take()?;
         self.len -= 1;
-        self.give_back();
-        entry
-    }
-
-    /// Takes the first entry out.
-    #[inline]
-    pub(crate) fn pop(&mut self) -> Option<E> {
-        let first = match self.lone.take() {
-            Some(lone) => lone,
-            None => self.take_first_slot()?,
-        };
-        self.len -= 1;
-        self.give_back();
+        if self.len > 0 {
+            self.first = self.cell(1).take();
+            self.head = self.index(1);
+        } else if self.slots.as_ref().len() > MAX_SPARE_SLOTS {
+            self.head = 0;
+            self.growth.resize(&mut self.slots, 0);
+        }
         Some(first)
     }
 
-    #[inline]
-    fn take_first_slot(&mut self) -> Option<E> {
-        let index = self.index(0)?;
-        self.head = self.wrap(1);
-        self.slotted -= 1;
-        self.slots.as_mut()[index].take()
-    }
-
-    fn insert_slot(&mut self, at: usize, entry: E) {
-        let length = self.slots.as_ref().len();
-        self.slotted += 1;
-        if at < self.slotted / 2 {
-            self.head = self.wrap(length - 1);
-            self.shift_down(0, at);
-        } else {
-            self.shift_up(at, self.slotted - 1);
-        }
-        let index = self.wrap(at);
-        self.slots.as_mut()[index] = Some(entry);
-    }
-
-    fn make_slot(&mut self) {
-        let length = self.slots.as_ref().len();
-        if self.slotted == length {
-            self.grow(length.saturating_mul(2).max(FIRST));
+    fn cell(&mut self, at: usize) -> &mut Option<E> {
+        match at.checked_sub(1).map(|offset| self.index(offset)) {
+            Some(index) => &mut self.slots.as_mut()[index],
+            None => &mut self.first,
         }
     }
 
-    fn grow(&mut self, length: usize) {
-        self.slots.as_mut().rotate_left(self.head);
-        self.head = 0;
-        self.room.ask(&mut self.slots, length);
-    }
-
-    #[inline]
-    fn give_back(&mut self) {
-        if self.slotted == 0 && self.window == 0 {
-            self.head = 0;
-            if self.room.grows && self.slots.as_ref().len() > KEPT {
-                self.room.ask(&mut self.slots, 0);
-            }
-        }
-    }
-
-    /// Moves what is at `from..to` one place up, and what was at `to` to `from`.
-    fn shift_up(&mut self, from: usize, to: usize) {
-        let (first, last) = (self.wrap(from), self.wrap(to));
-        if first <= last {
-            self.slots.as_mut()[first..=last].rotate_right(1);
-        } else {
-            (from..to).rev().for_each(|at| self.swap(at));
-        }
-    }
-
-    /// Moves what is above `from` up to `to` one place down, and what was at `from` to `to`.
-    fn shift_down(&mut self, from: usize, to: usize) {
-        let (first, last) = (self.wrap(from), self.wrap(to));
-        if first <= last {
-            self.slots.as_mut()[first..=last].rotate_left(1);
-        } else {
-            (from..to).for_each(|at| self.swap(at));
-        }
-    }
-
-    /// Swaps what is at `at` and behind it.
-    fn swap(&mut self, at: usize) {
-        let (a, b) = (self.wrap(at), self.wrap(at + 1));
-        self.slots.as_mut().swap(a, b);
-    }
-
-    fn index(&self, at: usize) -> Option<usize> {
-        (at < self.slotted).then(|| self.wrap(at))
-    }
-
-    /// The slot `at` places after the head.
-    fn wrap(&self, at: usize) -> usize {
-        let length = self.slots.as_ref().len();
-        let index = self.head + at;
-        if index < length {
-            index
-        } else {
-            index - length
-        }
+    fn index(&self, offset: usize) -> usize {
+        let (index, slots) = (self.head + offset, self.slots.as_ref().len());
+        if index < slots { index } else { index - slots }
     }
 }
 
 #[cfg(feature = "alloc")]
 impl<E> ReorderBuffer<E, alloc::vec::Vec<Option<E>>> {
-    /// Slots that are allocated when a second entry comes, at most `limit` (at least 1), and given back when a burst has passed.
-    pub(crate) fn growing(limit: usize) -> Self {
-        let room = Growth::heap(limit.max(1));
+    /// Creates a buffer that allocates up to `limit` slots (at least 1) on demand.
+    pub(super) fn growing(limit: usize) -> Self {
         Self {
-            len: 0,
-            slotted: 0,
-            head: 0,
-            window: 0,
-            slots: alloc::vec::Vec::new(),
-            lone: None,
-            room,
+            growth: Growth::heap(limit.max(1)),
+            ..Self::new(alloc::vec::Vec::new())
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
+    use alloc::collections::VecDeque;
     use proptest::prelude::*;
 
     use super::*;
 
-    fn compare<S: AsRef<[Option<u32>]> + AsMut<[Option<u32>]>>(
-        mut held: ReorderBuffer<u32, S>,
+    fn compare<S: AsRef<[Option<usize>]> + AsMut<[Option<usize>]>>(
+        mut buffer: ReorderBuffer<usize, S>,
         script: &[(bool, usize)],
     ) {
-        let mut plain: Vec<u32> = Vec::new();
+        let mut model = VecDeque::new();
         for (step, (insert, at)) in script.iter().enumerate() {
-            if *insert {
-                let at = at % (plain.len() + 1);
-                let kept = held.insert(at, step as u32);
-                assert_eq!(kept.is_ok(), plain.len() < held.capacity());
-                if kept.is_ok() {
-                    plain.insert(at, step as u32);
-                }
-            } else if !plain.is_empty() {
-                let at = at % plain.len();
-                assert_eq!(held.remove(at), Some(plain.remove(at)));
+            let at = at % (model.len() + 1);
+            if *insert && model.len() < buffer.capacity() {
+                buffer.insert(at, step);
+                model.insert(at, step);
+            } else {
+                assert_eq!(buffer.pop(), model.pop_front());
             }
-            assert_eq!(held.len(), plain.len());
-            let seen: Vec<u32> = (0..).map_while(|at| held.get(at).copied()).collect();
-            assert_eq!(seen, plain);
-            if let Some(last) = plain.len().checked_sub(1) {
-                assert_eq!(held.get_mut(last).copied(), plain.last().copied());
-            }
+            assert_eq!(buffer.len(), model.len());
+            assert!((0..).map_while(|at| buffer.get(at)).eq(&model));
+            assert_eq!(buffer.get_mut(at), model.get_mut(at));
         }
     }
 
     proptest! {
         #[test]
-        fn it_is_a_vector_with_a_bound(
+        fn matches_a_deque(
             script in proptest::collection::vec((prop::bool::weighted(0.6), 0..40_usize), 0..120)
         ) {
-            compare(ReorderBuffer::new([None; 1]), &script);
-            compare(ReorderBuffer::new([None; 2]), &script);
-            compare(ReorderBuffer::new([None; 3]), &script);
-            compare(ReorderBuffer::new([None; 5]), &script);
-            compare(ReorderBuffer::new([None; 8]), &script);
-            compare(ReorderBuffer::growing(1), &script);
-            compare(ReorderBuffer::growing(7), &script);
-            compare(ReorderBuffer::growing(1000), &script);
+            for slots in [0, 1, 2, 3, 5, 7, 8, 1000] {
+                compare(ReorderBuffer::new(alloc::vec![None; slots]), &script);
+                compare(ReorderBuffer::growing(slots), &script);
+            }
         }
     }
 
     #[test]
-    fn one_entry_at_a_time_never_touches_the_slots() {
-        let mut held = ReorderBuffer::growing(100);
+    fn single_entry_needs_no_allocation() {
+        let mut buffer = ReorderBuffer::growing(100);
         for step in 0..10 {
-            held.insert(0, step).unwrap();
-            assert_eq!((held.slot_bytes(), held.remove(0)), (0, Some(step)));
+            buffer.insert(0, step);
+            assert_eq!((buffer.slot_bytes(), buffer.pop()), (0, Some(step)));
         }
     }
 }

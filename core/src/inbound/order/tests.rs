@@ -12,18 +12,13 @@ fn order() -> Growing {
     Order::growing(OrderConfig::default())
 }
 
-fn slot_bytes(order: &Growing) -> usize {
-    let rare = order.aside.get();
-    rare.map_or(0, |rare| rare.queue.slot_bytes())
-}
-
 fn with(change: impl FnOnce(&mut OrderConfig)) -> Growing {
     let mut config = OrderConfig::default();
     change(&mut config);
     Order::growing(config)
 }
 
-/// Joined where the numbering is known to start at 1.
+/// An order that expects number 1 first.
 fn at_one() -> Growing {
     let mut order = order();
     assert!(order.begin(9, true));
@@ -71,12 +66,12 @@ fn runs_leave_in_seq_order() {
 }
 
 #[test]
-fn a_missing_seq_is_waited_for_from_the_first_fact_behind_the_gap_exactly() {
+fn gap_is_timed_from_the_first_fact_behind_it() {
     let mut order = at_one();
     offer(&mut order, 0, 1);
     offer(&mut order, 10, 5);
     offer(&mut order, 40, 3);
-    // 2 is behind nothing but 5, which came first; 4 as well, and it does not start again when 3 leaves.
+    // Both gaps are timed from the arrival of 5. Releasing 3 does not restart the timer.
     assert_eq!(order.poll_timeout(), Some(ms(260)));
     order.handle_timeout(Instant::from_micros(259_999));
     assert_eq!(drain(&mut order), []);
@@ -93,7 +88,7 @@ fn a_missing_seq_is_waited_for_from_the_first_fact_behind_the_gap_exactly() {
 }
 
 #[test]
-fn one_old_fact_does_not_drag_younger_ones_out() {
+fn each_gap_has_its_own_deadline() {
     let mut order = at_one();
     offer(&mut order, 0, 1);
     offer(&mut order, 10, 3);
@@ -132,7 +127,7 @@ fn at_max_held_facts_the_head_gap_is_skipped_early() {
     );
     assert_eq!(offer(&mut order, 0, 7), []);
     assert_eq!(offer(&mut order, 0, 9), []);
-    // One head gap, not all of them.
+    // Only the first gap is skipped.
     assert_eq!(
         offer(&mut order, 0, 11),
         [(6, 6, "skipped"), (7, 7, "fact")]
@@ -175,9 +170,9 @@ fn any_other_first_fact_is_held_and_the_order_starts_at_the_lowest() {
         drain(&mut order),
         [(5, 5, "fact"), (6, 6, "fact"), (7, 7, "fact")]
     );
-    // No skip for starting; what is behind the next gap waits its own time.
+    // Joining reports no skip. The next gap has its own deadline.
     assert_eq!((order.skips(), order.poll_timeout()), (0, Some(ms(352))));
-    // Below the start nothing is known, so nothing there is a conflict.
+    // No number below the start was delivered, so none can conflict.
     assert_eq!(offer(&mut order, 251, 3), [(3, 3, "late")]);
 }
 
@@ -206,7 +201,7 @@ fn a_seq_known_to_be_delivered_conflicts_and_so_does_a_held_one() {
 }
 
 #[test]
-fn where_the_entry_was_reused_early_a_copy_is_a_duplicate() {
+fn copy_of_an_evicted_entry_is_a_duplicate() {
     let mut order = at_one();
     offer(&mut order, 0, 2);
     order.handle_timeout(ms(250));
@@ -217,12 +212,12 @@ fn where_the_entry_was_reused_early_a_copy_is_a_duplicate() {
 }
 
 #[test]
-fn what_comes_from_before_the_start_is_no_copy_of_something_forgotten() {
+fn fact_from_before_the_join_is_not_a_duplicate() {
     let mut order = order();
     assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
     assert_eq!(drain(&mut order), [(5, 5, "fact")]);
-    // Number 5 was forgotten early, so a copy is possible up to there; numbers below were never here.
+    // Dedup evicted 5 early, but the lower numbers were never delivered.
     assert_eq!(order.offer(ms(300), 3, true, 0), OfferResult::Taken);
     assert_eq!(drain(&mut order), [(3, 3, "late")]);
     assert!(matches!(
@@ -236,7 +231,7 @@ fn what_comes_from_before_the_start_is_no_copy_of_something_forgotten() {
 }
 
 #[test]
-fn what_comes_from_before_the_start_is_taken_however_many_holes_came_after_it() {
+fn fact_from_before_the_join_is_accepted_after_many_gaps() {
     let mut order = order();
     assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
@@ -249,7 +244,7 @@ fn what_comes_from_before_the_start_is_taken_however_many_holes_came_after_it() 
         order.handle_timeout(ms(at + 250));
         drain(&mut order);
     }
-    assert!(order.floor() > 5, "the ranges reach no further");
+    assert!(order.history.floor() > 5, "the ranges reach no further");
     for seq in [2, 1, 4] {
         assert_eq!(
             order.offer(ms(9_000), seq, true, 0),
@@ -265,7 +260,7 @@ fn what_comes_from_before_the_start_is_taken_however_many_holes_came_after_it() 
 }
 
 #[test]
-fn a_closed_place_is_passed_over_without_a_skip() {
+fn closed_number_is_not_skipped() {
     let mut order = at_one();
     assert!(order.close(ms(0), 1));
     assert_eq!(order.edge(), Some(1));
@@ -278,7 +273,7 @@ fn a_closed_place_is_passed_over_without_a_skip() {
 }
 
 #[test]
-fn a_closed_place_splits_a_gap_and_counts_as_a_fact_behind_one() {
+fn closed_number_splits_and_times_a_gap() {
     let mut order = at_one();
     assert!(order.close(ms(5), 3));
     assert_eq!(order.poll_timeout(), Some(ms(255)));
@@ -290,7 +285,7 @@ fn a_closed_place_splits_a_gap_and_counts_as_a_fact_behind_one() {
 }
 
 #[test]
-fn a_copy_of_a_closed_place_gets_another_chance() {
+fn copy_of_a_closed_number_is_accepted() {
     let mut order = at_one();
     assert!(order.close(ms(0), 2));
     assert_eq!(order.offer(ms(1), 2, false, 0), OfferResult::Taken);
@@ -373,7 +368,7 @@ fn br_55_early_is_a_no_op_a_step_back_is_clamped_and_the_end_of_time_saturates()
     assert_eq!(order.poll_timeout(), Some(ms(350)));
     order.handle_timeout(ms(20));
     offer(&mut order, 20, 4);
-    // The step back arrived at 349, as far as this order knows.
+    // The arrival time of 4 was clamped to 349.
     order.handle_timeout(ms(350));
     assert_eq!(drain(&mut order), [(1, 1, "skipped"), (2, 2, "fact")]);
     assert_eq!(order.poll_timeout(), Some(ms(599)));
@@ -398,7 +393,7 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
     assert!(order.give_up(ms(0), 3));
     assert!(order.give_up(ms(0), 4));
     assert!(order.poll().is_some() && order.poll().is_some());
-    // Its place is behind what was decided and before what comes next.
+    // The skipped range comes between the earlier facts and the next one.
     assert_eq!(order.offer(ms(0), 5, false, 5), OfferResult::Taken);
     assert_eq!(
         order.poll(),
@@ -429,7 +424,7 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
     );
 }
 
-/// Facts that leave on arrival, over three slots and the one beside them.
+/// An `as_arrives` order with three slots and the inline entry.
 fn arriving_with_room_for_4() -> Order<u32, [Option<OrderSlot<u32>>; 3]> {
     let as_arrives = true;
     let config = OrderConfig {
@@ -449,7 +444,7 @@ fn arriving_with_room_for_4() -> Order<u32, [Option<OrderSlot<u32>>; 3]> {
 }
 
 #[test]
-fn no_skipped_covers_what_was_delivered_between_two_that_were_given_up() {
+fn skipped_ranges_exclude_delivered_numbers() {
     let mut order = arriving_with_room_for_4();
     for seq in [2, 4, 6] {
         assert!(order.give_up(ms(0), seq));
@@ -464,7 +459,7 @@ fn no_skipped_covers_what_was_delivered_between_two_that_were_given_up() {
             (6, 6, "skipped")
         ]
     );
-    // Nor does the gap behind it, which a timeout gives up.
+    // The same holds when a timeout skips the second gap.
     let mut order = arriving_with_room_for_4();
     assert!(order.give_up(ms(0), 2));
     order.handle_timeout(ms(250));
@@ -480,7 +475,7 @@ fn no_skipped_covers_what_was_delivered_between_two_that_were_given_up() {
 }
 
 #[test]
-fn a_closed_place_is_in_no_skipped_and_without_room_it_is_refused() {
+fn close_is_refused_without_room() {
     let mut order = Order::new([const { [const { None }; 2] }; 2], OrderConfig::default());
     for seq in 1..=3 {
         assert_eq!(order.offer(ms(0), seq, false, 0), OfferResult::Taken);
@@ -507,7 +502,7 @@ fn a_closed_place_is_in_no_skipped_and_without_room_it_is_refused() {
 }
 
 #[test]
-fn what_waits_keeps_its_epoch_and_where_too_many_wait_none_begins_and_none_is_passed_on() {
+fn ready_facts_keep_their_epoch() {
     let mut order = order();
     let fact = |epoch, seq| Release::Fact {
         epoch,
@@ -515,33 +510,21 @@ fn what_waits_keeps_its_epoch_and_where_too_many_wait_none_begins_and_none_is_pa
         late: false,
         item: seq as u32,
     };
-    for epoch in 1..=8 {
+    for epoch in 1..=20 {
         assert!(order.begin(epoch, true));
         assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
-        // Of one that waits already as many as may come.
-        assert_eq!(order.pass(1, 7, 7), Ok(()));
+        assert_eq!(order.bypass(100 + epoch, 7, 7), OfferResult::Taken);
     }
-    assert!(!order.has_epochs() && !order.begin(9, true) && !order.begin(1, true));
-    assert_eq!(order.pass(9, 5, 5), Err(5));
-    assert_eq!((order.edge(), order.pass(8, 6, 6)), (Some(1), Ok(())));
-    for epoch in 1..=8 {
+    for epoch in 1..=20 {
         assert_eq!(order.front().map(|front| front.epoch), Some(epoch));
         assert_eq!(order.poll(), Some(fact(epoch, 1)));
-        assert_eq!(order.poll(), Some(fact(1, 7)));
-        // The first one goes on to wait.
-        assert_eq!(order.has_epochs(), epoch > 1);
+        assert_eq!(order.poll(), Some(fact(100 + epoch, 7)));
     }
-    assert!(order.begin(9, true));
-    assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
-    assert_eq!(order.pass(8, 5, 5), Ok(()));
-    assert!(order.begin(8, true));
-    let rest: Vec<_> = core::iter::from_fn(|| order.poll()).collect();
-    assert_eq!(rest, [fact(8, 6), fact(9, 1), fact(8, 5)]);
-    assert!(order.is_idle() && order.has_epochs());
+    assert!(order.is_idle());
 }
 
 #[test]
-fn every_range_is_told_before_its_fact_however_many_wait() {
+fn each_gap_is_reported_before_its_fact() {
     let config = OrderConfig::default();
     let all = (1..=4).flat_map(|n| [(2 * n - 1, 2 * n - 1, "skipped"), (2 * n, 2 * n, "fact")]);
     let all: Vec<_> = all.collect();
@@ -559,7 +542,7 @@ fn every_range_is_told_before_its_fact_however_many_wait() {
 }
 
 #[test]
-fn busy_is_cured_by_handing_out_whatever_is_held() {
+fn polling_always_makes_room() {
     for as_arrives in [false, true] {
         let config = OrderConfig {
             as_arrives,
@@ -567,8 +550,8 @@ fn busy_is_cured_by_handing_out_whatever_is_held() {
         };
         let mut order = Order::new([const { [const { None }; 3] }; 2], config);
         for seq in (2..40).step_by(2) {
-            let admit = order.offer(ms(0), seq, false, 0);
-            assert_eq!(admit, OfferResult::Taken, "{seq} {as_arrives}");
+            let result = order.offer(ms(0), seq, false, 0);
+            assert_eq!(result, OfferResult::Taken, "{seq} {as_arrives}");
             drain(&mut order);
             assert!(order.has_room());
         }
@@ -596,22 +579,22 @@ fn the_front_can_be_opened_in_place_and_comes_after_its_skip() {
 }
 
 #[test]
-fn a_drained_publisher_in_order_allocates_nothing_and_a_burst_is_given_back() {
+fn in_order_facts_allocate_nothing_and_bursts_are_freed() {
     let mut order = order();
     for seq in 1..100 {
         offer(&mut order, seq, seq);
     }
-    assert_eq!(slot_bytes(&order), 0);
+    assert_eq!(order.slot_bytes(), 0);
     for seq in 101..400 {
         offer(&mut order, 500, seq);
     }
-    assert!(slot_bytes(&order) > 0);
+    assert!(order.slot_bytes() > 0);
     assert_eq!(offer(&mut order, 501, 100).len(), 300);
-    assert_eq!(slot_bytes(&order), 0);
+    assert_eq!(order.slot_bytes(), 0);
 }
 
 #[test]
-fn a_window_in_any_order_leaves_in_order_and_its_deadline_is_that_of_the_first_of_the_held() {
+fn shuffled_facts_are_sorted_with_exact_deadlines() {
     let mut order = at_one();
     let mut random = 1_u64;
     let (mut now, mut done) = (0, 0);
@@ -640,7 +623,7 @@ fn a_window_in_any_order_leaves_in_order_and_its_deadline_is_that_of_the_first_o
 }
 
 #[test]
-fn what_is_beyond_the_window_waits_as_exactly() {
+fn distant_numbers_have_exact_deadlines() {
     let mut order = at_one();
     for (now, seq) in [(1, 3), (2, 60), (3, 5), (4, 64), (5, 65), (6, 1000), (7, 4)] {
         assert_eq!(offer(&mut order, now, seq), []);

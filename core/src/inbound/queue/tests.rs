@@ -6,14 +6,14 @@ use super::*;
 
 /// A fact, or a notice that counts `missed` of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Thing {
+struct TestItem {
     id: u64,
     missed: u64,
     notices: u64,
     bytes: usize,
 }
 
-impl Thing {
+impl TestItem {
     fn fact(id: u64) -> Self {
         Self {
             id,
@@ -32,7 +32,7 @@ impl Thing {
     }
 }
 
-impl QueueItem for Thing {
+impl QueueItem for TestItem {
     type First = u64;
 
     fn missed(&self) -> u64 {
@@ -47,7 +47,7 @@ impl QueueItem for Thing {
         self.bytes
     }
 
-    /// Windows that go both ways, as walls do.
+    /// The times are not monotonic, like a wall clock.
     fn window(&self) -> (WallMs, WallMs) {
         let from = 1000 + (self.id * 7919) % 100;
         (WallMs::new(from), WallMs::new(from + self.missed))
@@ -58,35 +58,35 @@ impl QueueItem for Thing {
     }
 }
 
-fn stream(items: usize, on_full: OnFull) -> ReaderQueue<Thing, Vec<QueueSlot<Thing>>> {
+fn stream(items: usize, on_full: OnFull) -> ReaderQueue<TestItem, Vec<QueueSlot<TestItem>>> {
     let slots = (0..items).map(|_| None).collect();
     ReaderQueue::new(slots, 0, usize::MAX, on_full)
 }
 
-fn drain<S: AsRef<[QueueSlot<Thing>]> + AsMut<[QueueSlot<Thing>]>>(
-    stream: &mut ReaderQueue<Thing, S>,
-) -> Vec<Queued<Thing, u64>> {
+fn drain<S: AsRef<[QueueSlot<TestItem>]> + AsMut<[QueueSlot<TestItem>]>>(
+    stream: &mut ReaderQueue<TestItem, S>,
+) -> Vec<Queued<TestItem, u64>> {
     core::iter::from_fn(|| stream.poll()).collect()
 }
 
-fn missed(next: &Queued<Thing, u64>) -> Option<u64> {
+fn missed(next: &Queued<TestItem, u64>) -> Option<u64> {
     match next {
         Queued::Lagged(lagged) => Some(lagged.missed),
         _ => None,
     }
 }
 
-fn facts(ids: core::ops::RangeInclusive<u64>) -> Vec<Queued<Thing, u64>> {
-    ids.map(|id| Queued::Item(Thing::fact(id))).collect()
+fn facts(ids: core::ops::RangeInclusive<u64>) -> Vec<Queued<TestItem, u64>> {
+    ids.map(|id| Queued::Item(TestItem::fact(id))).collect()
 }
 
 #[test]
-fn br_14_the_hole_is_in_band_at_its_place() {
+fn br_14_loss_is_reported_at_its_position() {
     let mut lag = stream(4, OnFull::Lag);
     let mut disconnect = stream(4, OnFull::Disconnect);
     for id in 1..=10 {
-        assert_eq!(lag.push(Thing::fact(id)), Ok(()));
-        assert_eq!(disconnect.push(Thing::fact(id)), Ok(()));
+        assert_eq!(lag.push(TestItem::fact(id)), Ok(()));
+        assert_eq!(disconnect.push(TestItem::fact(id)), Ok(()));
     }
     let read = drain(&mut lag);
     assert_eq!(missed(&read[0]), Some(6));
@@ -103,7 +103,7 @@ fn br_14_the_hole_is_in_band_at_its_place() {
         })
     ));
     assert_eq!(read[5..], [Queued::Ended(EndReason::LaggedOut)]);
-    assert_eq!(disconnect.push(Thing::fact(11)), Err(Thing::fact(11)));
+    assert_eq!(disconnect.push(TestItem::fact(11)), Err(TestItem::fact(11)));
     assert!(disconnect.is_over());
 }
 
@@ -113,7 +113,7 @@ fn br_15_the_end_takes_no_slot() {
         for more in [0, 1] {
             let mut stream = stream(n as usize, OnFull::Lag);
             for id in 1..=n + more {
-                assert_eq!(stream.push(Thing::fact(id)), Ok(()));
+                assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
             }
             stream.end(EndReason::Unsubscribed);
             let read = drain(&mut stream);
@@ -130,8 +130,8 @@ fn br_15_the_end_takes_no_slot() {
 }
 
 #[test]
-fn br_17_one_lagged_per_episode_with_the_first_that_was_lost() {
-    let mut stream: HeapQueue<Thing> = ReaderQueue::with_bounds(
+fn br_17_one_lagged_per_overflow_names_the_first_loss() {
+    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_bounds(
         QueueBounds {
             items: 4,
             reserve: 0,
@@ -140,8 +140,8 @@ fn br_17_one_lagged_per_episode_with_the_first_that_was_lost() {
         OnFull::Lag,
     );
     for id in 1..=100_000 {
-        assert_eq!(stream.push(Thing::fact(id)), Ok(()));
-        assert!(stream.memory() <= 4 * size_of::<QueueSlot<Thing>>());
+        assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
+        assert!(stream.memory() <= 4 * size_of::<QueueSlot<TestItem>>());
     }
     let read = drain(&mut stream);
     assert!(matches!(
@@ -161,7 +161,7 @@ fn a_reader_that_is_always_too_slow_sees_a_lagged_per_quarter_of_the_queue() {
     let mut stream = stream(1024, OnFull::Lag);
     let (mut lags, mut items, mut lost) = (0, 0, 0);
     for id in 0..100_000 {
-        assert_eq!(stream.push(Thing::fact(id)), Ok(()));
+        assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
         if id % 2 == 0 {
             let next = stream.poll().unwrap();
             match missed(&next) {
@@ -175,15 +175,20 @@ fn a_reader_that_is_always_too_slow_sees_a_lagged_per_quarter_of_the_queue() {
 }
 
 #[test]
-fn what_notices_counted_is_counted_when_they_are_lost() {
+fn evicted_notices_keep_their_counts() {
     let mut stream = stream(1, OnFull::Lag);
-    let again = Thing {
+    let again = TestItem {
         id: 3,
         missed: 40,
         notices: 3,
         bytes: 1,
     };
-    for thing in [Thing::skipped(1, 5), again, Thing::fact(4), Thing::fact(5)] {
+    for thing in [
+        TestItem::skipped(1, 5),
+        again,
+        TestItem::fact(4),
+        TestItem::fact(5),
+    ] {
         assert_eq!(stream.push(thing), Ok(()));
     }
     let Some(Queued::Lagged(lagged)) = stream.poll() else {
@@ -204,22 +209,22 @@ fn pause_loses_nothing_before_its_reserve_is_spent() {
         reserve: 2,
         bytes: 100,
     };
-    let mut stream: HeapQueue<Thing> = ReaderQueue::with_bounds(bounds, OnFull::Pause);
+    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_bounds(bounds, OnFull::Pause);
     for id in 1..=5 {
         assert_eq!(stream.is_full(), id > 3);
-        assert_eq!(stream.push(Thing::fact(id)), Ok(()));
+        assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
     }
-    assert_eq!(stream.poll(), Some(Queued::Item(Thing::fact(1))));
-    assert_eq!(stream.push(Thing::fact(6)), Ok(()));
-    assert_eq!(stream.push(Thing::fact(7)), Ok(()), "beyond the reserve");
+    assert_eq!(stream.poll(), Some(Queued::Item(TestItem::fact(1))));
+    assert_eq!(stream.push(TestItem::fact(6)), Ok(()));
+    assert_eq!(stream.push(TestItem::fact(7)), Ok(()), "beyond the reserve");
     let read = drain(&mut stream);
     assert_eq!(missed(&read[0]), Some(1));
     assert_eq!(read[1..], facts(3..=7));
     assert!(!stream.is_full(), "reading cures it");
 
-    let heavy = Thing {
+    let heavy = TestItem {
         bytes: 60,
-        ..Thing::fact(1)
+        ..TestItem::fact(1)
     };
     assert_eq!(stream.push(heavy), Ok(()));
     assert!(!stream.is_full());
@@ -228,11 +233,11 @@ fn pause_loses_nothing_before_its_reserve_is_spent() {
 }
 
 #[test]
-fn a_lone_item_is_kept_however_heavy() {
+fn single_oversized_item_is_kept() {
     let mut stream = ReaderQueue::new([const { None }; 4], 0, 10, OnFull::Lag);
-    let heavy = |id| Thing {
+    let heavy = |id| TestItem {
         bytes: 50,
-        ..Thing::fact(id)
+        ..TestItem::fact(id)
     };
     assert_eq!(stream.push(heavy(1)), Ok(()));
     assert_eq!(stream.bytes(), 50);
@@ -251,8 +256,8 @@ fn a_shared_budget_takes_the_oldest_and_counts_it() {
     let mut disconnect = stream(4, OnFull::Disconnect);
     assert!(!lag.collapse_oldest() && !disconnect.collapse_oldest());
     for id in 1..=3 {
-        assert_eq!(lag.push(Thing::fact(id)), Ok(()));
-        assert_eq!(disconnect.push(Thing::fact(id)), Ok(()));
+        assert_eq!(lag.push(TestItem::fact(id)), Ok(()));
+        assert_eq!(disconnect.push(TestItem::fact(id)), Ok(()));
     }
     assert!(lag.collapse_oldest() && disconnect.collapse_oldest());
     assert_eq!((lag.bytes(), disconnect.bytes()), (2, 0));
@@ -268,12 +273,12 @@ fn a_shared_budget_takes_the_oldest_and_counts_it() {
 fn ready_is_raised_once_and_again_after_a_drain() {
     let mut stream = stream(4, OnFull::Lag);
     assert!(!stream.take_ready());
-    assert_eq!(stream.push(Thing::fact(1)), Ok(()));
+    assert_eq!(stream.push(TestItem::fact(1)), Ok(()));
     assert!(stream.take_ready());
-    assert_eq!(stream.push(Thing::fact(2)), Ok(()));
+    assert_eq!(stream.push(TestItem::fact(2)), Ok(()));
     assert!(!stream.take_ready());
     assert!(stream.poll().is_some());
-    assert_eq!(stream.push(Thing::fact(3)), Ok(()));
+    assert_eq!(stream.push(TestItem::fact(3)), Ok(()));
     assert!(!stream.take_ready(), "not drained yet");
     drain(&mut stream);
     assert!(!stream.take_ready());
@@ -282,7 +287,7 @@ fn ready_is_raised_once_and_again_after_a_drain() {
     assert!(stream.take_ready(), "the end is something to read");
     assert_eq!(drain(&mut stream), [Queued::Ended(EndReason::Closed)]);
     assert_eq!((stream.take_ready(), stream.is_over()), (false, true));
-    assert_eq!(stream.push(Thing::fact(4)), Err(Thing::fact(4)));
+    assert_eq!(stream.push(TestItem::fact(4)), Err(TestItem::fact(4)));
 }
 
 #[derive(Clone, Debug)]
@@ -306,16 +311,16 @@ fn script() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 0..120)
 }
 
-/// Every output must be the trace of all that was pushed, in order, with runs replaced by what counts them exactly. The bounds hold after
-/// every step, and nothing is given up while one more item would have fitted.
-fn replay<S: AsRef<[QueueSlot<Thing>]> + AsMut<[QueueSlot<Thing>]>>(
-    mut stream: ReaderQueue<Thing, S>,
+/// Checks that the output equals the input, with evicted runs replaced by exact counts. The limits
+/// must hold after every step, and nothing may be evicted while there is room.
+fn replay<S: AsRef<[QueueSlot<TestItem>]> + AsMut<[QueueSlot<TestItem>]>>(
+    mut stream: ReaderQueue<TestItem, S>,
     on_full: OnFull,
     steps: &[Step],
 ) -> (usize, usize) {
     let bounds = stream.bounds();
     let slack = if on_full == OnFull::Pause { 2 } else { 1 };
-    let mut trace: Vec<Thing> = Vec::new();
+    let mut trace: Vec<TestItem> = Vec::new();
     let mut out = Vec::new();
     let mut raised = false;
     let mut was_full = false;
@@ -329,11 +334,11 @@ fn replay<S: AsRef<[QueueSlot<Thing>]> + AsMut<[QueueSlot<Thing>]>>(
             } => {
                 let id = trace.len() as u64;
                 let thing = if notice {
-                    Thing::skipped(id, missed)
+                    TestItem::skipped(id, missed)
                 } else {
-                    Thing::fact(id)
+                    TestItem::fact(id)
                 };
-                let thing = Thing { bytes, ..thing };
+                let thing = TestItem { bytes, ..thing };
                 was_full |= stream.len() >= bounds.items + bounds.reserve
                     || stream.bytes() + bytes > bounds.bytes * slack;
                 match stream.push(thing) {
@@ -398,8 +403,8 @@ fn replay<S: AsRef<[QueueSlot<Thing>]> + AsMut<[QueueSlot<Thing>]>>(
     (lags, trace.len())
 }
 
-/// What was not delivered between two items is what the notices there count: each some of it, in order, none of it twice.
-fn check_run(run: &[Thing], lags: &[Lagged<u64>]) {
+/// Checks that the notices between two items count each evicted item exactly once, in order.
+fn check_run(run: &[TestItem], lags: &[Lagged<u64>]) {
     let mut rest = run;
     for (index, lagged) in lags.iter().enumerate() {
         let counts = |n: &usize| {
@@ -423,7 +428,7 @@ fn check_run(run: &[Thing], lags: &[Lagged<u64>]) {
 
 proptest! {
     #[test]
-    fn each_stream_is_the_full_trace_with_runs_replaced_by_what_counts_them(
+    fn output_equals_input_with_losses_counted(
         steps in script(), items in 1..9usize, reserve in 0..4usize, bytes in prop_oneof![Just(1_000_000usize), 10..60usize]
     ) {
         for on_full in [OnFull::Disconnect, OnFull::Lag, OnFull::Pause] {
@@ -437,11 +442,11 @@ proptest! {
 }
 
 #[test]
-fn the_first_overflow_gives_up_one_item_and_no_more() {
+fn first_overflow_evicts_one_item() {
     for items in 1..20 {
         let mut stream = stream(items, OnFull::Lag);
         for id in 0..=items as u64 {
-            assert_eq!(stream.push(Thing::fact(id)), Ok(()));
+            assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
         }
         assert_eq!(stream.len(), items);
         assert_eq!(stream.poll().as_ref().and_then(missed), Some(1));
@@ -452,7 +457,7 @@ fn the_first_overflow_gives_up_one_item_and_no_more() {
 fn a_stream_without_slots_counts_everything() {
     let mut stream = stream(0, OnFull::Lag);
     for id in 0..3 {
-        assert_eq!(stream.push(Thing::fact(id)), Ok(()));
+        assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
     }
     assert_eq!(stream.poll().as_ref().and_then(missed), Some(3));
     assert_eq!(stream.poll(), None);

@@ -1,12 +1,9 @@
-//! What is known of one publisher, and when that is over.
-//!
-//! Decides: when a verdict ends, and what is left of it. Leaves to others: everything else. Believes: both clocks, and of the two the one that says
-//! first. Bounded by: one entry.
+//! The cached state of one publisher.
 
 use crate::code::SourceRefusal;
 use crate::time::{Instant, Now, WallMs};
 
-/// When a verdict is over: by whichever clock says so first.
+/// The end of a verdict. It expires as soon as either clock reaches its value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expiry {
     pub(super) mono: Instant,
@@ -14,7 +11,7 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    /// After so long, and no later than `until` if there is such a time.
+    /// Expires after `millis`, or at `until` if that is earlier.
     pub(super) fn after(now: Now, millis: u64, until: WallMs) -> Self {
         let left = until.as_millis().saturating_sub(now.wall.as_millis());
         Self {
@@ -24,11 +21,11 @@ impl Expiry {
     }
 
     #[inline]
-    pub(super) fn is_over(&self, now: Now) -> bool {
+    pub(super) fn is_expired(&self, now: Now) -> bool {
         self.is_within(now, 0)
     }
 
-    /// At most so many milliseconds are left.
+    /// Whether at most `millis` remain.
     #[inline]
     pub(super) fn is_within(&self, now: Now, millis: u64) -> bool {
         now.mono.saturating_add_millis(millis) >= self.mono
@@ -39,43 +36,53 @@ impl Expiry {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Verdict {
     Admitted(Expiry),
-    /// It was admitted, and is remembered as such until then.
-    Before(Instant),
+    /// The admission has expired. The publisher counts as known until this time.
+    Expired(Instant),
     None,
     Refused(Expiry, SourceRefusal),
 }
 
-/// A lookup under way.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingLookup {
     pub(super) turn: u32,
     pub(super) deadline: Instant,
-    /// Facts that wait for it.
+    /// The number of facts that wait for the lookup.
     pub(super) held: u32,
 }
 
-/// What is known of one publisher. Whoever is or was admitted is in the list of verdicts, whoever is refused in that of refusals, whoever is looked
-/// up in that of lookups; nobody is in none of them.
+/// The state of one publisher. Every entry is in at least one list: admissions, refusals or pending
+/// lookups.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub(super) verdict: Verdict,
-    pub(super) asking: Option<PendingLookup>,
-    /// Its verdict is not refreshed before.
-    pub(super) rests_until: Instant,
+    pub(super) lookup: Option<PendingLookup>,
+    /// The earliest time for the next refresh.
+    pub(super) next_refresh: Instant,
 }
 
 impl Entry {
     pub(super) const NEW: Self = Self {
         verdict: Verdict::None,
-        asking: None,
-        rests_until: Instant::ORIGIN,
+        lookup: None,
+        next_refresh: Instant::ORIGIN,
     };
 
-    /// A verdict that was seen to be over stays over, and is remembered for so long.
-    pub(super) fn fade(&mut self, remembered: u64) {
+    /// Whether the entry no longer affects any decision.
+    pub(super) fn is_obsolete(&self, now: Now, known_for: u64) -> bool {
+        let expired = match self.verdict {
+            Verdict::Admitted(end) => end.mono.saturating_add_millis(known_for) <= now.mono,
+            Verdict::Expired(until) => until <= now.mono,
+            Verdict::Refused(end, _) => end.is_expired(now),
+            Verdict::None => true,
+        };
+        expired && self.lookup.is_none()
+    }
+
+    /// Marks an admission as expired for good. The publisher stays known for `known_for` ms.
+    pub(super) fn expire(&mut self, known_for: u64) {
         if let Verdict::Admitted(end) = self.verdict {
-            let until = end.mono.saturating_add_millis(remembered);
-            self.verdict = Verdict::Before(until);
+            let until = end.mono.saturating_add_millis(known_for);
+            self.verdict = Verdict::Expired(until);
         }
     }
 }

@@ -1,36 +1,40 @@
-//! How long verdicts last, and how much may be asked and wait.
-//!
-//! Decides: which settings go together. Leaves to others: everything at run time. Believes: no clock. Bounded by: nothing is kept here.
+//! Limits and lifetimes of verdicts and lookups.
 
 use core::fmt;
 
-/// No time here is longer: one day.
+/// The maximum of every duration: one day.
 const LONGEST_MS: u64 = 86_400_000;
 
-/// No table here has more places.
-const MOST: usize = 1 << 24;
+/// The maximum of `max_publishers`.
+const MAX_PUBLISHERS: usize = 1 << 24;
 
-/// The bounds of [`VerdictCache`](super::Sources) and of its [`LookupRateLimit`](super::Window)s.
+/// The limits of a [`VerdictCache`](super::VerdictCache) and its
+/// [`LookupRateLimit`](super::LookupRateLimit)s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SourceLimits {
-    /// Publishers with a verdict that admits them, or that are being looked up. Default 4096, at least 1; a quarter as many refusals have room
-    /// beside them. About 200 bytes each.
+    /// Publishers that are admitted or being looked up. Default 4096, at least 1.
+    ///
+    /// The cache also holds a quarter as many refusals. An entry takes about 200 bytes.
     pub max_publishers: usize,
     /// Facts that may wait for one lookup. Default 64, at least 1.
     pub held_per_key: u32,
-    /// Lookups that one realm may cost in each window. Default 64, at least 1. Half of them, rounded down, are kept for publishers that were
-    /// admitted before; the strangers of one link take at most half of the rest, rounded up.
+    /// Lookups per realm and window. Default 64, at least 1.
+    ///
+    /// Half of them, rounded down, are reserved for publishers that were admitted before. Unknown
+    /// publishers on one link get at most half of the rest, rounded up.
     pub lookups_per_window: u32,
-    /// How long a window is, in ms. Default 1000, at least 1.
+    /// The length of a window in ms. Default 1000, at least 1.
     pub window_ms: u64,
-    /// How long a verdict that admits lasts at most, in ms from its answer. Default 300,000, at least 1.
+    /// The maximum lifetime of an admission in ms. Default 300,000, at least 1.
     pub cache_ttl_ms: u64,
-    /// A fact that finds a verdict so close to its end, in ms, has it looked up again. Default 30,000, less than `cache_ttl_ms`; 0: never.
+    /// A fact triggers a refresh if its verdict expires within this many ms. Default 30,000, less
+    /// than `cache_ttl_ms`. Zero disables refreshing.
     pub refresh_margin_ms: u64,
-    /// How long a refusal lasts, in ms from its answer. Default 10,000; 0: it is not kept.
+    /// The lifetime of a refusal in ms. Default 10,000. With zero, refusals are not cached.
     pub refusal_ttl_ms: u64,
-    /// How long a lookup may take, in ms; a publisher's verdict is refreshed no more often than that. Default 5000, at least 1.
+    /// The timeout of a lookup in ms, and the minimum interval between refreshes. Default 5000, at
+    /// least 1.
     pub lookup_timeout_ms: u64,
 }
 
@@ -50,13 +54,13 @@ impl Default for SourceLimits {
 }
 
 impl SourceLimits {
-    /// Checks the settings against each other.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first that contradicts another or itself.
+    /// The first invalid setting.
     pub fn check(&self) -> Result<(), SourceLimitsFault> {
         let fault = |setting, must| Err(SourceLimitsFault { setting, must });
-        if !(1..=MOST).contains(&self.max_publishers) {
+        if !(1..=MAX_PUBLISHERS).contains(&self.max_publishers) {
             return fault("max_publishers", "1 to 16777216");
         }
         if self.held_per_key == 0 {
@@ -83,33 +87,33 @@ impl SourceLimits {
         Ok(())
     }
 
-    /// Refusals that are kept.
+    /// The maximum number of cached refusals.
     pub(super) fn refusals(&self) -> usize {
         self.max_publishers.div_ceil(4)
     }
 
-    /// Slots in which every verdict and every refusal has room.
+    /// The number of slots needed for all admissions and refusals.
     pub fn slots(&self) -> usize {
         self.max_publishers.saturating_add(self.refusals())
     }
 
-    /// What strangers may take of a window.
-    pub(super) fn for_strangers(&self) -> u32 {
+    /// The lookups per window for unknown publishers.
+    pub(super) fn max_unknown(&self) -> u32 {
         self.lookups_per_window.div_ceil(2)
     }
 
-    /// What those of one link may.
-    pub(super) fn for_one_link(&self) -> u32 {
-        self.for_strangers().div_ceil(2)
+    /// The lookups per window for unknown publishers on one link.
+    pub(super) fn max_unknown_per_link(&self) -> u32 {
+        self.max_unknown().div_ceil(2)
     }
 }
 
-/// A setting that contradicts another or itself.
+/// An invalid setting in [`SourceLimits`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceLimitsFault {
-    /// The setting.
+    /// The name of the setting.
     pub setting: &'static str,
-    /// What it must be, naming the other setting when there is one.
+    /// The requirement that the value violates.
     pub must: &'static str,
 }
 

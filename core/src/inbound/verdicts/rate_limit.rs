@@ -1,17 +1,13 @@
-//! How many lookups one realm may cost in a stretch of time.
-//!
-//! Decides: whether one more may start. Leaves to others: which publisher was admitted before, and what becomes of a fact that may not be looked
-//! up. Believes: mono. Bounded by: one place for each link whose strangers took from this window; a link without one gets nothing.
-//!
-//! Windows do not slide: one begins with the first lookup after the one before is over.
+//! Limits the rate of lookups in one realm.
 
 use super::SourceLimits;
 use crate::time::Instant;
 
-/// What the strangers of one link took.
+/// A link and the number of lookups that its unknown publishers caused in this window.
 pub type LinkShare<L> = Option<(L, u32)>;
 
-/// The lookups of one realm. See the module's text.
+/// A fixed-window rate limit. A window starts with the first lookup after the previous window has
+/// ended.
 ///
 /// ```
 /// use tidings::Instant;
@@ -20,72 +16,76 @@ pub type LinkShare<L> = Option<(L, u32)>;
 /// let limits = SourceLimits::default();
 /// let mut window = LookupRateLimit::new([None; 4]);
 /// let at = Instant::from_millis(5);
-/// // Strangers that one link brought: half of a half of 64.
-/// let strangers = (0..64).filter(|_| window.take(at, &limits, false, "one link"));
-/// assert_eq!(strangers.count(), 16);
-/// // Whoever was admitted before has at least the other half.
+/// // Unknown publishers on one link get a quarter of the 64 lookups.
+/// let unknown = (0..64).filter(|_| window.take(at, &limits, false, "one link"));
+/// assert_eq!(unknown.count(), 16);
+/// // Half of the lookups are reserved for known publishers.
 /// assert!((0..32).all(|_| window.take(at, &limits, true, "one link")));
 /// ```
 #[derive(Clone, Debug)]
 pub struct LookupRateLimit<L, W> {
-    began: Option<Instant>,
+    started_at: Option<Instant>,
     taken: u32,
-    strangers: u32,
+    unknown: u32,
     shares: W,
     link: core::marker::PhantomData<fn() -> L>,
 }
 
 impl<L: Copy + Eq, W: AsRef<[LinkShare<L>]> + AsMut<[LinkShare<L>]>> LookupRateLimit<L, W> {
-    /// One place for each link that may bring strangers.
+    /// Uses one slot per link. A link without a slot gets no lookups for unknown publishers.
     pub fn new(shares: W) -> Self {
         Self {
-            began: None,
+            started_at: None,
             taken: 0,
-            strangers: 0,
+            unknown: 0,
             shares,
             link: core::marker::PhantomData,
         }
     }
 
-    /// Takes a lookup for a publisher that `link` brought, who was admitted before or is a stranger. Answers whether there was one.
+    /// Counts a lookup if the limit allows it. `known` means that the publisher was admitted
+    /// before.
     pub fn take(&mut self, now: Instant, limits: &SourceLimits, known: bool, link: L) -> bool {
         if !self.has(now, limits, known, link) {
             return false;
         }
-        self.began.get_or_insert(now);
+        self.started_at.get_or_insert(now);
         self.taken += 1;
         if !known && let Some(at) = self.share(link) {
             self.shares.as_mut()[at].get_or_insert((link, 0)).1 += 1;
-            self.strangers += 1;
+            self.unknown += 1;
         }
         true
     }
 
-    /// Whether [`take`](Self::take) would find one.
+    /// Whether [`take`](Self::take) would succeed.
     pub fn has(&mut self, now: Instant, limits: &SourceLimits, known: bool, link: L) -> bool {
-        let ends = |began: Instant| began.saturating_add_millis(limits.window_ms);
-        if self.began.is_some_and(|began| ends(began) <= now) {
-            self.began = None;
-            (self.taken, self.strangers) = (0, 0);
+        let ends = |started_at: Instant| started_at.saturating_add_millis(limits.window_ms);
+        if self
+            .started_at
+            .is_some_and(|started_at| ends(started_at) <= now)
+        {
+            self.started_at = None;
+            (self.taken, self.unknown) = (0, 0);
             self.shares.as_mut().fill(None);
         }
-        let its = || {
+        let on_link = || {
             let at = self.share(link)?;
             Some(self.shares.as_ref()[at].map_or(0, |(_, taken)| taken))
         };
         self.taken < limits.lookups_per_window
             && (known
-                || self.strangers < limits.for_strangers()
-                    && its().is_some_and(|its| its < limits.for_one_link()))
+                || self.unknown < limits.max_unknown()
+                    && on_link().is_some_and(|on_link| on_link < limits.max_unknown_per_link()))
     }
 
-    /// The place of what a link's strangers took, if it has one or one is free.
+    /// The slot of `link`, or else a free one.
     fn share(&self, link: L) -> Option<usize> {
         let mut shares = self.shares.as_ref().iter();
-        shares.position(|share| share.is_none_or(|(whose, _)| whose == link))
+        shares.position(|share| share.is_none_or(|(owner, _)| owner == link))
     }
 
-    /// Bytes of its places.
+    /// Bytes of the slots.
     pub fn memory(&self) -> usize {
         size_of_val(self.shares.as_ref())
     }

@@ -1,4 +1,4 @@
-//! The rules one by one, and the machine against a model.
+//! Tests of each rule of the verdict cache.
 
 use std::vec::Vec;
 
@@ -50,7 +50,7 @@ fn admit(sources: &mut One, now: Now, key: u64) {
 const NEVER: fn(bool) -> bool = |_| panic!("nothing is asked");
 
 #[test]
-fn one_lookup_is_in_flight_for_a_key_and_the_others_wait_behind_it() {
+fn facts_of_one_key_share_one_lookup() {
     let mut all = sources(few());
     let id = lookup(all.judge(at(0), &1, |known| !known));
     for _ in 1..64 {
@@ -67,7 +67,7 @@ fn one_lookup_is_in_flight_for_a_key_and_the_others_wait_behind_it() {
 }
 
 #[test]
-fn a_verdict_ends_by_whichever_clock_says_so_first_and_use_does_not_extend_it() {
+fn verdict_expires_by_either_clock_despite_use() {
     let limits = SourceLimits {
         refresh_margin_ms: 0,
         ..few()
@@ -77,17 +77,17 @@ fn a_verdict_ends_by_whichever_clock_says_so_first_and_use_does_not_extend_it() 
     for now in (0..300_000).step_by(10_000).chain([299_999]) {
         assert_eq!(all.judge(at(now), &1, NEVER), Decision::Admit(None));
     }
-    // The wall was set back, and mono goes on.
+    // The wall clock was set back.
     let mono = Now::new(Instant::from_millis(300_000), WallMs::new(1_000_000));
     let again = lookup(all.judge(mono, &1, |known| known));
     assert_eq!(
         all.answer(mono, again, until(1 << 30)),
         Some(LookupResult::Admit)
     );
-    // Mono stood still in a suspend.
+    // The monotonic clock stopped during a suspend.
     let wall = Now::new(Instant::from_millis(300_001), WallMs::new(1_300_000));
     let again = lookup(all.judge(wall, &1, |known| known));
-    // What was seen to be over stays over, whatever the wall does then.
+    // Setting the wall clock back does not revive the verdict.
     let back = Now::new(Instant::from_millis(300_002), WallMs::new(1_000_010));
     assert_eq!(all.judge(back, &1, NEVER), Decision::Wait(again));
 }
@@ -105,7 +105,7 @@ fn a_verdict_never_outlives_its_record() {
 }
 
 #[test]
-fn a_refusal_lasts_its_time_and_what_it_refuses_does_not_refresh_it() {
+fn use_does_not_extend_a_refusal() {
     let mut all = sources(few());
     let id = lookup(all.judge(at(0), &1, |_| true));
     let refusal = SourceRefusal::Withdrawn;
@@ -114,12 +114,12 @@ fn a_refusal_lasts_its_time_and_what_it_refuses_does_not_refresh_it() {
     for now in (5..10_005).step_by(100) {
         assert_eq!(all.judge(at(now), &1, NEVER), Decision::Refuse(refusal));
     }
-    // It is a stranger again.
+    // The publisher is unknown again.
     let _asked = lookup(all.judge(at(10_005), &1, |known| !known));
 }
 
 #[test]
-fn what_could_not_be_found_out_is_not_remembered() {
+fn failed_lookup_is_not_cached() {
     let mut all = sources(few());
     let id = lookup(all.judge(at(0), &1, |_| true));
     let settled = all.answer(at(1), id, SourceAnswer::Unknown);
@@ -150,16 +150,16 @@ fn an_answer_at_the_deadline_is_too_late_and_changes_nothing() {
 }
 
 #[test]
-fn a_verdict_near_its_end_is_refreshed_behind_the_fact() {
+fn expiring_verdict_is_refreshed_in_the_background() {
     let mut all = sources(few());
     admit(&mut all, at(0), 1);
     assert_eq!(all.judge(at(269_999), &1, NEVER), Decision::Admit(None));
-    // A refresh that finds the window spent costs nothing.
+    // A rate-limited refresh does not affect the fact.
     let spent = all.judge(at(270_000), &1, |known| !known);
     assert_eq!(spent, Decision::Admit(None));
     let id = lookup(all.judge(at(270_000), &1, |known| known));
     assert_eq!(all.judge(at(270_001), &1, NEVER), Decision::Admit(None));
-    // A failed one leaves the verdict, and is not tried again at once.
+    // A failed refresh keeps the verdict and is not retried at once.
     let _failed = all.answer(at(270_002), id, SourceAnswer::Unknown);
     assert_eq!(all.judge(at(275_001), &1, NEVER), Decision::Admit(None));
     let id = lookup(all.judge(at(275_002), &1, |_| true));
@@ -168,7 +168,7 @@ fn a_verdict_near_its_end_is_refreshed_behind_the_fact() {
         Some(LookupResult::Admit)
     );
     assert_eq!(all.judge(at(545_002), &1, NEVER), Decision::Admit(None));
-    // One that refuses replaces it at once.
+    // A refusal replaces the verdict at once.
     let id = lookup(all.judge(at(545_003), &1, |_| true));
     let gone = SourceRefusal::Withdrawn;
     let settled = all.answer(at(545_004), id, SourceAnswer::Refuse(gone));
@@ -178,7 +178,7 @@ fn a_verdict_near_its_end_is_refreshed_behind_the_fact() {
 }
 
 #[test]
-fn an_admitted_verdict_is_never_evicted_for_a_stranger() {
+fn valid_admission_is_never_evicted() {
     let mut all = sources(few());
     for key in 0..8 {
         admit(&mut all, at(key), key);
@@ -188,7 +188,7 @@ fn an_admitted_verdict_is_never_evicted_for_a_stranger() {
         assert_eq!(all.judge(at(10), &stranger, NEVER), full);
     }
     assert_eq!(all.admitted(at(10)), 8);
-    // The oldest that is over makes room.
+    // The oldest expired verdict is evicted.
     let _asked = lookup(all.judge(at(300_000), &100, |known| !known));
     assert_eq!(all.len(), 8);
     assert_eq!(all.judge(at(300_000), &101, NEVER), full);
@@ -205,7 +205,7 @@ fn refusals_have_a_table_of_their_own() {
     for key in 0..8 {
         admit(&mut all, at(0), key);
     }
-    // All places of verdicts are taken, so strangers need one that is over.
+    // The cache is full, so a new publisher needs an expired entry.
     for stranger in 100..107 {
         let now = at(300_000 + stranger);
         let id = lookup(all.judge(now, &stranger, |_| true));
@@ -226,7 +226,7 @@ fn refusals_have_a_table_of_their_own() {
 }
 
 #[test]
-fn strangers_that_come_and_go_leave_memory_where_it_was() {
+fn memory_is_freed_after_unknown_publishers() {
     let mut rng = crate::Seed::new([1; 32]).fork("sources");
     let mut all = VerdictCache::growing(SourceLimits::default(), &mut rng).expect("valid");
     let memory = |all: &VerdictCache<u64, Vec<VerdictSlot<u64>>>| all.memory();
@@ -258,7 +258,7 @@ fn strangers_that_come_and_go_leave_memory_where_it_was() {
 }
 
 #[test]
-fn a_window_keeps_half_for_whoever_was_admitted_and_half_of_the_rest_from_each_link() {
+fn rate_limit_reserves_shares_for_known_publishers_and_other_links() {
     let limits = SourceLimits::default();
     let mut window = LookupRateLimit::new([None; 3]);
     let mut took = |now: u64, known, link| {
@@ -275,7 +275,7 @@ fn a_window_keeps_half_for_whoever_was_admitted_and_half_of_the_rest_from_each_l
 }
 
 #[test]
-fn settings_that_make_no_sense_are_refused() {
+fn invalid_settings_are_refused() {
     let fault = |change: fn(&mut SourceLimits)| {
         let mut limits = SourceLimits::default();
         change(&mut limits);

@@ -1,31 +1,29 @@
-//! What is said of a fact, of a lookup and of its answer.
-//!
-//! Decides: nothing. Leaves to others: everything. Believes: no clock. Bounded by: nothing is kept here.
+//! Arguments and results of a [`VerdictCache`](super::VerdictCache).
 
 use core::fmt;
 
 use crate::code::{DropReason, SourceRefusal};
 use crate::time::{Instant, WallMs};
 
-/// A lookup under way, or one that was: no two of a run are equal.
+/// The unique id of a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LookupId {
     pub(crate) slot: u32,
     pub(crate) turn: u32,
 }
 
-/// What a lookup found.
+/// The answer to a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SourceAnswer {
     /// The source admits the publisher.
     Admit {
-        /// When the record that says so ends: from then on it admits nobody. One that is over refuses, as `expired`.
+        /// The expiry of the admission. A time in the past refuses the publisher as `expired`.
         until: WallMs,
     },
-    /// The source does not admit it.
+    /// The source refuses the publisher.
     Refuse(SourceRefusal),
-    /// It could not be found out. Nothing is remembered of that.
+    /// The lookup failed. This answer is not cached.
     Unknown,
 }
 
@@ -33,20 +31,20 @@ pub enum SourceAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SourceDrop {
-    /// As many facts wait for this publisher's lookup as may.
+    /// Too many facts already wait for this publisher's lookup.
     HoldFull,
-    /// Its lookup did not come to an end in time.
+    /// The lookup timed out.
     Unanswered,
-    /// It could not be found out whether its publisher is admitted.
+    /// The lookup failed.
     Undecided,
-    /// No place was left for its publisher's verdict.
+    /// The cache has no room for the publisher.
     VerdictsFull,
-    /// The realm has spent its window of lookups, or this publisher's share of it.
+    /// The realm's lookup rate limit, or the share of it for this publisher, is exhausted.
     WindowSpent,
 }
 
 impl SourceDrop {
-    /// As it is told to readers (table 10.10).
+    /// The reason reported to readers (WIRE.md table 10.10).
     pub const fn reason(self) -> DropReason {
         match self {
             Self::HoldFull => DropReason::HoldFull,
@@ -58,42 +56,42 @@ impl SourceDrop {
     }
 }
 
-/// What [`VerdictCache::judge`](super::Sources::judge) found.
+/// The result of [`VerdictCache::judge`](super::VerdictCache::judge).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 #[non_exhaustive]
 pub enum Decision {
-    /// It is admitted. Where a lookup is named it begins now, behind the fact: its verdict is about to end.
+    /// Admit the fact. If the verdict expires soon, also start this lookup to refresh it.
     Admit(Option<Lookup>),
-    /// A lookup begins now, and the fact waits for it.
+    /// Start this lookup and hold the fact until it ends.
     Ask(Lookup),
-    /// It is dropped.
+    /// Drop the fact and report the loss.
     Drop(SourceDrop),
-    /// It is refused.
+    /// Refuse the fact.
     Refuse(SourceRefusal),
-    /// The fact waits for a lookup that has begun.
+    /// Hold the fact until this pending lookup ends.
     Wait(LookupId),
 }
 
-/// A lookup that begins.
+/// A lookup that the caller must start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lookup {
-    /// Which one.
+    /// The id to pass with the answer.
     pub id: LookupId,
-    /// When it is given up.
+    /// When the lookup times out.
     pub deadline: Instant,
 }
 
-/// What becomes of the facts that waited for a lookup.
+/// The outcome for the facts that waited for a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 #[non_exhaustive]
 pub enum LookupResult {
-    /// They are admitted.
+    /// Admit the facts.
     Admit,
-    /// They are dropped.
+    /// Drop the facts and report the loss.
     Drop(SourceDrop),
-    /// They are refused.
+    /// Refuse the facts.
     Refuse(SourceRefusal),
 }
 

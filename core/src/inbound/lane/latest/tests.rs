@@ -23,7 +23,7 @@ fn newer_only_and_superseded_ones_are_counted() {
     assert_eq!((latest.superseded(), latest.current()), (1, Some((8, 1))));
 }
 
-/// Epoch 8 was heard at 0 and not again.
+/// A filter that last saw epoch 8 at time 0.
 fn silent() -> LatestFilter {
     let mut latest = LatestFilter::default();
     assert_eq!(latest.judge(at(0), 8, 40, false), newer(None));
@@ -57,7 +57,7 @@ fn a_lower_epoch_takes_over_after_three_of_its_facts_and_10_s_without_the_greate
 }
 
 #[test]
-fn the_greater_epoch_need_only_be_heard_to_stay() {
+fn any_fact_keeps_the_greater_epoch_current() {
     let mut latest = silent();
     for second in 1..30 {
         assert_eq!(
@@ -123,11 +123,11 @@ fn neither_epoch_moves_back_when_they_take_turns() {
 }
 
 #[test]
-fn an_epoch_that_was_replaced_does_not_bring_again_what_it_brought() {
+fn replaced_epoch_is_not_delivered_twice() {
     let mut latest = silent();
     assert_eq!(latest.judge(at(1), 9, 1, false), newer(Some(true)));
     assert_eq!(latest.judge(at(2), 10, 1, false), newer(Some(true)));
-    // All of it was here, and it is long silent since: nothing of it comes again.
+    // Covered numbers are not delivered again, even after a long silence.
     for seq in 30..=39 {
         assert_eq!(
             latest.judge(at(60), 8, seq, false),
@@ -136,14 +136,14 @@ fn an_epoch_that_was_replaced_does_not_bring_again_what_it_brought() {
     }
     assert_eq!(latest.judge(at(60), 8, 40, false), LatestDecision::Same);
     assert!(latest.is_covered(8, 40) && latest.is_covered(9, 1) && !latest.is_covered(8, 41));
-    // What is new of it takes over, and then the one between is the one before the last.
+    // A new number of that epoch takes over, and the other epochs move down.
     assert_eq!(latest.judge(at(61), 8, 41, false), newer(Some(false)));
     assert!(latest.is_covered(9, 1) && latest.is_covered(10, 1) && latest.is_covered(8, 41));
     assert_eq!(latest.judge(at(62), 9, 1, false), LatestDecision::Same);
 }
 
 #[test]
-fn a_still_lower_epoch_does_not_disturb_the_rival() {
+fn lower_epoch_does_not_displace_the_candidate() {
     let mut latest = silent();
     assert_eq!(
         latest.judge(at(11), 7, 1, false),
@@ -160,7 +160,7 @@ fn a_still_lower_epoch_does_not_disturb_the_rival() {
     assert_eq!(latest.judge(at(13), 7, 3, false), newer(Some(false)));
 }
 
-/// The rule read off the whole history: (when, epoch, seq, replayed, delivered).
+/// A naive model over the whole history of `(time, epoch, seq, replayed, delivered)`.
 fn plainly(
     history: &[(u64, u64, u64, bool, bool)],
     now: u64,
@@ -172,7 +172,7 @@ fn plainly(
     let Some(last) = delivered.last() else {
         return newer(None);
     };
-    // Where each of the two epochs delivered last was left.
+    // The last position of the previous epoch.
     let left = delivered.iter().rev().find(|fact| fact.1 != last.1);
     for known in [Some(last), left].into_iter().flatten() {
         if known.1 == epoch && seq <= known.2 {
@@ -195,20 +195,20 @@ fn plainly(
         .iter()
         .filter(|fact| fact.1 == epoch && !fact.3);
     let newest = rivals.clone().all(|rival| rival.2 <= seq);
-    let heard = history
+    let last_seen = history
         .iter()
         .filter(|fact| fact.1 == last.1)
         .map(|fact| fact.0)
         .max()
         .unwrap();
-    if !replayed && newest && rivals.count() >= 2 && now >= heard + 10 {
+    if !replayed && newest && rivals.count() >= 2 && now >= last_seen + 10 {
         return newer(Some(false));
     }
     LatestDecision::Superseded
 }
 
 #[test]
-fn two_epochs_in_any_order_are_judged_as_the_history_says() {
+fn two_epochs_match_the_model() {
     use proptest::test_runner::{Config, TestRunner};
     let fact = (0..6_u64, 7..9_u64, 0..9_u64, any::<bool>());
     let script = proptest::collection::vec(fact, 1..40);

@@ -1,4 +1,4 @@
-//! A lane as plainly as it can be written: a list of epochs with a model of an order each, lists for everything else, real times only.
+//! A naive model of a lane, built from lists.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use crate::time::Instant;
 
 struct Epoch {
     epoch: u64,
-    heard: u64,
+    last_seen: u64,
     order: Order,
 }
 
@@ -28,14 +28,14 @@ pub(super) struct Model {
     epochs: Vec<Epoch>,
     replaced: Option<(u64, EpochSummary)>,
     /// Epochs that were replaced and forgotten.
-    lost: Vec<u64>,
+    forgotten_epoch: Vec<u64>,
     made_up: u64,
-    clashes: Vec<Conflict>,
-    /// Everything that was heard and not replayed since the two counters are what they are: (when, epoch, seq).
+    conflicts: Vec<Conflict>,
+    /// The `(time, epoch, seq)` of every live fact since the pair of counters last changed.
     history: Vec<(u64, u64, u64)>,
-    told: bool,
-    /// When gaps were not timed; the last may reach into the future.
-    stood: Vec<(u64, u64)>,
+    reported: bool,
+    /// The pauses of the gap clock. The last may end in the future.
+    pauses: Vec<(u64, u64)>,
     clock: u64,
     pub(super) out: Vec<String>,
 }
@@ -50,12 +50,12 @@ impl Model {
             config,
             epochs: Vec::new(),
             replaced: None,
-            lost: Vec::new(),
+            forgotten_epoch: Vec::new(),
             made_up: 0,
-            clashes: Vec::new(),
+            conflicts: Vec::new(),
             history: Vec::new(),
-            told: false,
-            stood: Vec::new(),
+            reported: false,
+            pauses: Vec::new(),
             clock: 0,
             out: Vec::new(),
         }
@@ -75,22 +75,22 @@ impl Model {
         }
         let at = self.follow(offer.epoch, offer.seq);
         let now = ms(self.gap_clock(self.clock));
-        if self.epochs[at].order.costs_untold(offer.seq) {
+        if self.epochs[at].order.would_overflow(offer.seq) {
             let epoch = self.epochs[at].epoch;
             self.out.push(show(LaneItem::Resynced { epoch }));
         }
-        let admit = self.epochs[at]
+        let result = self.epochs[at]
             .order
             .offer(now, offer.seq, offer.copy_possible, 0);
         self.collect(at);
         let epoch = self.epochs[at].epoch;
-        if matches!(admit, OfferResult::Conflict(_)) {
-            self.clash(epoch, offer.seq);
+        if matches!(result, OfferResult::Conflict(_)) {
+            self.conflict(epoch, offer.seq);
         }
         if !offer.replayed {
             self.count(epoch, offer.seq);
         }
-        admit
+        result
     }
 
     pub(super) fn close(&mut self, now: u64, epoch: u64, seq: u64) {
@@ -105,16 +105,20 @@ impl Model {
     pub(super) fn progress(&mut self, now: u64) {
         self.tick(now);
         let until = self.clock + 10_000;
-        match self.stood.last_mut().filter(|stood| stood.1 > self.clock) {
-            Some(stood) => stood.1 = until,
-            None => self.stood.push((self.clock, until)),
+        match self
+            .pauses
+            .last_mut()
+            .filter(|pauses| pauses.1 > self.clock)
+        {
+            Some(pauses) => pauses.1 = until,
+            None => self.pauses.push((self.clock, until)),
         }
     }
 
     pub(super) fn replay_end(&mut self, now: u64) {
         self.tick(now);
-        if let Some(stood) = self.stood.last_mut() {
-            stood.1 = stood.1.min(self.clock);
+        if let Some(pauses) = self.pauses.last_mut() {
+            pauses.1 = pauses.1.min(self.clock);
         }
     }
 
@@ -127,14 +131,14 @@ impl Model {
                 .enumerate()
                 .map(|(at, e)| (self.gap_due(e), 0, 0, at));
             let ends = self
-                .clashes
+                .conflicts
                 .iter()
                 .enumerate()
                 .map(|(at, c)| (Some(end(c)), 1, c.epoch, at));
             let due = gaps
                 .chain(ends)
                 .filter_map(|(due, kind, tie, at)| Some((due?, kind, tie, at)));
-            // Due together: gaps before episodes, gaps by their place in the list, episodes by epoch.
+            // At equal times, gaps come first by index, and then conflict reports by epoch.
             let Some((due, kind, _, at)) = due.min() else {
                 return;
             };
@@ -153,7 +157,7 @@ impl Model {
 
     pub(super) fn due(&self) -> Option<u64> {
         let gaps = self.epochs.iter().filter_map(|epoch| self.gap_due(epoch));
-        gaps.chain(self.clashes.iter().map(end)).min()
+        gaps.chain(self.conflicts.iter().map(end)).min()
     }
 
     pub(super) fn edges(&self) -> Vec<Option<(u64, u64)>> {
@@ -166,19 +170,19 @@ impl Model {
         edges
     }
 
-    /// Time that gaps were timed for until `now`.
+    /// The gap time at `now`.
     fn gap_clock(&self, now: u64) -> u64 {
-        let stood = self
-            .stood
+        let pauses = self
+            .pauses
             .iter()
             .map(|(from, to)| now.min(*to).saturating_sub(*from));
-        now - stood.sum::<u64>()
+        now - pauses.sum::<u64>()
     }
 
     /// The first moment at which the gaps' clock shows the deadline.
     fn gap_due(&self, epoch: &Epoch) -> Option<u64> {
         let mut due = epoch.order.due()?.as_micros() / 1000;
-        for (from, to) in &self.stood {
+        for (from, to) in &self.pauses {
             if *from < due {
                 due += to - from;
             }
@@ -209,7 +213,7 @@ impl Model {
             self.made_up = self.made_up.max(epoch);
         }
         if let Some(at) = self.epochs.iter().position(|known| known.epoch == epoch) {
-            self.epochs[at].heard = self.clock;
+            self.epochs[at].last_seen = self.clock;
             return at;
         }
         let known = !self.epochs.is_empty();
@@ -228,45 +232,52 @@ impl Model {
             );
             self.epochs.push(Epoch {
                 epoch,
-                heard: self.clock,
+                last_seen: self.clock,
                 order,
             });
             self.epochs.len() - 1
         } else {
             (0..2)
-                .min_by_key(|at| (self.epochs[*at].heard, self.epochs[*at].epoch))
+                .min_by_key(|at| (self.epochs[*at].last_seen, self.epochs[*at].epoch))
                 .unwrap()
         };
         let old = self.epochs[at].epoch;
         let back = self.replaced.take_if(|replaced| replaced.0 == epoch);
-        let anew = back.is_none() && self.lost.iter().any(|lost| epoch <= *lost);
+        let history_lost = back.is_none()
+            && self
+                .forgotten_epoch
+                .iter()
+                .any(|forgotten_epoch| epoch <= *forgotten_epoch);
         if old != epoch {
-            // All it holds leaves; its episode ends with it.
+            // The replaced epoch releases its facts and ends its conflict report.
             if let Some(left) = self.epochs[at].order.leave() {
-                self.lost
-                    .extend(self.replaced.replace((old, left)).map(|lost| lost.0));
+                self.forgotten_epoch.extend(
+                    self.replaced
+                        .replace((old, left))
+                        .map(|forgotten_epoch| forgotten_epoch.0),
+                );
             }
         }
         match back {
             Some((_, left)) => self.epochs[at].order.begin_after(epoch, left),
-            None if anew => self.epochs[at].order.begin_anew(epoch),
+            None if history_lost => self.epochs[at].order.begin_anew(epoch),
             None => assert!(self.epochs[at].order.begin(epoch, at_one)),
         }
         self.collect(at);
-        if let Some(clash) = self
-            .clashes
+        if let Some(conflict) = self
+            .conflicts
             .iter()
             .position(|c| c.epoch == old && old != epoch)
         {
-            self.end(clash);
+            self.end(conflict);
         }
         self.epochs[at].epoch = epoch;
-        self.epochs[at].heard = self.clock;
+        self.epochs[at].last_seen = self.clock;
         let greatest = self.epochs.iter().map(|epoch| epoch.epoch).max();
         for epoch in &mut self.epochs {
             epoch.order.outdated = Some(epoch.epoch) != greatest;
         }
-        if anew {
+        if history_lost {
             self.out.push(show(LaneItem::Resynced { epoch }));
         } else if known {
             self.out.push(show(LaneItem::Restarted { epoch, greater }));
@@ -293,15 +304,19 @@ impl Model {
         }
     }
 
-    fn clash(&mut self, epoch: u64, seq: u64) {
-        match self.clashes.iter_mut().find(|clash| clash.epoch == epoch) {
-            Some(clash) => {
-                clash.seqs.push(seq);
-                clash.latest = self.clock;
+    fn conflict(&mut self, epoch: u64, seq: u64) {
+        match self
+            .conflicts
+            .iter_mut()
+            .find(|conflict| conflict.epoch == epoch)
+        {
+            Some(conflict) => {
+                conflict.seqs.push(seq);
+                conflict.latest = self.clock;
             }
             None => {
                 let (began, latest) = (self.clock, self.clock);
-                self.clashes.push(Conflict {
+                self.conflicts.push(Conflict {
                     epoch,
                     seqs: [seq].to_vec(),
                     began,
@@ -312,7 +327,7 @@ impl Model {
     }
 
     fn end(&mut self, at: usize) {
-        let Conflict { epoch, seqs, .. } = self.clashes.remove(at);
+        let Conflict { epoch, seqs, .. } = self.conflicts.remove(at);
         let (first, last) = (*seqs.iter().min().unwrap(), *seqs.iter().max().unwrap());
         let count = seqs.len() as u64;
         self.out.push(show(LaneItem::Conflict {
@@ -323,9 +338,9 @@ impl Model {
         }));
     }
 
-    /// Told when both counters have brought a new number at least a minute after the second of them was first heard.
+    /// Reports two counters once both have advanced a minute after the second appeared.
     fn count(&mut self, epoch: u64, seq: u64) {
-        let mut known: Vec<u64> = self.history.iter().map(|heard| heard.1).collect();
+        let mut known: Vec<u64> = self.history.iter().map(|last_seen| last_seen.1).collect();
         known.sort_unstable();
         known.dedup();
         if known.len() == 2 && !known.contains(&epoch) {
@@ -344,31 +359,31 @@ impl Model {
             } else {
                 known[1]
             };
-            // The one that stays keeps its highest number and is asked to go on anew.
+            // The remaining counter keeps its highest number and must advance again.
             let stays = known[0] + known[1] - gone;
-            let stayed = self.history.iter().filter(|heard| heard.1 == stays);
-            let highest = stayed.clone().map(|heard| heard.2).max().unwrap();
-            let heard = stayed.map(|heard| heard.0).max().unwrap();
-            self.history = [(heard, stays, highest)].to_vec();
-            self.told = false;
+            let stayed = self.history.iter().filter(|last_seen| last_seen.1 == stays);
+            let highest = stayed.clone().map(|last_seen| last_seen.2).max().unwrap();
+            let last_seen = stayed.map(|last_seen| last_seen.0).max().unwrap();
+            self.history = [(last_seen, stays, highest)].to_vec();
+            self.reported = false;
         }
         self.history.push((self.clock, epoch, seq));
         let first = |wanted: u64| {
             self.history
                 .iter()
-                .find(|heard| heard.1 == wanted)
+                .find(|last_seen| last_seen.1 == wanted)
                 .unwrap()
                 .0
         };
         let Some(other) = self
             .history
             .iter()
-            .map(|heard| heard.1)
+            .map(|last_seen| last_seen.1)
             .find(|e| *e != epoch)
         else {
             return;
         };
-        // The second place's beginning; the first has been there longer.
+        // The time at which the second counter appeared.
         let since = if self.history[0].1 == epoch {
             first(other)
         } else {
@@ -378,15 +393,15 @@ impl Model {
             let mut highest = None;
             self.history
                 .iter()
-                .filter(|heard| heard.1 == wanted)
-                .any(|heard| {
-                    let new = highest.is_some_and(|highest| heard.2 > highest);
-                    highest = highest.max(Some(heard.2));
-                    new && heard.0 >= since + 60_000
+                .filter(|last_seen| last_seen.1 == wanted)
+                .any(|last_seen| {
+                    let new = highest.is_some_and(|highest| last_seen.2 > highest);
+                    highest = highest.max(Some(last_seen.2));
+                    new && last_seen.0 >= since + 60_000
                 })
         };
-        if !self.told && goes_on(epoch) && goes_on(other) {
-            self.told = true;
+        if !self.reported && goes_on(epoch) && goes_on(other) {
+            self.reported = true;
             self.out.push(show(LaneItem::TwoCounters {
                 epoch: epoch.max(other),
             }));
@@ -394,6 +409,6 @@ impl Model {
     }
 }
 
-fn end(clash: &Conflict) -> u64 {
-    (clash.latest + 1000).min(clash.began + 10_000)
+fn end(conflict: &Conflict) -> u64 {
+    (conflict.latest + 1000).min(conflict.began + 10_000)
 }

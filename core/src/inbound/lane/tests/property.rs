@@ -70,7 +70,7 @@ fn configs() -> impl Strategy<Value = LaneConfig> {
     )
 }
 
-/// What a run has shown, so that a run which shows nothing fails.
+/// Outputs that every property test must produce, so that it cannot pass vacuously.
 const SIGNS: [&str; 8] = [
     "D(", "D*(", "SKIP(", "RST(", " lower", "CONF(", "TWO(", "RESYNC(",
 ];
@@ -141,16 +141,16 @@ fn step(lane: &mut Growing, now: &mut u64, op: &Op) -> Option<OfferResult<u32>> 
 }
 
 #[test]
-fn the_lane_does_what_the_model_does_deadlines_included() {
+fn matches_the_model_including_deadlines() {
     check("model", 6000, configs(), |config, script, _| {
         let mut lane = Lane::growing(*config);
         let mut model = Model::new(*config);
         let mut now = 1000;
         for (number, op) in script.iter().enumerate() {
-            let admit = step(&mut lane, &mut now, op);
+            let result = step(&mut lane, &mut now, op);
             match *op {
                 Op::Offer { offer, .. } => {
-                    assert_eq!(admit, Some(model.offer(now, offer)), "{number} {op:?}");
+                    assert_eq!(result, Some(model.offer(now, offer)), "{number} {op:?}");
                 }
                 Op::Close { epoch, seq, .. } => model.close(now, epoch, seq),
                 Op::Tick { .. } | Op::Due => model.tick(now),
@@ -173,7 +173,7 @@ fn the_lane_does_what_the_model_does_deadlines_included() {
 }
 
 #[test]
-fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
+fn output_is_independent_of_polling_and_timer_calls() {
     let latest = configs().prop_map(|config| LaneConfig {
         mode: Mode::LatestOnly,
         ..config
@@ -186,10 +186,10 @@ fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
         let (mut now, mut lazy_now) = (1000, 1000);
         for op in script {
             habit = habit.rotate_left(7).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-            let admit = step(&mut eager, &mut now, op);
+            let result = step(&mut eager, &mut now, op);
             trace.extend(core::iter::from_fn(|| eager.poll()).map(show));
-            // The lazy one skips timers where an input follows, and drains when it must.
-            let needs_room = lazy.notes.free(2) < 4 || matches!(op, Op::Close { .. });
+            // The lazy lane skips some timer calls and is drained only when necessary.
+            let needs_room = lazy.notices.free(2) < 4 || matches!(op, Op::Close { .. });
             let most = if needs_room {
                 usize::MAX
             } else {
@@ -212,7 +212,7 @@ fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
                         };
                         lazy_admit = Some(lazy.offer(at(lazy_now), *offer, 0));
                     }
-                    assert_eq!(lazy_admit, admit, "{op:?}");
+                    assert_eq!(lazy_admit, result, "{op:?}");
                 }
             }
             assert_eq!(lazy_now, now);
@@ -228,11 +228,11 @@ fn the_trace_is_the_same_for_every_drain_habit_and_every_timer_habit() {
     });
 }
 
-/// Two of three facts offered to a lane that can be folded are made the next of its epoch.
+/// Turns two of three offers to a compactable lane into its next fact.
 fn often_next(lane: &Growing, op: &Op) -> Op {
     match (op, lane.compact()) {
-        (Op::Offer { wait, offer }, Some(folded)) if offer.seq % 3 != 0 => {
-            let Coverage { epoch, edge, .. } = folded.reach();
+        (Op::Offer { wait, offer }, Some(compact)) if offer.seq % 3 != 0 => {
+            let Coverage { epoch, edge, .. } = compact.reach();
             let offer = Offer {
                 epoch,
                 seq: edge.saturating_add(1),
@@ -244,20 +244,20 @@ fn often_next(lane: &Growing, op: &Op) -> Op {
     }
 }
 
-/// Offers a fact to a lane that is folded, where the fold can follow it.
+/// Offers a fact to the compact form of the lane, if that form accepts it.
 fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Option<String> {
-    let mut folded = lane.compact()?;
+    let mut compact = lane.compact()?;
     let Op::Offer { wait, offer } = op else {
         return None;
     };
-    let before = folded;
-    if !folded.follow(at(*now + wait).mono, offer) {
-        assert_eq!(folded, before);
+    let before = compact;
+    if !compact.follow(at(*now + wait).mono, offer) {
+        assert_eq!(compact, before);
         return None;
     }
     *now += wait;
     lane.renew(*config);
-    lane.expand(&folded);
+    lane.expand(&compact);
     Some(show(LaneItem::Fact {
         epoch: offer.epoch,
         seq: offer.seq,
@@ -266,62 +266,64 @@ fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Op
     }))
 }
 
-/// Folds what can be folded and goes on in the same storage. Answers whether it did.
-fn refold(lane: &mut Growing, config: &LaneConfig) -> bool {
-    let folded = lane.compact();
-    if let Some(folded) = folded {
+/// Compacts and expands the lane. Returns whether that was possible.
+fn recompact(lane: &mut Growing, config: &LaneConfig) -> bool {
+    let compact = lane.compact();
+    if let Some(compact) = compact {
         let covered = |epoch, seq| {
-            lane.covers(epoch, seq) == folded.covers(epoch, seq)
-                && (seq == 0 || lane.is_told(epoch, seq) == folded.is_told(epoch, seq))
+            lane.covers(epoch, seq) == compact.covers(epoch, seq)
+                && (seq == 0 || lane.is_told(epoch, seq) == compact.is_told(epoch, seq))
         };
         assert!(
             [0, E1, E2]
                 .iter()
                 .all(|epoch| (0..40).all(|seq| covered(*epoch, seq)))
         );
-        assert_eq!(lane.rest_at(), Some(folded.rest_at()));
+        assert_eq!(lane.rest_at(), Some(compact.rest_at()));
         lane.renew(*config);
-        lane.expand(&folded);
+        lane.expand(&compact);
     }
-    folded.is_some()
+    compact.is_some()
 }
 
 #[test]
-fn a_lane_that_is_folded_whenever_it_can_be_does_what_one_does_that_never_is() {
+fn compaction_does_not_change_behaviour() {
     let latest = configs().prop_map(|config| LaneConfig {
         mode: Mode::LatestOnly,
         ..config
     });
     let every = prop_oneof![3 => configs(), 1 => latest];
-    let (folds, followed) = (core::cell::Cell::new(0), core::cell::Cell::new(0));
+    let (folds, tracked) = (core::cell::Cell::new(0), core::cell::Cell::new(0));
     check("folds", 4000, every, |config, script, _| {
         let mut plain = Lane::growing(*config);
-        let mut folding = Lane::growing(*config);
+        let mut compacting = Lane::growing(*config);
         let (mut now, mut same_now) = (1000, 1000);
         let mut trace = Vec::new();
         for (number, op) in script.iter().enumerate() {
-            let op = &often_next(&folding, op);
-            let admit = step(&mut plain, &mut now, op);
+            let op = &often_next(&compacting, op);
+            let result = step(&mut plain, &mut now, op);
             let items: Vec<String> = core::iter::from_fn(|| plain.poll()).map(show).collect();
-            let (same_admit, same) = match follow(&mut folding, &mut same_now, config, op) {
+            let (same_admit, same) = match follow(&mut compacting, &mut same_now, config, op) {
                 Some(item) => {
-                    followed.set(followed.get() + 1);
+                    tracked.set(tracked.get() + 1);
                     (Some(OfferResult::Taken), Vec::from([item]))
                 }
                 None => (
-                    step(&mut folding, &mut same_now, op),
-                    core::iter::from_fn(|| folding.poll()).map(show).collect(),
+                    step(&mut compacting, &mut same_now, op),
+                    core::iter::from_fn(|| compacting.poll())
+                        .map(show)
+                        .collect(),
                 ),
             };
-            assert_eq!(same_admit, admit, "{number} {op:?}");
+            assert_eq!(same_admit, result, "{number} {op:?}");
             assert_eq!(same, items, "{number} {op:?}");
-            folds.set(folds.get() + usize::from(refold(&mut folding, config)));
-            assert_eq!(due(&folding), due(&plain), "{number} {op:?}");
-            assert_eq!(folding.rest_at(), plain.rest_at(), "{number} {op:?}");
+            folds.set(folds.get() + usize::from(recompact(&mut compacting, config)));
+            assert_eq!(due(&compacting), due(&plain), "{number} {op:?}");
+            assert_eq!(compacting.rest_at(), plain.rest_at(), "{number} {op:?}");
             trace.extend(items);
         }
         trace
     });
     assert!(folds.get() > 1000, "{}", folds.get());
-    assert!(followed.get() > 100, "{}", followed.get());
+    assert!(tracked.get() > 100, "{}", tracked.get());
 }

@@ -1,15 +1,15 @@
-//! An order as plainly as it can be written: one unsorted list of what is held, one set of numbers that are missing, one queue.
+//! A naive model of an order, built from unsorted lists.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::super::{EPOCHS, MAX_UNREPORTED, MISSING, OfferResult, OrderConfig, Release};
+use super::super::{MAX_UNREPORTED, MISSING, OfferResult, OrderConfig, Release};
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::inbound) enum Body {
     Fact(u32),
-    Gone,
+    Delivered,
     Closed,
 }
 
@@ -21,15 +21,15 @@ enum Out {
         late: bool,
         item: u32,
     },
-    /// Told before the fact behind it.
+    /// A gap that shares the slot of the following fact.
     Skipped { epoch: u64, first: u64, last: u64 },
-    /// Told where a fact was closed or gone: it takes a place.
+    /// A gap before a closed or delivered number. It takes a slot.
     Alone { epoch: u64, first: u64, last: u64 },
-    /// A fact found no room.
+    /// A gap from `give_up`. It takes no slot.
     Tail { epoch: u64, first: u64, last: u64 },
 }
 
-/// An edge, what below it nobody was told of and from where on that is known, and whether more had been known.
+/// The edge, the unreported ranges with their floor, and whether history was lost.
 pub(in crate::inbound) type EpochSummary = (u64, (Vec<(u64, u64)>, u64), bool);
 
 pub(in crate::inbound) struct Model {
@@ -40,10 +40,9 @@ pub(in crate::inbound) struct Model {
     pub(in crate::inbound) held: Vec<(u64, Instant, Body)>,
     missing: Vec<(u64, u64)>,
     floor: u64,
-    /// What nobody was told of.
-    untold: Vec<(u64, u64)>,
-    untold_floor: u64,
-    anew: bool,
+    unreported: Vec<(u64, u64)>,
+    unreported_floor: u64,
+    history_lost: bool,
     out: VecDeque<Out>,
     clock: Instant,
     pub(in crate::inbound) outdated: bool,
@@ -62,9 +61,9 @@ impl Model {
             held: Vec::new(),
             missing: Vec::new(),
             floor: 0,
-            untold: Vec::new(),
-            untold_floor: 0,
-            anew: false,
+            unreported: Vec::new(),
+            unreported_floor: 0,
+            history_lost: false,
             out: VecDeque::new(),
             clock: Instant::ORIGIN,
             outdated: false,
@@ -91,7 +90,7 @@ impl Model {
     }
 
     pub(in crate::inbound) fn begin(&mut self, epoch: u64, at_one: bool) -> bool {
-        if matches!(self.out.back(), Some(Out::Tail { .. })) || self.others() == EPOCHS - 1 {
+        if matches!(self.out.back(), Some(Out::Tail { .. })) {
             return false;
         }
         while !self.held.is_empty() {
@@ -102,40 +101,40 @@ impl Model {
         self.edge = if at_one { Some(0) } else { None };
         self.missing.clear();
         self.floor = u64::from(at_one);
-        self.untold.clear();
-        self.untold_floor = 0;
-        self.anew = false;
+        self.unreported.clear();
+        self.unreported_floor = 0;
+        self.history_lost = false;
         true
     }
 
     pub(in crate::inbound) fn begin_anew(&mut self, epoch: u64) {
         assert!(self.begin(epoch, false));
-        self.anew = true;
+        self.history_lost = true;
     }
 
-    /// Lets go of all that is held. What is known then is taken up by an order that begins after it.
+    /// Releases every held fact and returns the state for `begin_after`.
     pub(in crate::inbound) fn leave(&mut self) -> Option<EpochSummary> {
         while !self.held.is_empty() {
             self.pass_gap();
             self.settle();
         }
-        let untold = (self.untold.clone(), self.untold_floor);
-        Some((self.edge?, untold, self.anew))
+        let unreported = (self.unreported.clone(), self.unreported_floor);
+        Some((self.edge?, unreported, self.history_lost))
     }
 
-    /// Goes on after an edge, below which nothing is known but what nobody was told of.
+    /// Continues an epoch from its summary.
     pub(in crate::inbound) fn begin_after(&mut self, epoch: u64, left: EpochSummary) {
         assert!(self.begin(epoch, false));
-        let (edge, untold, anew) = left;
+        let (edge, unreported, history_lost) = left;
         self.edge = Some(edge);
         self.floor = edge.saturating_add(1);
-        (self.untold, self.untold_floor) = untold;
-        self.anew = anew;
+        (self.unreported, self.unreported_floor) = unreported;
+        self.history_lost = history_lost;
     }
 
-    /// A fact with that number would cost a range nobody was told of.
-    pub(in crate::inbound) fn costs_untold(&self, seq: u64) -> bool {
-        let mut without = self.untold.clone();
+    /// Whether delivering `seq` would overflow the unreported ranges.
+    pub(in crate::inbound) fn would_overflow(&self, seq: u64) -> bool {
+        let mut without = self.unreported.clone();
         take_out(&mut without, seq);
         self.edge.is_some_and(|edge| seq <= edge) && without.len() > MAX_UNREPORTED
     }
@@ -148,15 +147,15 @@ impl Model {
         item: u32,
     ) -> OfferResult<u32> {
         self.tick(now);
-        if copy && self.anew {
+        if copy && self.history_lost {
             return match self.close(now, seq) {
                 true => OfferResult::Duplicate(item),
                 false => OfferResult::Busy(item),
             };
         }
         if self.edge.is_some_and(|edge| seq <= edge) {
-            let missing = is_in(&self.missing, seq) || is_in(&self.untold, seq);
-            return match (missing, copy, seq >= self.floor.max(self.untold_floor)) {
+            let missing = is_in(&self.missing, seq) || is_in(&self.unreported, seq);
+            return match (missing, copy, seq >= self.floor.max(self.unreported_floor)) {
                 (false, true, _) => OfferResult::Duplicate(item),
                 (false, false, true) => OfferResult::Conflict(item),
                 _ if self.free() == 0 => OfferResult::Busy(item),
@@ -176,7 +175,7 @@ impl Model {
             }
             Some(_) if self.free() == 0 => OfferResult::Busy(item),
             Some(at) => {
-                self.held[at].2 = Body::Gone;
+                self.held[at].2 = Body::Delivered;
                 self.out(seq, self.outdated, item);
                 OfferResult::Taken
             }
@@ -187,7 +186,7 @@ impl Model {
                 }
                 if arrives {
                     self.out(seq, self.outdated, item);
-                    self.held.push((seq, self.clock, Body::Gone));
+                    self.held.push((seq, self.clock, Body::Delivered));
                 } else {
                     self.held.push((seq, self.clock, Body::Fact(item)));
                 }
@@ -200,8 +199,8 @@ impl Model {
     pub(in crate::inbound) fn close(&mut self, now: Instant, seq: u64) -> bool {
         self.tick(now);
         if self.edge.is_some_and(|edge| seq <= edge) {
-            if is_in(&self.untold, seq) && !self.costs_untold(seq) {
-                take_out(&mut self.untold, seq);
+            if is_in(&self.unreported, seq) && !self.would_overflow(seq) {
+                take_out(&mut self.unreported, seq);
                 self.miss(seq, seq);
             }
             return true;
@@ -247,18 +246,6 @@ impl Model {
         })
     }
 
-    /// How many epochs but its own there are of what waits.
-    fn others(&self) -> usize {
-        let epoch = |out: &Out| match *out {
-            Out::Fact { epoch, .. }
-            | Out::Skipped { epoch, .. }
-            | Out::Alone { epoch, .. }
-            | Out::Tail { epoch, .. } => epoch,
-        };
-        let all: BTreeSet<u64> = self.out.iter().map(epoch).collect();
-        all.len() - usize::from(all.contains(&self.epoch))
-    }
-
     fn free(&self) -> usize {
         let places = |out: &&Out| matches!(out, Out::Fact { .. } | Out::Alone { .. });
         self.room - self.held.len() - self.out.iter().filter(places).count()
@@ -295,9 +282,9 @@ impl Model {
         if let Some((first, last)) = gap {
             self.miss(first, last);
         }
-        let told = gap.filter(|_| !self.config.sparse);
-        self.skips += u64::from(told.is_some());
-        self.release(at, told);
+        let reported = gap.filter(|_| !self.config.sparse);
+        self.skips += u64::from(reported.is_some());
+        self.release(at, reported);
     }
 
     fn release(&mut self, at: usize, mut gap: Option<(u64, u64)>) {
@@ -374,25 +361,25 @@ impl Model {
 
     /// Nothing before the first was delivered.
     fn join_at(&mut self, seq: u64) {
-        self.floor = if self.anew { seq } else { seq.min(1) };
-        if !self.anew && seq > 1 {
-            self.untold.push((1, seq - 1));
+        self.floor = if self.history_lost { seq } else { seq.min(1) };
+        if !self.history_lost && seq > 1 {
+            self.unreported.push((1, seq - 1));
         }
     }
 
     fn deliver_missing(&mut self, seq: u64) {
         take_out(&mut self.missing, seq);
-        if self.costs_untold(seq) {
-            self.untold_floor = self.untold.last().unwrap().1 + 1;
-            self.untold.clear();
+        if self.would_overflow(seq) {
+            self.unreported_floor = self.unreported.last().unwrap().1 + 1;
+            self.unreported.clear();
         }
-        take_out(&mut self.untold, seq);
+        take_out(&mut self.unreported, seq);
         self.tidy();
     }
 
     fn tidy(&mut self) {
         tidy(&mut self.missing, MISSING, &mut self.floor);
-        tidy(&mut self.untold, usize::MAX, &mut 0);
+        tidy(&mut self.unreported, usize::MAX, &mut 0);
     }
 }
 

@@ -39,19 +39,18 @@ fn ops() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What was said of numbers so far: no `Skipped` may say it again.
+/// The ranges delivered or reported so far. No later `Skipped` may overlap them.
 #[derive(Default)]
-struct Told(Vec<(u64, u64, u64)>);
+struct Reported(Vec<(u64, u64, u64)>);
 
-impl Told {
+impl Reported {
     fn release(&mut self, released: &Release<u32>) {
         match *released {
             Release::Fact { epoch, seq, .. } => self.0.push((epoch, seq, seq)),
             Release::Skipped { epoch, first, last } => {
-                let again = self
-                    .0
-                    .iter()
-                    .find(|told| told.0 == epoch && told.1 <= last && first <= told.2);
+                let again = self.0.iter().find(|reported| {
+                    reported.0 == epoch && reported.1 <= last && first <= reported.2
+                });
                 assert_eq!(again, None, "{first}..={last} is skipped");
                 self.0.push((epoch, first, last));
             }
@@ -59,7 +58,7 @@ impl Told {
     }
 }
 
-/// Runs a script on the machine and on the model, compares everything that can be seen, and counts what occurred.
+/// Runs a script on the order and the model, compares them, and counts the kinds of result.
 fn compare<S>(mut order: Order<u32, S>, config: OrderConfig, room: usize, script: &[Op]) -> [u64; 6]
 where
     S: AsRef<[Option<OrderSlot<u32>>]> + AsMut<[Option<OrderSlot<u32>>]>,
@@ -67,21 +66,21 @@ where
     let mut model = Model::new(config, room);
     let mut now = 1000;
     let mut seen = [0; 6];
-    let mut told = Told::default();
+    let mut reported = Reported::default();
     for (step, op) in script.iter().enumerate() {
         let item = step as u32;
         match *op {
             Op::Offer { wait, seq, copy } => {
                 now += wait;
-                let admit = order.offer(ms(now), seq, copy, item);
+                let result = order.offer(ms(now), seq, copy, item);
                 assert_eq!(
-                    admit,
+                    result,
                     model.offer(ms(now), seq, copy, item),
                     "{step} {op:?}"
                 );
-                seen[0] += u64::from(matches!(admit, OfferResult::Conflict(_)));
-                seen[1] += u64::from(matches!(admit, OfferResult::Busy(_)));
-                seen[2] += u64::from(matches!(admit, OfferResult::Duplicate(_)));
+                seen[0] += u64::from(matches!(result, OfferResult::Conflict(_)));
+                seen[1] += u64::from(matches!(result, OfferResult::Busy(_)));
+                seen[2] += u64::from(matches!(result, OfferResult::Duplicate(_)));
             }
             Op::Close { wait, seq } => {
                 now += wait;
@@ -91,7 +90,7 @@ where
                 assert_eq!(closed, model.close(ms(now), seq), "{step} {op:?}");
                 seen[5] += u64::from(!closed);
                 if closed && !decided {
-                    told.0.push((order.epoch, seq, seq));
+                    reported.0.push((order.epoch, seq, seq));
                 }
             }
             Op::GiveUp { wait, seq } => {
@@ -128,7 +127,9 @@ where
                 for _ in 0..most {
                     let released = order.poll();
                     assert_eq!(released, model.poll(), "{step}");
-                    released.iter().for_each(|released| told.release(released));
+                    released
+                        .iter()
+                        .for_each(|released| reported.release(released));
                     match released {
                         Some(Release::Fact { late: true, .. }) => seen[3] += 1,
                         Some(Release::Skipped { .. }) => seen[4] += 1,
@@ -148,7 +149,11 @@ where
         assert_eq!(order.poll_timeout(), model.due(), "{step} {op:?}");
         assert_eq!(order.edge(), model.edge);
         assert_eq!(order.held(), model.held.len());
-        assert_eq!(order.missing(), &model.ranges()[..], "{step} {op:?}");
+        assert_eq!(
+            order.history.missing.as_slice(),
+            &model.ranges()[..],
+            "{step} {op:?}"
+        );
         assert_eq!((order.late(), order.skips()), (model.late, model.skips));
     }
     loop {
@@ -157,7 +162,7 @@ where
         let Some(released) = released else {
             break seen;
         };
-        told.release(&released);
+        reported.release(&released);
     }
 }
 
@@ -208,7 +213,7 @@ fn run(script: &[Op], capacity: usize, as_arrives: bool, sparse: bool) -> [u64; 
 }
 
 #[test]
-fn the_machine_does_what_the_model_does_in_all_modes_and_sizes() {
+fn matches_the_model_in_all_modes_and_sizes() {
     use proptest::test_runner::{Config, TestRunner};
     let failure_persistence = None;
     let mut runner = TestRunner::new(Config {

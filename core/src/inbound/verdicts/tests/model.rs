@@ -1,4 +1,4 @@
-//! What the machine does, written down as plainly as possible: a list, looked through from its front.
+//! A naive model of the verdict cache, built from one list.
 
 use super::*;
 
@@ -23,9 +23,9 @@ enum V {
 struct One {
     key: u64,
     verdict: V,
-    /// When it was answered last, counted.
+    /// The serial number of the latest answer.
     answered: u64,
-    /// Turn, deadline and how many wait.
+    /// The lookup's number, its deadline and the count of waiting facts.
     asking: Option<(u32, u64, u32)>,
     rests: u64,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Model {
     answers: u64,
 }
 
-/// What a judgement comes to, with lookups by their turns.
+/// A decision that identifies lookups by number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Said {
     Admit(Option<(u32, u64)>),
@@ -339,10 +339,10 @@ impl Model {
     }
 }
 
-/// A realm's lookups, written down one by one.
+/// A log of a realm's lookups.
 #[derive(Default)]
 pub(crate) struct Windows {
-    began: Option<u64>,
+    started_at: Option<u64>,
     taken: Vec<(bool, u8)>,
 }
 
@@ -356,27 +356,27 @@ impl Windows {
         link: u8,
     ) -> bool {
         if self
-            .began
-            .is_none_or(|began| mono >= began + limits.window_ms)
+            .started_at
+            .is_none_or(|started_at| mono >= started_at + limits.window_ms)
         {
-            self.began = Some(mono);
+            self.started_at = Some(mono);
             self.taken.clear();
         }
         let all = limits.lookups_per_window as usize;
         let (half, quarter) = (all - all / 2, (all - all / 2).div_ceil(2));
-        let strangers: Vec<u8> = self
+        let unknown: Vec<u8> = self
             .taken
             .iter()
             .filter(|(known, _)| !known)
             .map(|(_, link)| *link)
             .collect();
-        let mine = strangers.iter().filter(|one| **one == link).count();
-        let mut distinct = strangers.clone();
+        let mine = unknown.iter().filter(|one| **one == link).count();
+        let mut distinct = unknown.clone();
         distinct.sort_unstable();
         distinct.dedup();
         let has_place = mine > 0 || distinct.len() < links;
         let may = self.taken.len() < all
-            && (known || strangers.len() < half && mine < quarter && has_place);
+            && (known || unknown.len() < half && mine < quarter && has_place);
         if may {
             self.taken.push((known, link));
         }

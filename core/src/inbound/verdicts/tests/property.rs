@@ -58,7 +58,7 @@ fn said(judged: Decision) -> Said {
     }
 }
 
-/// Runs a script on both and compares all that can be seen; counts what occurred.
+/// Runs a script on the cache and the model, compares them, and counts the kinds of result.
 fn compare<S>(
     mut sources: VerdictCache<u64, S>,
     limits: SourceLimits,
@@ -145,7 +145,7 @@ where
                     let told = settled.map(|(id, settled)| (id.turn, settled));
                     assert_eq!(told, model.timeout(mono, wall), "{step} {op:?}");
                     let Some((id, _)) = settled else { break };
-                    // Now and then a late answer comes.
+                    // Keep some ids, so that late answers occur.
                     open.retain(|other| *other != id || id.turn % 8 == 0);
                     seen[9] += 1;
                 }
@@ -179,7 +179,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn it_does_what_the_plain_list_does(limits in limits(), script in prop::collection::vec(ops(), 1..200)) {
+    fn matches_the_model(limits in limits(), script in prop::collection::vec(ops(), 1..200)) {
         let room = [limits.max_publishers, limits.max_publishers.div_ceil(4)];
         compare(VerdictCache::growing(limits, &mut rng()).expect("valid"), limits, room, &script);
         let few = limits.slots().min(5);
@@ -190,7 +190,7 @@ proptest! {
 }
 
 #[test]
-fn the_scripts_come_by_everything() {
+fn scripts_reach_every_outcome() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let mut seen = [0; 10];
     for _ in 0..200 {

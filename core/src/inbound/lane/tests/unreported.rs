@@ -1,4 +1,4 @@
-//! What was before a lane was joined, and nobody was told of: it is never taken for a copy in silence.
+//! Unreported numbers from before a lane joined are never silently treated as duplicates.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn joined() -> Growing {
     joined
 }
 
-/// A lane that followed so many epochs, the first of them joined at 7.
+/// A lane that has seen `epochs` epochs and joined the first at 7.
 fn after(epochs: u64) -> Growing {
     let mut lane = joined();
     for n in 1..epochs {
@@ -27,10 +27,10 @@ fn after(epochs: u64) -> Growing {
 }
 
 #[test]
-fn an_epoch_that_was_replaced_knows_what_nobody_was_told_of_when_it_comes_back() {
+fn replaced_epoch_keeps_its_unreported_numbers() {
     let mut lane = after(3);
-    assert!(!lane.is_told(E1, 7), "others took its place");
-    // Dedup gave 7 up early, so that all below may be copies as well, if that is all that is known.
+    assert!(!lane.is_told(E1, 7), "the epoch was replaced");
+    // Dedup evicted 7 early, so it flags every lower number as a possible copy.
     assert_eq!(
         offered(&mut lane, 4000, copy(E1, 3)),
         (OfferResult::Taken, String::from("RST(e1 lower) D*(e1:3)"))
@@ -45,7 +45,7 @@ fn an_epoch_that_was_replaced_knows_what_nobody_was_told_of_when_it_comes_back()
 }
 
 #[test]
-fn an_epoch_that_was_replaced_knows_what_an_earlier_run_delivered_when_it_comes_back() {
+fn replaced_epoch_keeps_the_edge_of_an_earlier_run() {
     let mut lane = lane(Mode::Ordered);
     assert!(lane.resume(E1, 7, &[(1, 2)]));
     for n in 1..3 {
@@ -57,14 +57,14 @@ fn an_epoch_that_was_replaced_knows_what_an_earlier_run_delivered_when_it_comes_
 }
 
 #[test]
-fn an_epoch_that_was_forgotten_begins_anew_behind_a_resynced_and_what_may_be_a_copy_is_one() {
+fn forgotten_epoch_resyncs_and_drops_possible_copies() {
     let mut lane = after(4);
     assert_eq!(
         offered(&mut lane, 5000, copy(E1, 5)),
         (OfferResult::Duplicate(0), String::from("RESYNC(e1)"))
     );
     assert_eq!(taken(&mut lane, 5001, E1, 8), "");
-    // It is joined where the copy is, whose place is closed; what is between did not come.
+    // The lane joins at the copy's number. The numbers between it and 8 are missing.
     assert_eq!(tick(&mut lane, 5251), "SKIP(e1:6..7) D*(e1:8)");
     assert_eq!(
         offered(&mut lane, 5252, copy(E1, 7)).0,
@@ -72,12 +72,12 @@ fn an_epoch_that_was_forgotten_begins_anew_behind_a_resynced_and_what_may_be_a_c
     );
     assert_eq!(taken(&mut lane, 5253, E1, 4), "D*(e1:4)", "it was unseen");
     assert!(lane.is_told(E1, 1), "by the notice");
-    // One above all that were forgotten is as new as any.
+    // An epoch above all forgotten ones is certainly new.
     assert_eq!(taken(&mut lane, 6000, E3, 1), "RST(e3) D(e3:1)");
 }
 
 #[test]
-fn an_epoch_that_begins_anew_remains_so_while_others_take_its_place() {
+fn lost_history_stays_lost_after_replacement() {
     let mut lane = after(4);
     taken(&mut lane, 5000, E1, 8);
     assert_eq!(tick(&mut lane, 5250), "D*(e1:8)");
@@ -91,18 +91,18 @@ fn an_epoch_that_begins_anew_remains_so_while_others_take_its_place() {
 }
 
 #[test]
-fn what_finds_no_room_among_the_untold_costs_what_is_known_of_them_and_is_told_once() {
+fn overflow_of_unreported_ranges_resyncs_once() {
     let mut lane = lane(Mode::Ordered);
     taken(&mut lane, 0, E1, 101);
     tick(&mut lane, 250);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for seq in (2..=60).step_by(2) {
         let out = taken(&mut lane, 300, E1, seq);
-        told.extend(out.contains("RESYNC").then_some(seq));
+        reported.extend(out.contains("RESYNC").then_some(seq));
         assert!(out.ends_with(&format!("D*(e1:{seq})")), "{out}");
     }
     // 15 of them split one range into 16.
-    assert_eq!(told, [32]);
+    assert_eq!(reported, [32]);
     for seq in [4, 31, 60, 99] {
         let known = offered(&mut lane, 301, copy(E1, seq)).0;
         assert_eq!(known, OfferResult::Duplicate(0), "{seq}");
@@ -111,7 +111,7 @@ fn what_finds_no_room_among_the_untold_costs_what_is_known_of_them_and_is_told_o
 }
 
 #[test]
-fn where_no_notice_fits_the_last_of_the_untold_wait() {
+fn overflow_waits_for_room_for_its_notice() {
     let mut lane = lane(Mode::Ordered);
     taken(&mut lane, 0, E1, 101);
     tick(&mut lane, 250);
@@ -124,7 +124,7 @@ fn where_no_notice_fits_the_last_of_the_untold_wait() {
             lane.offer(at(ms), fact(E1, 101), 0),
             OfferResult::Conflict(0)
         );
-        if !lane.has_notes(1) {
+        if !lane.has_notice_room(1) {
             break;
         }
         ms += 1000;
@@ -137,7 +137,7 @@ fn where_no_notice_fits_the_last_of_the_untold_wait() {
 }
 
 #[test]
-fn a_record_keeps_what_nobody_was_told_of() {
+fn idle_record_keeps_unreported_numbers() {
     let mut first = joined();
     taken(&mut first, 1000, E2, 4);
     tick(&mut first, 1250);
@@ -180,26 +180,26 @@ fn a_record_keeps_which_epoch_an_earlier_run_delivered() {
 }
 
 #[test]
-fn what_a_record_cannot_say_is_kept_until_all_it_answers_for_has_expired() {
+fn lane_with_too_much_state_stays_active_until_expiry() {
     let mut split = joined();
     taken(&mut split, 300, E1, 4);
     for mut lane in [split, after(3)] {
-        let heard = lane.heard;
+        let last_seen = lane.last_seen;
         assert_eq!(lane.rest(at(700_000)), None);
-        // The last life ends at 900,000.
+        // The last publication expires at 900,000.
         assert_eq!(lane.rest_at(), Some(at(900_001).mono));
-        let resting = lane.rest(at(900_001)).expect("nothing is left to know");
+        let resting = lane.rest(at(900_001)).expect("everything has expired");
         assert!(resting.is_expired(at(900_001)));
         assert!(
             resting.is_expired(Now::new(at(900_001).mono, at(1).wall)),
             "for good"
         );
-        assert_eq!(lane.heard, heard);
+        assert_eq!(lane.last_seen, last_seen);
     }
 }
 
 #[test]
-fn what_is_dropped_below_the_join_is_told_of_once_and_a_copy_that_lives_is_late() {
+fn drop_below_the_join_is_reported_once() {
     let mut lane = joined();
     assert!(!lane.is_told(E1, 3));
     assert!(lane.close(at(300), E1, 3));
@@ -208,15 +208,15 @@ fn what_is_dropped_below_the_join_is_told_of_once_and_a_copy_that_lives_is_late(
 }
 
 #[test]
-fn what_a_run_heard_only_from_its_middle_is_late_in_the_next_one_too() {
+fn unreported_numbers_survive_a_resume() {
     let mut first = joined();
     taken(&mut first, 300, E1, 4);
-    let reach = first.reaches()[0].expect("it was followed");
+    let reach = first.reaches()[0].expect("the epoch is tracked");
     assert_eq!(reach.untold.as_slice(), [(1, 3), (5, 6)]);
     let mut next = lane(Mode::Ordered);
     assert!(next.resume(E1, reach.edge, reach.untold.as_slice()));
-    for (seq, told) in [(3, false), (4, true), (5, false), (7, true), (8, false)] {
-        assert_eq!(next.is_told(E1, seq), told, "{seq}");
+    for (seq, reported) in [(3, false), (4, true), (5, false), (7, true), (8, false)] {
+        assert_eq!(next.is_told(E1, seq), reported, "{seq}");
     }
     for seq in [4, 7] {
         let known = offered(&mut next, 0, fact(E1, seq)).0;
@@ -224,14 +224,14 @@ fn what_a_run_heard_only_from_its_middle_is_late_in_the_next_one_too() {
     }
     assert_eq!(taken(&mut next, 1, E1, 8), "D(e1:8)");
     assert_eq!(taken(&mut next, 2, E1, 5), "D*(e1:5)");
-    // What is one range from 1 folds, and knows as much.
+    // A single unreported range from 1 survives compaction.
     assert!(next.compact().is_none());
     assert_eq!(taken(&mut next, 3, E1, 6), "D*(e1:6)");
-    let folded = next.compact().expect("one range");
-    assert!(!folded.is_told(E1, 3) && folded.is_told(E1, 4));
-    assert_eq!(folded.reach().untold.as_slice(), [(1, 3)]);
+    let compact = next.compact().expect("one range");
+    assert!(!compact.is_told(E1, 3) && compact.is_told(E1, 4));
+    assert_eq!(compact.reach().untold.as_slice(), [(1, 3)]);
     next.renew(next.config);
-    next.expand(&folded);
+    next.expand(&compact);
     let known = offered(&mut next, 4, fact(E1, 4)).0;
     assert_eq!(known, OfferResult::Duplicate(0));
     assert_eq!(taken(&mut next, 5, E1, 3), "D*(e1:3)");

@@ -1,0 +1,82 @@
+//! Detects two processes that publish on one topic with the same key.
+
+use crate::time::{Duration, Instant};
+
+/// Two epochs may overlap for this long after an ordinary restart.
+const MAX_OVERLAP: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug)]
+struct Counter {
+    epoch: u64,
+    highest: u64,
+    last_seen: Instant,
+    /// The epoch advanced at least a minute after the second epoch appeared.
+    active: bool,
+}
+
+/// The two epochs seen most recently.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct DuplicatePublisher {
+    counters: [Option<Counter>; 2],
+    /// When the second epoch appeared.
+    since: Instant,
+    reported: bool,
+}
+
+impl DuplicatePublisher {
+    /// Records a live fact.
+    pub(super) fn record(&mut self, now: Instant, epoch: u64, seq: u64) {
+        let long = now >= self.since.saturating_add(MAX_OVERLAP);
+        if let Some(counter) = self
+            .counters
+            .iter_mut()
+            .flatten()
+            .find(|c| c.epoch == epoch)
+        {
+            counter.last_seen = now;
+            if seq > counter.highest {
+                counter.highest = seq;
+                counter.active |= long;
+            }
+            return;
+        }
+        let age = |at: usize| self.counters[at].map(|counter| (counter.last_seen, counter.epoch));
+        let oldest = usize::from(age(1) < age(0));
+        self.counters[oldest] = Some(Counter {
+            epoch,
+            highest: seq,
+            last_seen: now,
+            active: false,
+        });
+        if let Some(other) = &mut self.counters[1 - oldest] {
+            other.active = false;
+        }
+        self.since = now;
+        self.reported = false;
+    }
+
+    /// The greater epoch, if both are active and this has not been reported yet.
+    pub(super) fn unreported(&self) -> Option<u64> {
+        let [Some(a), Some(b)] = self.counters else {
+            return None;
+        };
+        (!self.reported && a.active && b.active).then(|| a.epoch.max(b.epoch))
+    }
+
+    /// Returns `Some(true)` if the arguments describe the only counter, `Some(false)` if there is
+    /// no counter, and `None` otherwise.
+    #[cfg(feature = "alloc")]
+    pub(super) fn is_only(&self, last_seen: Instant, epoch: u64, highest: u64) -> Option<bool> {
+        let mut known = self.counters.iter().flatten();
+        let Some(one) = known.next() else {
+            return Some(false);
+        };
+        let known_as = (one.last_seen, one.epoch, one.highest);
+        let only = known_as == (last_seen, epoch, highest) && known.next().is_none();
+        only.then_some(true)
+    }
+
+    pub(super) fn mark_reported(&mut self) {
+        self.reported = true;
+    }
+}

@@ -1,0 +1,139 @@
+//! Records which sequence numbers of an epoch were delivered.
+
+use super::EpochSummary;
+use crate::collections::RangeSet;
+
+/// The number of missing ranges that an order remembers.
+pub(crate) const MISSING: usize = 16;
+
+/// The maximum number of unreported ranges, from WIRE.md section 11.
+pub(crate) const MAX_UNREPORTED: usize = 16;
+
+/// Sequence numbers that were neither delivered nor reported.
+pub(crate) type Unreported = RangeSet<MAX_UNREPORTED>;
+
+/// The edge of an epoch and the undelivered numbers below it.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// Every number up to this one has been decided. `None` before the order has joined.
+    pub(crate) edge: Option<u64>,
+    /// Skipped and closed numbers.
+    pub(crate) missing: RangeSet<MISSING>,
+    /// Numbers from before the order joined.
+    pub(crate) unreported: Unreported,
+    /// The edge up to which an earlier run delivered.
+    pub(crate) delivered_before: Option<u64>,
+    /// An earlier history of this epoch was discarded, so possible copies count as duplicates.
+    pub(crate) lost: bool,
+}
+
+impl History {
+    /// The history of an epoch whose earlier history was discarded.
+    pub(crate) fn discarded() -> Self {
+        Self {
+            lost: true,
+            ..Self::default()
+        }
+    }
+
+    /// Restores a history. Below the floor of `missing`, only the unreported numbers are known.
+    pub(crate) fn restore(summary: &EpochSummary, missing: RangeSet<MISSING>) -> Self {
+        Self {
+            edge: Some(summary.edge),
+            missing,
+            unreported: summary.unreported,
+            delivered_before: summary.delivered_before,
+            lost: summary.history_lost,
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Option<EpochSummary> {
+        Some(EpochSummary {
+            edge: self.edge?,
+            unreported: self.unreported,
+            delivered_before: self.delivered_before,
+            history_lost: self.lost,
+        })
+    }
+
+    pub(super) fn covers(&self, seq: u64) -> bool {
+        Some(seq) <= self.edge
+    }
+
+    /// Whether `seq` can be released without waiting.
+    pub(super) fn is_next(&self, seq: u64) -> bool {
+        self.edge
+            .map_or(seq <= 1, |edge| edge.checked_add(1) == Some(seq))
+    }
+
+    /// Whether `seq` is known not to have been delivered.
+    pub(super) fn is_missing(&self, seq: u64) -> bool {
+        self.missing.contains(seq) || self.unreported.contains(seq)
+    }
+
+    /// Whether `seq` is known to have been delivered.
+    pub(crate) fn is_delivered(&self, seq: u64) -> bool {
+        self.covers(seq) && seq >= self.floor() && !self.is_missing(seq)
+    }
+
+    /// Whether `seq` was delivered, skipped or closed.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn is_accounted_for(&self, seq: u64) -> bool {
+        self.covers(seq) && !self.unreported.contains(seq)
+    }
+
+    /// Whether delivering `seq` late would overflow the unreported ranges.
+    pub(crate) fn would_overflow(&self, seq: u64) -> bool {
+        self.covers(seq) && self.unreported.costs_one(seq)
+    }
+
+    /// The lowest number whose fate is known.
+    pub(crate) fn floor(&self) -> u64 {
+        self.missing.floor().max(self.unreported.floor())
+    }
+
+    /// For a history without gaps: its first number, and whether the order joined there.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn contiguous_from(&self) -> Option<(u64, bool)> {
+        if self.lost || !self.missing.is_empty() {
+            return None;
+        }
+        match (self.unreported.as_slice(), self.floor()) {
+            ([], floor) => Some((floor, false)),
+            ([(1, last)], floor) if floor <= last + 1 => Some((last + 1, true)),
+            _ => None,
+        }
+    }
+
+    /// Moves the edge. The first call joins the sequence at `seq`. Earlier numbers are then known
+    /// to be undelivered, unless an earlier history was lost.
+    pub(crate) fn advance_to(&mut self, seq: u64) {
+        match self.edge.replace(seq) {
+            Some(_) => {}
+            None if self.lost => self.missing = RangeSet::new(seq),
+            None => {
+                self.missing = RangeSet::new(seq.min(1));
+                self.unreported.insert(1, seq.saturating_sub(1));
+            }
+        }
+    }
+
+    /// Records a late delivery. An overflow discards all unreported ranges at once, so that the
+    /// next late fact does not overflow again.
+    pub(super) fn mark_delivered(&mut self, seq: u64) {
+        self.missing.remove(seq);
+        if self.unreported.costs_one(seq)
+            && let Some((_, last)) = self.unreported.as_slice().last()
+        {
+            self.unreported = RangeSet::new(last.saturating_add(1));
+        }
+        self.unreported.remove(seq);
+    }
+
+    /// Records that the loss of `seq` was reported. Without room, it may be reported again.
+    pub(super) fn mark_reported(&mut self, seq: u64) {
+        if !self.unreported.costs_one(seq) && self.unreported.remove(seq) {
+            self.missing.insert(seq, seq);
+        }
+    }
+}
