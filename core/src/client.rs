@@ -1,228 +1,328 @@
-//! A node: a pool of links to stations, its subscriptions and its publications.
+//! The client: a coordinator of nine parts, each of which owns its state and its timers.
 //!
-//! Decides: what is delivered, in which order, and what its readers are told of what may be missing; where a publication goes and what
-//! became of it. Leaves to others: sockets, clocks and entropy (the driver); answers it asks for (`Action::Ask`). Believes: mono for
-//! timers, wall for the life of publications and for times people read. Bounded by: [`crate::ClientLimits`]; [`Client::memory`] shows
-//! every table.
+//! This file holds the public methods. `receive` is the path of an incoming publication, and
+//! `dispatch` routes frames and timers. A part knows neither the client nor any other part.
 
-mod admit;
-mod asked;
-mod carriers;
-mod commit;
+mod admission;
 mod config;
+mod dispatch;
+mod duplicates;
 mod groups;
-mod holds;
-mod lanes;
-mod opening;
-mod pool;
-mod publish;
-mod publisher;
-mod questions;
+mod host;
+mod links;
+mod outbox;
 mod receive;
-mod sources;
+mod reports;
+mod signature_checks;
 mod status;
-mod strangers;
-mod streams;
-mod subscriptions;
-mod timers;
+mod types;
+mod upstream;
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
-use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::BytesMut;
+
+use self::admission::Admission;
 pub use self::config::{ClientConfig, ValidClientConfig, Verification};
-pub use self::groups::GroupStatus;
+use self::duplicates::Duplicates;
 use self::groups::Groups;
-use self::lanes::{LaneKey, Lanes, NumberingKey, Topic, Work};
-pub use self::opening::RefusedInClear;
-use self::pool::{Dialled, NodeSide};
-use self::publish::Outgoing;
-use self::publisher::OpenPublisher;
-use self::questions::Questions;
-use self::receive::Last;
-use self::sources::Verdicts;
-pub use self::status::{ClientStatus, LinkState, LinkStatus, SourceStatus, SubscriptionStatus};
-use self::streams::Subscription;
-use self::subscriptions::Wire;
-use self::timers::Timer;
-use crate::action::{Action, Ready};
-use crate::code::DiagnosticCode;
-use crate::collections::arena::{Arena, inner_handle};
-use crate::collections::interner::Interner;
-use crate::crypto::Profile;
-use crate::diagnostic::Diagnostics;
-use crate::diagnostic::FaultCounts;
-use crate::inbound::dedup::{self, HeapDedup};
-use crate::inbound::lane::Resting;
-use crate::link::connection::{BlindTime, prompt, slept};
-use crate::request::{Group, Publish, Sources, Subscribe, Token};
-use crate::rng::{Entropy, Rng, Seed};
-use crate::sequences::Sequences;
-use crate::table::HeapTable;
-use crate::time::{Instant, Now, WallMs};
-use crate::verifier::Verifier;
-use crate::{LinkId, NodeId, PublisherId, RealmId, SubscriptionId, Ticket};
+use self::links::Links;
+use self::outbox::Outbox;
+use self::reports::Reports;
+use self::signature_checks::SignatureChecks;
+pub use self::status::{
+    ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed, SourceStatus,
+};
+use self::types::Actions;
+use self::upstream::Upstream;
+use crate::action::{Action, Answer, Intake, LinkEvent, StationRef, Transmit, Turn};
+use crate::code::{CloseReason, DiagnosticCode, EndReason};
+use crate::delivery::Delivery;
+use crate::error::{LinkError, Misuse, Refusal, Refused};
+use crate::id::Asked;
+use crate::inbound::verdicts::LookupId;
+use crate::limits::MemoryReport;
+use crate::link::connection::Ending;
+use crate::notice::Item;
+use crate::request::{Group, Publish, Subscribe};
+use crate::rng::{Entropy, Seed};
+pub use crate::subscriptions::SubscriptionStatus;
+use crate::subscriptions::Subscriptions;
+use crate::time::{Instant, Now};
+use crate::{AskId, GroupId, LinkId, NodeId, PublisherId, SubscriptionId, Ticket};
 
-inner_handle!(/** One publisher on one topic in one subscription. */ LaneId);
-inner_handle!(/** A topic somebody was heard on. */ TopicId);
-inner_handle!(/** One (realm, filter) asked of stations. */ WireId);
+/// The maximum number of timers that one call of `handle_timeout` handles.
+const TIMERS_PER_CALL: usize = 256;
 
-/// A node. See the module's text.
+/// The protocol state of a node that publishes and subscribes through stations.
 ///
-/// Getters: `id`, `last_epoch`, `status`, `subscription`, `group`, `memory`, `poll_timeout`. Inputs: `handle_link`, `handle_dial_failed`,
-/// `handle_input`, `handle_written`, `handle_timeout`. Commands, which may refuse and then have changed nothing: `subscribe`, `unsubscribe`,
-/// `publish`, `cancel`, `open_publisher`, `end_publisher`, `cancel_publisher`, `join_group`, `leave_group`, `epochs_kept`, `answer`, `close_link`, `close`. Outputs: `poll_action`, `poll_item`, `poll_transmit`; they take no time and decide
-/// nothing.
+/// A client does no I/O. Its driver passes input and time to the `handle_*` methods and collects
+/// output from the `poll_*` methods. A command such as [`publish`](Self::publish) may be refused,
+/// and then changes nothing.
+///
+/// Timers use the monotonic clock. The wall clock dates publications and notices.
+/// [`ClientLimits`](crate::ClientLimits) bounds every table, and [`memory`](Self::memory) shows
+/// their sizes.
 #[derive(Debug)]
 pub struct Client {
     config: ClientConfig,
     id: NodeId,
-    entropy: Entropy,
-    /// For stations that refused a subscription.
-    asking: Rng,
     now: Now,
     closed: bool,
-    stations: Vec<Dialled>,
-    links: Arena<LinkId, NodeSide>,
-    wires: Arena<WireId, Wire>,
-    wire_index: BTreeMap<(RealmId, String), WireId>,
-    subscriptions: Arena<SubscriptionId, Subscription>,
-    /// How many there were so far.
-    subscriptions_made: u64,
-    /// How many of them pause their links.
-    pausing: usize,
-    /// Topics somebody was heard on, by realm and name.
-    topics: Arena<TopicId, Topic>,
-    topic_index: BTreeMap<RealmId, BTreeMap<String, TopicId>>,
-    /// The last publication that was read was taken.
-    wanted: bool,
-    lanes: Lanes,
-    lanes_hand: usize,
-    /// For the next lane that is unfolded.
-    spare: Option<Box<Work>>,
-    /// What is left of lanes nobody spoke on for ten minutes.
-    resting: HeapTable<LaneKey, Resting>,
-    resting_hand: usize,
-    dedup: HeapDedup,
-    tags: Interner<NumberingKey, ()>,
-    publishers: Verifier<Last>,
-    /// Facts whose signature is being checked elsewhere.
-    unverified: Questions,
-    /// Whom the publication at hand is for; kept for its memory.
+    entropy: Entropy,
+    actions: Actions,
+    sweep_at: Option<Instant>,
+    /// A reusable buffer for the readers of an incoming publication.
     readers: Vec<SubscriptionId>,
-    /// The latest `published_at` of all that were remembered.
-    published: WallMs,
-    tickets: Arena<Ticket, Outgoing>,
-    /// Publications that lost a link and wait for another, once for each, the oldest first.
-    displaced: VecDeque<Ticket>,
-    open_publishers: Arena<PublisherId, OpenPublisher>,
+
+    links: Links,
+    upstream: Upstream,
+    duplicates: Duplicates,
+    checks: SignatureChecks,
+    admission: Admission,
+    subscriptions: Subscriptions,
+    outbox: Outbox,
     groups: Groups,
-    verdicts: Verdicts,
-    counters: Sequences,
-    timers: BTreeSet<(Instant, Timer)>,
-    actions: VecDeque<Action>,
-    /// Bytes of publications in lanes, streams and questions.
-    held_bytes: usize,
-    /// Those of each publisher in lanes, where it has any.
-    waiting_bytes: BTreeMap<NodeId, usize>,
-    faults: FaultCounts,
-    counts: status::Counts,
-    dedup_warned: bool,
-    sweeping: bool,
-    /// Whether a station replays to any subscription.
-    replays: bool,
-    diagnostics: Diagnostics,
-    report_at: Option<Instant>,
+    reports: Reports,
 }
 
 impl Client {
-    /// A node that starts now. It asks for its stations to be dialled at once.
+    /// Creates a client and queues an [`Action::Dial`] for each configured station.
     pub fn new(config: ValidClientConfig, seed: Seed, entropy: Entropy, now: Now) -> Self {
         let config = config.0;
-        let signer = &config.signer.0;
-        let profile = signer.profile();
-        let limits = &config.limits;
-        let mut tables = seed.fork("tables");
-        let mut sources = seed.fork("sources");
-        let stations = config
-            .stations
-            .iter()
-            .enumerate()
-            .map(|(n, pin)| Dialled::new(*pin, now, seed.fork(&alloc::format!("redial {n}"))))
-            .collect();
-        let questions = match config.verification {
-            Verification::Asked => limits.pending_verifications,
-            Verification::Here => 0,
-        };
-        let mut client = Self {
-            id: NodeId::of_key(profile.name(), &signer.public_key()),
-            entropy,
-            asking: seed.fork("asking"),
+        let (signer, limits) = (&config.signer.0, &config.limits);
+        let id = NodeId::of_key(signer.profile().name(), &signer.public_key());
+        let (mut actions, mut tables) = (Actions::new(), seed.fork("tables"));
+        // Keeps the hash keys that a seed has always produced.
+        for _ in 0..4 {
+            tables.next_u64();
+        }
+        Self {
+            links: Links::new(now, &config, seed, &mut actions),
+            upstream: Upstream::new(config.stations.len(), seed.fork("asking")),
+            duplicates: Duplicates::new(limits, &mut tables),
+            checks: SignatureChecks::new(&config, &mut tables),
+            admission: Admission::new(limits, &mut seed.fork("sources")),
+            subscriptions: Subscriptions::new(limits, config.order_timeout, tables),
+            outbox: Outbox::new(id, &config),
+            groups: Groups::new(id, signer.profile(), seed),
+            reports: Reports::default(),
+            config,
+            id,
             now,
             closed: false,
-            stations,
-            links: Arena::default(),
-            wires: Arena::default(),
-            wire_index: BTreeMap::new(),
-            subscriptions: Arena::default(),
-            subscriptions_made: 0,
-            pausing: 0,
-            topics: Arena::default(),
-            topic_index: BTreeMap::new(),
-            wanted: false,
-            lanes: Lanes::new(limits.lanes, &mut tables),
-            lanes_hand: 0,
-            spare: None,
-            resting: HeapTable::with_capacity(limits.resting_lanes, &mut tables),
-            resting_hand: 0,
-            dedup: HeapDedup::with_capacity(limits.dedup_entries, dedup::SHARES, &mut tables),
-            tags: Interner::new(limits.lanes.saturating_mul(2), &mut tables),
-            publishers: Verifier::new(profile, limits.publishers, &mut tables),
-            unverified: Questions::new(questions),
+            entropy,
+            actions,
+            sweep_at: None,
             readers: Vec::new(),
-            published: WallMs::new(0),
-            tickets: Arena::default(),
-            displaced: VecDeque::new(),
-            open_publishers: Arena::default(),
-            groups: Groups::new(seed),
-            verdicts: Verdicts::new(limits.sources, &mut sources),
-            counters: Sequences::new(
-                config.last_epoch,
-                config.keep_epochs.then_some(config.last_epoch),
-                limits.counters,
-            ),
-            timers: BTreeSet::new(),
-            actions: VecDeque::new(),
-            held_bytes: 0,
-            waiting_bytes: BTreeMap::new(),
-            faults: FaultCounts::default(),
-            counts: status::Counts::default(),
-            dedup_warned: false,
-            sweeping: false,
-            replays: false,
-            diagnostics: Diagnostics::default(),
-            report_at: None,
-            config,
-        };
-        client.dial_all();
-        client
+        }
     }
 
-    /// Its identity.
-    pub fn id(&self) -> NodeId {
-        self.id
+    /// Closes the client. Every link gets a `goodbye`, every stream ends and every publication is
+    /// settled.
+    pub fn close(&mut self, now: Now) {
+        self.advance_clock(now);
+        self.closed = true;
+        self.links.dialler.close();
+        self.with_subscriptions(|all, host| all.end_all(host, EndReason::Closed));
+        for link in self.links.ids() {
+            self.end_link(link, Ending::Local(CloseReason::Normal));
+        }
+        self.with_outbox(Outbox::settle_all);
+        for group in self.groups.ids() {
+            self.groups.leave(group);
+        }
     }
 
-    /// The greatest epoch it has published under: hand it to [`ClientConfig::last_epoch`] in the next run.
+    fn check_open(&self) -> Result<(), Refusal> {
+        (!self.closed).then_some(()).ok_or(Refusal::Closed)
+    }
+
+    /// Creates a subscription. Its stream accounts for publications from the moment at which a
+    /// station first accepts it.
+    ///
+    /// # Errors
+    /// Returns the request with `Closed`, `BadFilter`, `SystemTopic`, `NoSources`, `BadOrg`,
+    /// `TooManySubscriptions`, `BadGroup` or `Group`.
+    pub fn subscribe(
+        &mut self,
+        now: Now,
+        mut request: Subscribe,
+    ) -> Result<SubscriptionId, Refused<Subscribe>> {
+        let now = self.advance_clock(now);
+        if let Err(reason) = self.check_subscribe(&request) {
+            return Err(Refused { reason, request });
+        }
+        if let Some(saved) = &mut request.resume {
+            saved.read_at(now.wall);
+        }
+        let id = self.subscriptions.add(now, &request);
+        let upstream = self.upstream.attach(now, id, &request);
+        self.admission.add(id, request.realm, request.sources);
+        for link in self.links.ids() {
+            self.request_upstream(upstream, link);
+        }
+        if self.upstream.carriers(id) > 0 {
+            self.subscriptions.handle_accepted(now, id, None);
+        }
+        Ok(id)
+    }
+
+    fn check_subscribe(&mut self, request: &Subscribe) -> Result<(), Refusal> {
+        self.check_open()?;
+        request.check()?;
+        if self.subscriptions.len() >= self.config.limits.subscriptions {
+            return Err(Refusal::TooManySubscriptions);
+        }
+        self.groups.check_subscribe(request)
+    }
+
+    /// Ends a subscription. Its stream yields the remaining items and then `Ended`.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the stream has already yielded `Ended`.
+    pub fn unsubscribe(&mut self, now: Now, subscription: SubscriptionId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.subscriptions
+            .get(subscription)
+            .ok_or(Misuse::DeadHandle)?;
+        self.with_subscriptions(|all, host| all.end(host, subscription, EndReason::Unsubscribed));
+        Ok(())
+    }
+
+    /// Returns the next item of a stream. The handle is invalid after `Ended`.
+    pub fn poll_item(&mut self, subscription: SubscriptionId) -> Option<Item> {
+        let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription))?;
+        if self.subscriptions.get(subscription).is_none() {
+            self.upstream.forget(subscription);
+            self.admission.forget(subscription);
+        }
+        Some(item)
+    }
+
+    /// Returns the positions from which a later run continues after `delivery`, which must be the
+    /// last fact taken from the stream. Pass them to [`Subscribe::resume_from`].
+    ///
+    /// Every item taken so far counts as processed. The call examines every lane and every queued
+    /// item of the subscription. In `as_arrives` mode, the next run may repeat a fact that overtook
+    /// a missing one. WIRE.md section 11 defines the format.
+    ///
+    /// # Errors
+    /// `DeadHandle`, `NotCommitting` or `NotCommittable`. After `NotCommittable`, take more items
+    /// and retry: late facts and `Dropped`, `Conflict`, `Lagged` and `Resynced` notices must be
+    /// read first. The call queues any such notice that was still pending.
+    pub fn commit(
+        &mut self,
+        subscription: SubscriptionId,
+        delivery: &Delivery,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.with_subscriptions(|all, host| all.commit(host, subscription, Some(delivery)))
+    }
+
+    /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
+    ///
+    /// # Errors
+    /// The same as for `commit`.
+    pub fn checkpoint(&mut self, subscription: SubscriptionId) -> Result<Vec<u8>, Misuse> {
+        self.with_subscriptions(|all, host| all.commit(host, subscription, None))
+    }
+
+    /// Numbers and signs a publication, and sends the same bytes on `replication_factor` links.
+    /// [`Action::Settle`] reports the outcome.
+    ///
+    /// # Errors
+    /// Returns the request with a [`Refusal`]. A refused request uses no sequence number.
+    pub fn publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
+        let now = self.advance_clock(now);
+        let result = self.check_open().and_then(|()| {
+            let (outbox, groups, mut cx) = self.sending_parts();
+            outbox.check(now, &request)?;
+            outbox.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
+        });
+        if let Err(Refusal::GroupPending { group } | Refusal::Group { group, .. }) = result {
+            self.groups.refresh(now, group, &mut self.actions);
+        }
+        result.map_err(|reason| Refused { reason, request })
+    }
+
+    /// Cancels a publication. A station may already have routed it, so its number stays used.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the publication is already settled.
+    pub fn cancel(&mut self, now: Now, ticket: Ticket) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.cancel(cx, ticket))
+    }
+
+    /// Opens a handle for publications that can be cancelled together. See [`Publish::by`].
+    ///
+    /// With `announce`, the client publishes `publish_started_v1` before the first publication and
+    /// `publish_completed_v1` when the handle is finished.
+    ///
+    /// # Errors
+    /// [`Refusal::Closed`] or [`Refusal::TooManyPublishers`].
+    pub fn open_publisher(&mut self, announce: bool) -> Result<PublisherId, Refusal> {
+        self.check_open()?;
+        let limit = self.config.limits.open_publishers;
+        let opened = self.outbox.open_publisher(announce, limit);
+        opened.ok_or(Refusal::TooManyPublishers)
+    }
+
+    /// Stops a handle from taking publications. The handle finishes when its last publication is
+    /// settled, and can be cancelled until then.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the handle is already finished.
+    pub fn end_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.end_publisher(cx, publisher))
+    }
+
+    /// Applies [`cancel`](Self::cancel) to a handle's unsettled publications and finishes it.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the handle is already finished.
+    pub fn cancel_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.cancel_publisher(cx, publisher))
+    }
+
+    /// The greatest epoch used so far. Pass it to [`ClientConfig::last_epoch`] in the next run.
     pub fn last_epoch(&self) -> u64 {
-        self.counters.last_epoch()
+        self.outbox.sequences.last_epoch()
     }
 
-    /// No epoch up to this one will be used in a later run, whatever becomes of this one: it was written down. Only a greater one than before
-    /// changes anything. Some more than was asked for saves the writing of each.
+    /// Confirms that `upto` is stored durably, so that no later run reuses an epoch up to it.
+    ///
+    /// A value below an earlier one has no effect. Storing more than was asked for saves writes.
     pub fn epochs_kept(&mut self, upto: u64) {
-        self.counters.keep(upto);
+        self.outbox.sequences.keep(upto);
+    }
+
+    /// Joins a sealed group. The client requests its keys now and as they rotate, and refuses to
+    /// publish unsealed under its prefix. [`Action::Keys`] reports the result and later changes.
+    ///
+    /// Joining a group again replaces its token and retries refused requests.
+    ///
+    /// # Errors
+    /// Returns the request with `Closed`, `BadGroup` or `TooManyGroups`.
+    pub fn join_group(&mut self, now: Now, group: Group) -> Result<GroupId, Refused<Group>> {
+        let (now, request) = (self.advance_clock(now), group);
+        self.check_open()
+            .and_then(|()| self.groups.join(now, &request, &self.config.limits))
+            .inspect(|id| self.groups.refresh(now, *id, &mut self.actions))
+            .map_err(|reason| Refused { reason, request })
+    }
+
+    /// Leaves a group and wipes its keys. Facts that wait for a key are reported as `no_group`.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the client has already left the group.
+    pub fn leave_group(&mut self, now: Now, group: GroupId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        let update = self.groups.leave(group).ok_or(Misuse::DeadHandle)?;
+        self.apply_key_update(update);
+        Ok(())
     }
 
     /// Mixes fresh random bytes into the source of nonces.
@@ -233,50 +333,216 @@ impl Client {
         self.entropy.top_up(bytes);
     }
 
-    fn profile(&self) -> Profile {
-        self.config.signer.0.profile()
-    }
-
-    /// Clamps a clock that went back, remembers the time for outputs, which take none, counts what was not read while this side was away, and
-    /// probes every link when it slept.
-    fn at(&mut self, now: Now) -> Now {
-        let before = self.now;
-        if now == before {
-            return now;
-        }
-        self.now = now.after(before);
-        if prompt(before, self.now) {
-            return self.now;
-        }
-        if let Some(unread) = BlindTime::between(before, self.now, || self.poll_timeout()) {
-            for (_, side) in self.links.iter_mut() {
-                side.base.miss(unread);
-            }
-        }
-        if slept(before, self.now, || self.poll_timeout()) {
-            self.report(DiagnosticCode::ClockJumped, None, "");
-            self.suspect_all(self.now);
-            self.suspect_keys(self.now);
-        }
-        self.now
-    }
-
-    /// The next thing to do.
+    /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// When `handle_timeout` is due.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
+    /// Answers an [`Action::Ask`]. Answers may come in any order.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the question was already answered or has timed out.
+    /// [`Misuse::WrongAnswer`] if the answer is of another kind. The question then stays open.
+    pub fn answer(&mut self, now: Now, ask: AskId, answer: Answer) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        match (ask.parts_of(), answer) {
+            ((Asked::Signature, ..), Answer::Verified(valid)) => {
+                let incoming = self.checks.take(ask).ok_or(Misuse::DeadHandle)?;
+                self.resume_verified(incoming, Some(valid));
+            }
+            ((Asked::Source, slot, turn), Answer::Source(answer)) => {
+                let released = self.admission.answer(now, LookupId { slot, turn }, answer);
+                self.resume_deferred(released.ok_or(Misuse::DeadHandle)?);
+            }
+            ((Asked::Keys, ..), Answer::KeyPeriods(answer)) => {
+                let answered = self.groups.answer(now, ask, answer);
+                let (update, in_time) = answered.ok_or(Misuse::DeadHandle)?;
+                self.apply_key_update(update);
+                in_time.then_some(()).ok_or(Misuse::DeadHandle)?;
+            }
+            _ => return Err(Misuse::WrongAnswer),
+        }
+        Ok(())
     }
 
-    /// Says once that a link has something to send.
-    fn raise(&mut self, link: LinkId) {
-        if let Some(side) = self.links.get_mut(link)
-            && side.take_ready()
-        {
-            self.actions.push_back(Action::Ready(Ready::Link(link)));
+    /// Reports that a dial failed. `reason` appears in the diagnostic and in
+    /// [`LinkStatus::dial_failure`]. The client dials again after a backoff.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`] if no dial to that station is in progress.
+    pub fn handle_dial_failed(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        reason: &'static str,
+    ) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        self.links
+            .dialler
+            .handle_dial_failed(now, station, reason)?;
+        self.report(DiagnosticCode::ConnectFailed, Some(station), reason);
+        Ok(())
+    }
+
+    /// Reports that a transport has connected or closed.
+    ///
+    /// # Errors
+    /// A [`Misuse`] indicates a bug in the driver. The call has then changed nothing.
+    pub fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse> {
+        let now = self.advance_clock(now);
+        match event {
+            LinkEvent::Up { dialled, binding } => {
+                let station = dialled.ok_or(Misuse::NotDialled)?;
+                let link = self.links.open(now, station, binding, &mut self.entropy)?;
+                self.links.connections.mark_ready(link, &mut self.actions);
+                if self.closed {
+                    self.end_link(link, Ending::Local(CloseReason::Normal));
+                }
+                Ok(link)
+            }
+            LinkEvent::Down { link, reason } => {
+                self.stop_link(link, Ending::Remote(reason));
+                self.links.remove(now, link).map(|()| link)
+            }
         }
+    }
+
+    /// Ends a link. The client queues a `goodbye` and an [`Action::Close`].
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the link does not exist.
+    pub fn close_link(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        reason: CloseReason,
+    ) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.links.connections.get(link).ok_or(Misuse::DeadHandle)?;
+        self.end_link(link, Ending::Local(reason));
+        Ok(())
+    }
+
+    /// Consumes the complete frames at the front of `input` and leaves the rest.
+    ///
+    /// # Errors
+    /// The error that ended the link, also on later calls. An [`Action::Close`] has been queued.
+    pub fn handle_input(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &mut BytesMut,
+    ) -> Result<Intake, LinkError> {
+        self.advance_clock(now);
+        let result = self.read_frames(link, input);
+        if let Err(error) = result {
+            self.end_link(link, Ending::Error(error));
+            input.clear();
+        }
+        self.links.connections.refresh(link, &mut self.actions);
+        result
+    }
+
+    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        self.links.poll_transmit(link, out)
+    }
+
+    /// Reports that the transport has accepted this many bytes.
+    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
+        let now = self.advance_clock(now);
+        self.links.connections.handle_written(now, link, bytes);
+        while let Some(ticket) = self.links.poll_written(link) {
+            self.actions.extend(self.outbox.handle_written(ticket));
+        }
+    }
+
+    /// When the driver must next call [`handle_timeout`](Self::handle_timeout).
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_timer().map(|(at, _)| at)
+    }
+
+    /// Handles the timers that are due. After [`Turn::More`], call it again.
+    pub fn handle_timeout(&mut self, now: Now) -> Turn {
+        let (now, mut fired) = (self.advance_clock(now), 0);
+        while let Some((_, timer)) = self.next_timer().filter(|(at, _)| *at <= now.mono) {
+            if fired == TIMERS_PER_CALL {
+                return Turn::More;
+            }
+            self.fire(timer);
+            fired += 1;
+        }
+        Turn::Done
+    }
+
+    /// The client's identity.
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// How often a diagnostic has occurred since the client was created.
+    pub fn reported(&self, code: DiagnosticCode) -> u64 {
+        self.reports.total(code)
+    }
+
+    /// A snapshot of the links and counters.
+    pub fn status(&self) -> ClientStatus {
+        let counts = self.links.connections.counts();
+        ClientStatus {
+            id: self.id,
+            links: self.links.status(),
+            subscriptions: self.subscriptions.len(),
+            unsettled: self.outbox.len(),
+            lanes: self.subscriptions.lanes(),
+            dedup_fill: self.duplicates.fill(),
+            faults: self.reports.faults.clone(),
+            sources: self.admission.status(self.now),
+            refused_in_clear: self.groups.refused_unsealed(),
+            counters: alloc::vec![
+                ("announcements_dropped", self.outbox.announcements_dropped),
+                ("clear_refused", self.reports.unsealed),
+                ("clock_jumps", counts.clock_jumps),
+                ("dials_failed", self.links.dialler.dials_failed()),
+                ("dropped", self.reported(DiagnosticCode::FactsDropped)),
+                ("links_failed", counts.links_failed),
+                ("stray_pongs", counts.stray_pongs),
+                ("unasked_frames", self.reports.unasked_frames),
+                ("unknown_frames", counts.unknown_frames),
+                ("unopened", self.reported(DiagnosticCode::EventUnopened)),
+            ],
+        }
+    }
+
+    /// A snapshot of a subscription. `None` after its stream has yielded `Ended`.
+    pub fn subscription(&self, id: SubscriptionId) -> Option<SubscriptionStatus> {
+        let continuity = self.upstream.continuity(id);
+        Some(SubscriptionStatus {
+            carriers: self.upstream.carriers(id),
+            interrupted_since: continuity.and_then(|c| c.interrupted_since()),
+            replaying: self.upstream.is_replaying(id),
+            source_refused: self.admission.refused_for(id),
+            ..self.subscriptions.get(id)?.status()
+        })
+    }
+
+    /// A snapshot of a group. `None` after the client has left it.
+    pub fn group(&self, group: GroupId) -> Option<GroupStatus> {
+        self.groups.status(group)
+    }
+
+    /// The size of each table.
+    pub fn memory(&self) -> MemoryReport {
+        let (limits, mut report) = (&self.config.limits, MemoryReport::default());
+        let links = self.links.connections.len();
+        report.add("links", links, limits.links, self.links.memory());
+        self.subscriptions
+            .report_memory(&mut report, self.upstream.memory());
+        self.duplicates.report_memory(&mut report);
+        self.checks.report_key_memory(&mut report);
+        self.admission.report_memory(&mut report, limits);
+        self.checks.report_pending_memory(&mut report);
+        self.outbox.report_memory(&mut report, limits);
+        self.groups.report_memory(&mut report, limits);
+        report
     }
 }

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::time::Instant;
+use crate::time::{Instant, soonest};
 
 /// Deadlines, ordered by time and then by key.
 #[derive(Debug)]
@@ -24,6 +24,25 @@ impl<K: Ord> Deadlines<K> {
         if let Some(at) = at {
             self.0.remove(&(at, key));
         }
+    }
+
+    /// Replaces the deadline of `key`. The owner keeps the registered deadline in `current`.
+    pub(crate) fn set(&mut self, key: K, current: &mut Option<Instant>, at: Option<Instant>)
+    where
+        K: Copy,
+    {
+        if *current != at {
+            self.cancel(core::mem::replace(current, at), key);
+            self.0.extend(at.map(|at| (at, key)));
+        }
+    }
+
+    /// Like `set`, but only ever makes the deadline earlier.
+    pub(crate) fn advance(&mut self, key: K, current: &mut Option<Instant>, at: Option<Instant>)
+    where
+        K: Copy,
+    {
+        self.set(key, current, soonest(*current, at));
     }
 
     /// The earliest deadline.

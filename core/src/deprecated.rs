@@ -5,6 +5,10 @@
 
 #![allow(missing_docs, reason = "each deprecation note names the replacement")]
 
+#[cfg(feature = "alloc")]
+#[deprecated(note = "renamed to `RefusedUnsealed`")]
+pub type RefusedInClear = crate::RefusedUnsealed;
+
 pub(crate) mod continuity {
     #[doc(hidden)]
     pub use crate::inbound::continuity::{Advance as Moved, ContinuityEvent as Told};

@@ -227,6 +227,8 @@ mod sequences;
 pub mod sim;
 #[cfg(feature = "alloc")]
 mod station;
+#[cfg(feature = "alloc")]
+mod subscriptions;
 pub mod table;
 mod time;
 pub mod topic;
@@ -241,7 +243,7 @@ pub use action::{
 };
 #[cfg(feature = "alloc")]
 pub use client::{
-    Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedInClear,
+    Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed,
     SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
 };
 pub use collections::ring;
@@ -249,7 +251,7 @@ pub use collections::ring;
 pub use delivery::Delivery;
 #[cfg(feature = "alloc")]
 #[allow(deprecated, reason = "keeps the old path working")]
-pub use deprecated::Numbering;
+pub use deprecated::{Numbering, RefusedInClear};
 #[cfg(feature = "alloc")]
 pub use diagnostic::FaultCounts;
 pub use error::LinkError;

@@ -1,7 +1,4 @@
-//! What an application asks of a client: a subscription, a publication.
-//!
-//! Decides: nothing; `subscribe` and `publish` judge. Leaves to others: everything. Believes: no
-//! clock. Bounded by: the wire's sizes.
+//! The arguments for subscribing, publishing and joining a group.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -14,36 +11,50 @@ use zeroize::Zeroizing;
 
 use crate::error::Refusal;
 use crate::inbound::lane::Mode;
-use crate::inbound::stream::OnFull;
+use crate::inbound::queue::OnFull;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
-use crate::{GroupId, NodeId, PublisherId, RealmId};
+use crate::{GroupId, NodeId, PublisherId, RealmId, topic};
 
-/// Who may speak in a subscription. Required; there is no default. Neither core nor drivers write logs: the line that a subscription deserves
-/// in one, with whom it hears, is `format!("hears {filter} from {sources}")`.
+/// The publishers that a subscription accepts. There is deliberately no default.
+///
+/// The `Display` form is meant for logs: `format!("subscribed to {filter} from {sources}")`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Sources {
-    /// Members of the realm, looked up ([`crate::Question::Source`]); never a delegate of one.
+    /// The members of the realm, but not their delegates. See [`crate::Question::Source`].
     Members,
-    /// Exactly these publishers. Nothing is looked up, and it never ends.
+    /// Exactly these publishers. The list needs no lookup and does not expire.
     Nodes(Vec<NodeId>),
-    /// Anyone whose signature verifies: an explicit opt-out.
+    /// Any publisher with a valid signature.
     Open,
-    /// The nodes that the organisation of this name delegates, looked up.
+    /// The delegates of the named organisation. See [`crate::Question::Source`].
     Org(String),
 }
 
-/// What whoever gives keys out admits a node with. Wiped when the last of its copies is dropped, and never shown.
+impl core::fmt::Display for Sources {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Members => f.write_str("members"),
+            Self::Nodes(nodes) => write!(f, "{} listed nodes", nodes.len()),
+            Self::Open => f.write_str("open, which is anybody"),
+            Self::Org(name) => write!(f, "org {name}"),
+        }
+    }
+}
+
+/// The credential that a node presents to a key distributor.
+///
+/// `Debug` does not show it, and its bytes are wiped when the last clone is dropped.
 #[derive(Clone)]
 pub struct Token(Arc<Zeroizing<Vec<u8>>>);
 
 impl Token {
-    /// From its bytes, which nothing here reads.
+    /// Wraps the bytes of a credential. This crate never interprets them.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Zeroizing::new(bytes)))
     }
 
-    /// Its bytes.
+    /// The bytes of the credential.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
@@ -55,7 +66,7 @@ impl core::fmt::Debug for Token {
     }
 }
 
-/// A sealed group to be joined (WIRE.md section 6.2).
+/// A sealed group to join (WIRE.md section 6.2).
 #[derive(Clone, Debug)]
 pub struct Group {
     pub(crate) realm: RealmId,
@@ -64,7 +75,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// The group of `realm` whose topics begin with `prefix`: two segments at least, the second of which names the organisation.
+    /// The group of the topics under `prefix` in `realm`. The prefix has at least two segments, and
+    /// the second one names the organisation.
     pub fn new(realm: RealmId, prefix: impl Into<String>) -> Self {
         Self {
             realm,
@@ -73,7 +85,7 @@ impl Group {
         }
     }
 
-    /// What goes with its questions. Default: nothing.
+    /// Sets the token that is sent with key requests. Default: none.
     #[must_use]
     pub fn token(mut self, token: Token) -> Self {
         self.token = Some(token);
@@ -81,7 +93,7 @@ impl Group {
     }
 }
 
-/// A subscription to be made.
+/// A request to subscribe.
 #[derive(Clone, Debug)]
 pub struct Subscribe {
     pub(crate) realm: RealmId,
@@ -91,14 +103,15 @@ pub struct Subscribe {
     pub(crate) on_full: OnFull,
     pub(crate) queue_capacity: Option<usize>,
     pub(crate) sparse: Vec<NodeId>,
-    /// What an earlier run committed; empty for one that only commits.
+    /// The positions of an earlier run. Empty positions only enable commits.
     pub(crate) resume: Option<Box<Positions>>,
     pub(crate) group: Option<GroupId>,
 }
 
 impl Subscribe {
-    /// To every topic of `realm` that `filter` matches (a topic, or with `*` for one segment and a
-    /// last `**` for the rest), from `sources`.
+    /// Subscribes to the topics of `realm` that match `filter`, published by `sources`.
+    ///
+    /// In a filter, `*` matches one segment and a final `**` matches one or more.
     pub fn new(realm: RealmId, filter: impl Into<String>, sources: Sources) -> Self {
         Self {
             realm,
@@ -113,63 +126,79 @@ impl Subscribe {
         }
     }
 
-    /// Sealed facts are opened with the keys of this group, whose prefix covers the filter; in the clear are delivered those its policy lets
-    /// pass. Default: none, and a sealed fact is told as `Unopened { no_group }`.
+    /// Decrypts sealed facts with the keys of `group`, whose prefix must cover the filter.
+    ///
+    /// Unsealed facts are delivered if the group's policy allows them. Without a group, a sealed
+    /// fact is reported as `Unopened { no_group }`.
     #[must_use]
     pub fn group(mut self, group: GroupId) -> Self {
         self.group = Some(group);
         self
     }
 
-    /// How facts are ordered. Default: `Ordered`.
+    /// Sets how facts are ordered. Default: `Ordered`.
     #[must_use]
     pub fn mode(mut self, mode: Mode) -> Self {
         self.mode = mode;
         self
     }
 
-    /// What happens when the reader is slow. Default: `Lag`.
+    /// Sets what happens when the reader's queue is full. Default: `Lag`.
     #[must_use]
     pub fn on_full(mut self, on_full: OnFull) -> Self {
         self.on_full = on_full;
         self
     }
 
-    /// Items the stream holds before that happens. Default: `ClientLimits::queue_capacity`. 0
-    /// counts as 1.
+    /// Sets the capacity of the reader's queue in items. Default: `ClientLimits::queue_capacity`.
+    /// Zero is treated as one.
     #[must_use]
     pub fn queue_capacity(mut self, items: usize) -> Self {
         self.queue_capacity = Some(items.max(1));
         self
     }
 
-    /// Keeps what [`crate::Client::commit`] hands out. Default: not.
+    /// Enables [`crate::Client::commit`] for this subscription.
     #[must_use]
     pub fn committing(mut self) -> Self {
         self.resume.get_or_insert_default();
         self
     }
 
-    /// Goes on where an earlier run committed, and commits. What that run was given is not given again, and its stations replay what
-    /// it missed: the first acceptance is told as after an interruption. Sixteen stations' positions are used.
+    /// Continues from the positions that an earlier run committed, and enables commits.
+    ///
+    /// Facts that the earlier run processed are not repeated, and the stations replay the rest. The
+    /// first acceptance is reported like the end of an interruption. The positions of up to 16
+    /// stations are used.
     ///
     /// # Errors
-    /// When these are no bytes of [`crate::Client::commit`].
+    /// Fails if `bytes` is not the output of [`crate::Client::commit`].
     pub fn resume_from(mut self, bytes: &[u8]) -> Result<Self, PositionsFault> {
         self.resume = Some(Box::new(Positions::decode(bytes)?));
         Ok(self)
     }
 
-    /// Publishers without epochs whose numbers rise but are not contiguous: reordered within the
-    /// timeout, never `Skipped`.
+    /// Names publishers without epochs whose numbers increase but are not consecutive. Their facts
+    /// are reordered within the timeout, and their gaps are not reported as `Skipped`.
     #[must_use]
     pub fn sparse(mut self, publishers: Vec<NodeId>) -> Self {
         self.sparse = publishers;
         self
     }
+
+    /// Checks the filter and the sources.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        topic::check_filter(&self.filter).map_err(Refusal::BadFilter)?;
+        match &self.sources {
+            _ if topic::is_system(&self.filter) => Err(Refusal::SystemTopic),
+            Sources::Nodes(nodes) if nodes.is_empty() => Err(Refusal::NoSources),
+            Sources::Org(name) if !topic::is_topic_segment(name) => Err(Refusal::BadOrg),
+            _ => Ok(()),
+        }
+    }
 }
 
-/// A publication to be made.
+/// A request to publish.
 #[derive(Clone, Debug)]
 pub struct Publish {
     pub(crate) realm: RealmId,
@@ -182,10 +211,10 @@ pub struct Publish {
 }
 
 impl Publish {
-    /// A value of the caller's type, written as deterministic CBOR.
+    /// Publishes `value`, encoded as deterministic CBOR.
     ///
     /// # Errors
-    /// When the wire cannot carry the value.
+    /// Fails if the wire format cannot represent the value.
     pub fn new<T: serde::Serialize + ?Sized>(
         realm: RealmId,
         topic: impl Into<String>,
@@ -194,8 +223,7 @@ impl Publish {
         Ok(Self::raw(realm, topic, wire::to_payload(value)?))
     }
 
-    /// A payload that is one CBOR value under the rule of WIRE.md section 2 already; `publish`
-    /// checks it.
+    /// Publishes one encoded CBOR value. `publish` checks it against WIRE.md section 2.
     pub fn raw(realm: RealmId, topic: impl Into<String>, cbor: impl Into<Bytes>) -> Self {
         Self {
             realm,
@@ -208,38 +236,52 @@ impl Publish {
         }
     }
 
-    /// Sealed for this group, whose prefix covers the topic; never in the clear instead. Default: in the clear, which is refused under the
-    /// prefix of a group this node has joined.
+    /// Seals the payload for `group`, whose prefix must cover the topic.
+    ///
+    /// There is no fallback to an unsealed publication. Without this call, a topic under the prefix
+    /// of a joined group is refused.
     #[must_use]
     pub fn group(mut self, group: GroupId) -> Self {
         self.group = Some(group);
         self
     }
 
-    /// How long it may travel, at most one hour. Default: 10 minutes. Every verifier adds 5 minutes
-    /// for clocks that differ.
+    /// Sets the time to live, at most one hour. Default: 10 minutes. Receivers add 5 minutes for
+    /// clock skew.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(ttl);
         self
     }
 
-    /// To one subscriber only (anycast): it goes to one link and from there to one reader, out of order and without gaps. It is never tried
-    /// again by itself: `Outcome::Unknown` says that it may or may not have arrived.
+    /// Sends the publication to one subscriber only (anycast), over one link.
+    ///
+    /// Anycast has no ordering, no gap detection and no automatic retry. After `Outcome::Unknown`,
+    /// the publication may or may not have arrived.
     #[must_use]
     pub fn one(mut self) -> Self {
         self.one = true;
         self
     }
 
-    /// By a publisher that `Client::open_publisher` opened.
+    /// Assigns the publication to a handle from [`crate::Client::open_publisher`].
     #[must_use]
     pub fn by(mut self, publisher: PublisherId) -> Self {
         self.publisher = Some(publisher);
         self
     }
 
-    /// Its ttl in whole milliseconds.
+    /// Checks the topic, the time to live and the payload.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        topic::check_topic(&self.topic).map_err(Refusal::BadTopic)?;
+        if topic::is_system(&self.topic) {
+            return Err(Refusal::SystemTopic);
+        }
+        self.ttl_ms()?;
+        wire::check_payload(&self.payload).map_err(|e| Refusal::BadPayload(PayloadError::Cbor(e)))
+    }
+
+    /// The time to live in whole milliseconds.
     pub(crate) fn ttl_ms(&self) -> Result<Option<u32>, Refusal> {
         let Some(ttl) = self.ttl else { return Ok(None) };
         match u32::try_from(ttl.as_millis()) {

@@ -1,8 +1,7 @@
-//! The numbers this node gives to its publications.
+//! Assigns the epoch and sequence number of each outgoing publication.
 //!
-//! Decides: epoch and seq of the next publication on a topic. Leaves to others: whether it is published; a number is used only when it
-//! was. Believes: the wall, and never less than the greatest epoch before. Bounded by: a number of topics; the one used longest ago is
-//! forgotten and begins a new epoch when it is needed again.
+//! A new epoch is the wall time in microseconds, but always greater than every earlier epoch. At
+//! capacity, the least recently used sequence is evicted. Its topic then starts a new epoch.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
@@ -11,41 +10,41 @@ use alloc::string::String;
 use crate::RealmId;
 use crate::time::WallMs;
 
-/// Realm, topic, and whether it numbers publications for one subscriber only.
+/// The realm, the topic, and whether the sequence is for anycast.
 type Key = (RealmId, String, bool);
 
 #[derive(Clone, Copy, Debug)]
-struct Numbering {
+struct Sequence {
     epoch: u64,
     last: u64,
-    /// Its place in the order of use.
+    /// The key of this sequence in `by_use`.
     used: u64,
 }
 
-/// Numbers by realm and topic.
+/// The sequences of one publisher.
 #[derive(Debug)]
 pub(crate) struct Sequences {
-    numberings: BTreeMap<Key, Numbering>,
+    by_topic: BTreeMap<Key, Sequence>,
     by_use: BTreeMap<u64, Key>,
     uses: u64,
     last_epoch: u64,
-    /// No later run uses an epoch up to this one.
+    /// The greatest epoch that is stored durably. No later run reuses an epoch up to it.
     kept: u64,
     capacity: usize,
 }
 
-/// A number looked up and not yet used.
+/// The position of a publication in its sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Number {
+pub(crate) struct SequenceNumber {
     pub(crate) epoch: u64,
     pub(crate) seq: u64,
 }
 
 impl Sequences {
-    /// With `kept`, only epochs up to that one, until [`Counters::keep`] is told of more.
+    /// With `kept`, only epochs up to that value are usable until [`keep`](Self::keep) raises it.
     pub(crate) fn new(last_epoch: u64, kept: Option<u64>, capacity: usize) -> Self {
         Self {
-            numberings: BTreeMap::new(),
+            by_topic: BTreeMap::new(),
             by_use: BTreeMap::new(),
             uses: 0,
             last_epoch,
@@ -58,34 +57,46 @@ impl Sequences {
         self.last_epoch
     }
 
-    /// No later run will use an epoch up to this one.
+    /// Records that `upto` is stored durably.
     pub(crate) fn keep(&mut self, upto: u64) {
         self.kept = self.kept.max(upto);
     }
 
-    /// Whether that number may be used.
-    pub(crate) fn is_kept(&self, number: Number) -> bool {
+    /// Whether the number's epoch is stored durably, which makes the number usable.
+    pub(crate) fn is_kept(&self, number: SequenceNumber) -> bool {
         number.epoch <= self.kept
     }
 
-    /// The number for what cannot wait until an epoch is kept: the clock counts only as far as epochs are.
-    pub(crate) fn next_kept(&self, wall: WallMs, realm: RealmId, topic: &str) -> Option<Number> {
+    /// Like `next`, for a publication that cannot wait for storage. A new epoch is capped at the
+    /// stored one. Returns `None` if no stored epoch is unused.
+    pub(crate) fn next_kept(
+        &self,
+        wall: WallMs,
+        realm: RealmId,
+        topic: &str,
+    ) -> Option<SequenceNumber> {
         let number = self.next(wall, realm, topic, false);
         let epoch = number.epoch.min(self.kept);
         let usable = number.seq > 1 || epoch > self.last_epoch;
-        usable.then_some(Number { epoch, ..number })
+        usable.then_some(SequenceNumber { epoch, ..number })
     }
 
-    /// The number the next publication on this topic would get.
-    pub(crate) fn next(&self, wall: WallMs, realm: RealmId, topic: &str, one: bool) -> Number {
-        match self.numberings.get(&(realm, topic.to_owned(), one)) {
-            Some(numbering) => Number {
-                epoch: numbering.epoch,
-                seq: numbering.last + 1,
+    /// The number that the next publication on this topic would get.
+    pub(crate) fn next(
+        &self,
+        wall: WallMs,
+        realm: RealmId,
+        topic: &str,
+        one: bool,
+    ) -> SequenceNumber {
+        match self.by_topic.get(&(realm, topic.to_owned(), one)) {
+            Some(sequence) => SequenceNumber {
+                epoch: sequence.epoch,
+                seq: sequence.last + 1,
             },
             None => {
                 let clock = wall.as_millis().saturating_mul(1000);
-                Number {
+                SequenceNumber {
                     epoch: clock.max(self.last_epoch + 1),
                     seq: 1,
                 }
@@ -93,38 +104,43 @@ impl Sequences {
         }
     }
 
-    /// That number was used.
-    pub(crate) fn commit(&mut self, realm: RealmId, topic: &str, one: bool, number: Number) {
+    /// Marks a number as used.
+    pub(crate) fn commit(
+        &mut self,
+        realm: RealmId,
+        topic: &str,
+        one: bool,
+        number: SequenceNumber,
+    ) {
         self.last_epoch = self.last_epoch.max(number.epoch);
         self.uses += 1;
         let key = (realm, topic.to_owned(), one);
-        let used = Numbering {
+        let used = Sequence {
             epoch: number.epoch,
             last: number.seq,
             used: self.uses,
         };
-        if let Some(before) = self.numberings.insert(key.clone(), used) {
+        if let Some(before) = self.by_topic.insert(key.clone(), used) {
             self.by_use.remove(&before.used);
-        } else if self.numberings.len() > self.capacity
+        } else if self.by_topic.len() > self.capacity
             && let Some((_, oldest)) = self.by_use.pop_first()
         {
-            self.numberings.remove(&oldest);
+            self.by_topic.remove(&oldest);
         }
         self.by_use.insert(self.uses, key);
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.numberings.len()
+        self.by_topic.len()
     }
 
     pub(crate) fn memory(&self) -> usize {
         let names: usize = self
-            .numberings
+            .by_topic
             .keys()
             .map(|(_, topic, _)| topic.capacity())
             .sum();
-        2 * names
-            + self.numberings.len() * (size_of::<(Key, Numbering)>() + size_of::<(u64, Key)>())
+        2 * names + self.by_topic.len() * (size_of::<(Key, Sequence)>() + size_of::<(u64, Key)>())
     }
 }
 
@@ -134,28 +150,28 @@ mod tests {
 
     const REALM: RealmId = RealmId::new([1; 32]);
 
-    fn publish(counters: &mut Sequences, wall: u64, topic: &str) -> Number {
-        let number = counters.next(WallMs::new(wall), REALM, topic, false);
-        counters.commit(REALM, topic, false, number);
+    fn publish(sequences: &mut Sequences, wall: u64, topic: &str) -> SequenceNumber {
+        let number = sequences.next(WallMs::new(wall), REALM, topic, false);
+        sequences.commit(REALM, topic, false, number);
         number
     }
 
     #[test]
-    fn seq_counts_from_one_per_topic_and_none_is_burnt() {
-        let mut counters = Sequences::new(0, None, 10);
-        assert_eq!(publish(&mut counters, 5, "a").seq, 1);
-        assert_eq!(counters.next(WallMs::new(6), REALM, "a", false).seq, 2);
-        assert_eq!(counters.next(WallMs::new(6), REALM, "a", false).seq, 2);
+    fn each_topic_counts_from_one_and_peeking_uses_no_number() {
+        let mut sequences = Sequences::new(0, None, 10);
+        assert_eq!(publish(&mut sequences, 5, "a").seq, 1);
+        assert_eq!(sequences.next(WallMs::new(6), REALM, "a", false).seq, 2);
+        assert_eq!(sequences.next(WallMs::new(6), REALM, "a", false).seq, 2);
         assert_eq!(
-            publish(&mut counters, 7, "a"),
-            Number {
+            publish(&mut sequences, 7, "a"),
+            SequenceNumber {
                 epoch: 5000,
                 seq: 2
             }
         );
         assert_eq!(
-            publish(&mut counters, 7, "b"),
-            Number {
+            publish(&mut sequences, 7, "b"),
+            SequenceNumber {
                 epoch: 7000,
                 seq: 1
             }
@@ -163,55 +179,55 @@ mod tests {
     }
 
     #[test]
-    fn publications_for_one_are_numbered_in_a_stream_of_their_own() {
-        let mut counters = Sequences::new(0, None, 10);
-        let all = publish(&mut counters, 5, "a");
-        let one = counters.next(WallMs::new(5), REALM, "a", true);
+    fn anycast_has_its_own_sequence() {
+        let mut sequences = Sequences::new(0, None, 10);
+        let all = publish(&mut sequences, 5, "a");
+        let one = sequences.next(WallMs::new(5), REALM, "a", true);
         assert_eq!(one.seq, 1);
         assert!(one.epoch > all.epoch);
     }
 
     #[test]
     fn an_epoch_is_above_every_epoch_before_even_when_the_clock_went_back() {
-        let mut counters = Sequences::new(9_000_000, None, 10);
-        assert_eq!(publish(&mut counters, 5, "a").epoch, 9_000_001);
-        assert_eq!(publish(&mut counters, 5, "b").epoch, 9_000_002);
-        assert_eq!(counters.last_epoch(), 9_000_002);
+        let mut sequences = Sequences::new(9_000_000, None, 10);
+        assert_eq!(publish(&mut sequences, 5, "a").epoch, 9_000_001);
+        assert_eq!(publish(&mut sequences, 5, "b").epoch, 9_000_002);
+        assert_eq!(sequences.last_epoch(), 9_000_002);
     }
 
     #[test]
-    fn no_epoch_is_used_that_is_not_kept_and_one_that_is_goes_on() {
-        let mut counters = Sequences::new(0, Some(0), 10);
-        let first = counters.next(WallMs::new(5), REALM, "a", false);
-        assert!(!counters.is_kept(first));
-        counters.keep(first.epoch);
-        assert!(counters.is_kept(first));
-        publish(&mut counters, 5, "a");
-        assert!(counters.is_kept(counters.next(WallMs::new(9), REALM, "a", false)));
-        assert!(!counters.is_kept(counters.next(WallMs::new(9), REALM, "b", false)));
-        counters.keep(1);
-        assert!(counters.is_kept(first), "what is kept stays kept");
+    fn only_stored_epochs_are_usable() {
+        let mut sequences = Sequences::new(0, Some(0), 10);
+        let first = sequences.next(WallMs::new(5), REALM, "a", false);
+        assert!(!sequences.is_kept(first));
+        sequences.keep(first.epoch);
+        assert!(sequences.is_kept(first));
+        publish(&mut sequences, 5, "a");
+        assert!(sequences.is_kept(sequences.next(WallMs::new(9), REALM, "a", false)));
+        assert!(!sequences.is_kept(sequences.next(WallMs::new(9), REALM, "b", false)));
+        sequences.keep(1);
+        assert!(sequences.is_kept(first), "the stored epoch never decreases");
     }
 
     #[test]
-    fn what_cannot_wait_takes_an_epoch_that_is_kept_or_none() {
-        let mut counters = Sequences::new(0, Some(0), 10);
-        counters.keep(5001);
-        publish(&mut counters, 5, "a");
-        let number = counters.next_kept(WallMs::new(9), REALM, "b").unwrap();
+    fn next_kept_never_exceeds_the_stored_epoch() {
+        let mut sequences = Sequences::new(0, Some(0), 10);
+        sequences.keep(5001);
+        publish(&mut sequences, 5, "a");
+        let number = sequences.next_kept(WallMs::new(9), REALM, "b").unwrap();
         assert_eq!(
             number,
-            Number {
+            SequenceNumber {
                 epoch: 5001,
                 seq: 1
             }
         );
-        counters.commit(REALM, "b", false, number);
-        assert_eq!(counters.next_kept(WallMs::new(9), REALM, "c"), None);
-        let more = counters.next_kept(WallMs::new(9), REALM, "b").unwrap();
+        sequences.commit(REALM, "b", false, number);
+        assert_eq!(sequences.next_kept(WallMs::new(9), REALM, "c"), None);
+        let more = sequences.next_kept(WallMs::new(9), REALM, "b").unwrap();
         assert_eq!(
             more,
-            Number {
+            SequenceNumber {
                 epoch: 5001,
                 seq: 2
             }
@@ -219,23 +235,23 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_had_to_be_forgotten_starts_a_new_epoch() {
-        let mut counters = Sequences::new(0, None, 2);
-        publish(&mut counters, 1, "a");
-        publish(&mut counters, 2, "b");
-        publish(&mut counters, 3, "a");
-        publish(&mut counters, 4, "c");
-        assert_eq!(counters.len(), 2);
+    fn an_evicted_sequence_starts_a_new_epoch() {
+        let mut sequences = Sequences::new(0, None, 2);
+        publish(&mut sequences, 1, "a");
+        publish(&mut sequences, 2, "b");
+        publish(&mut sequences, 3, "a");
+        publish(&mut sequences, 4, "c");
+        assert_eq!(sequences.len(), 2);
         assert_eq!(
-            publish(&mut counters, 5, "a"),
-            Number {
+            publish(&mut sequences, 5, "a"),
+            SequenceNumber {
                 epoch: 1000,
                 seq: 3
             }
         );
         assert_eq!(
-            publish(&mut counters, 6, "b"),
-            Number {
+            publish(&mut sequences, 6, "b"),
+            SequenceNumber {
                 epoch: 6000,
                 seq: 1
             }

@@ -1,6 +1,4 @@
-//! What a [`crate::Client`] is made with.
-//!
-//! Decides: which settings go together. Leaves to others: everything at run time. Believes: no clock. Bounded by: [`ClientLimits`].
+//! The settings of a [`crate::Client`] and their validation.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,23 +9,23 @@ use crate::action::StationRef;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::error::ConfigError;
-use crate::inbound::sources::SourceLimitsFault;
+use crate::inbound::verdicts::SourceLimitsFault;
 use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
 
-/// Where signatures of arriving publications are checked.
+/// Where the signatures of incoming publications are verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verification {
-    /// In `handle_input`, at once.
+    /// The client verifies them inside `handle_input`.
     #[default]
     Here,
-    /// By whoever answers [`crate::Question::Verify`]: other cores, or hardware.
+    /// The driver verifies them, on other threads or in hardware. See [`crate::Question::Verify`].
     Asked,
 }
 
-/// Settings of a client. Every setter's default is the safe one.
+/// The settings of a client. All defaults are the safe choice.
 #[derive(Debug)]
 pub struct ClientConfig {
     pub(crate) signer: SignerBox,
@@ -44,7 +42,7 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
-    /// A client that signs with `signer`, with no station yet.
+    /// Creates settings with no stations for a client that signs with `signer`.
     pub fn new(signer: impl Signer + 'static) -> Self {
         Self {
             signer: SignerBox(Box::new(signer)),
@@ -61,89 +59,95 @@ impl ClientConfig {
         }
     }
 
-    /// Adds a station to dial. `expected` pins it: another key there is refused. Without it any
-    /// station is accepted, which is safe on a local transport only. The n-th call names
-    /// `StationRef(n − 1)`; the driver knows its address.
+    /// Adds a station to dial. The first call defines `StationRef(0)`, the second `StationRef(1)`,
+    /// and so on. The driver knows the addresses.
+    ///
+    /// The station must prove the identity `expected`. `None` accepts any station, which is safe
+    /// only on a local transport.
     #[must_use]
     pub fn station(mut self, expected: Option<NodeId>) -> Self {
         self.stations.push(expected);
         self
     }
 
-    /// Whether links over a transport without channel binding are taken (loopback). Default: no.
+    /// Allows transports without channel binding, such as loopback TCP. Default: false.
     #[must_use]
     pub fn allow_local(mut self, allow: bool) -> Self {
         self.allow_local = allow;
         self
     }
 
-    /// To how many links each publication is handed. Default 2, at least 1, at most 16.
+    /// Sets the number of links on which each publication is sent, from 1 to 16. Default: 2.
     #[must_use]
     pub fn replication_factor(mut self, links: usize) -> Self {
         self.replication_factor = links;
         self
     }
 
-    /// How long a missing number is waited for from the arrival of the first fact behind it.
-    /// Default 250 ms, 1 ms to 1 min. A station lets a reader lag by half a ring, so where stations come back under load (a restarted one is level at
-    /// once, the others may not be) a longer wait and a larger `ClientLimits::order_max_buffer` trade delay for facts that are late.
+    /// Sets how long a missing fact is awaited after a later one has arrived, from 1 ms to 1
+    /// minute. Default: 250 ms.
+    ///
+    /// Under load, a station lets a subscriber lag by half a ring, while a restarted station has no
+    /// backlog. A longer timeout and a larger `ClientLimits::order_max_buffer` then give fewer late
+    /// facts at the cost of more delay.
     #[must_use]
     pub fn order_timeout(mut self, timeout: Duration) -> Self {
         self.order_timeout = timeout;
         self
     }
 
-    /// The longest frame this side reads after the handshake, in bytes. Default 1 MiB, 512 to
-    /// 16,777,215.
+    /// Sets the maximum length of an incoming frame after the handshake, from 512 to 16,777,215
+    /// bytes. Default: 1 MiB.
     #[must_use]
     pub fn max_frame(mut self, bytes: u32) -> Self {
         self.max_frame = bytes;
         self
     }
 
-    /// Where arriving signatures are checked. Default: here.
+    /// Sets where signatures are verified. Default: [`Verification::Here`].
     #[must_use]
     pub fn verification(mut self, verification: Verification) -> Self {
         self.verification = verification;
         self
     }
 
-    /// The greatest epoch this key has published under, as `Client::last_epoch` gave it in an
-    /// earlier run. Default 0.
+    /// Sets the greatest epoch that this key has used, as returned by `Client::last_epoch` in an
+    /// earlier run. Default: 0.
     #[must_use]
     pub fn last_epoch(mut self, epoch: u64) -> Self {
         self.last_epoch = epoch;
         self
     }
 
-    /// Whether nothing is published under an epoch before `Client::epochs_kept` says that it, or a greater one, was written down; such a
-    /// publication is refused with `EpochNotKept`. Without it a run that dies in the middle leaves no epoch behind, and the next relies on a
-    /// wall clock that never went back. Default: no.
+    /// Requires each epoch to be stored before it is used. Default: false.
+    ///
+    /// Publications are refused with `EpochNotKept` until `Client::epochs_kept` covers their epoch.
+    /// Without this setting, the run after a crash relies on the wall clock not having gone back.
     #[must_use]
     pub fn keep_epochs(mut self, keep: bool) -> Self {
         self.keep_epochs = keep;
         self
     }
 
-    /// How often the other side of each link is asked whether it is there, and how long its answer is waited for; two that are missed end
-    /// the link. Default 30 s, 1 s to 1 h.
+    /// Sets the keepalive interval, from 1 second to 1 hour. Default: 30 seconds. A probe must be
+    /// answered within one interval, and two missed probes end the link.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;
         self
     }
 
-    /// The bounds.
+    /// Sets the limits.
     #[must_use]
     pub fn limits(mut self, limits: ClientLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Checks the settings against each other.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first setting that contradicts another or itself.
+    /// Names the first setting that is out of range or conflicts with another.
     pub fn build(self) -> Result<ValidClientConfig, ConfigError> {
         let refuse = |setting, must| Err(ConfigError { setting, must });
         let limits = &self.limits;
@@ -185,12 +189,12 @@ impl ClientConfig {
         if let Err(SourceLimitsFault { setting, must }) = limits.sources.check() {
             return refuse(setting, must);
         }
-        let may_be_none = [
+        let may_be_zero = [
             ("limits.resting_lanes", limits.resting_lanes),
             ("limits.dedup_entries", limits.dedup_entries),
             ("limits.groups", limits.groups),
         ];
-        let mut counts = at_least_one.iter().chain(&may_be_none);
+        let mut counts = at_least_one.iter().chain(&may_be_zero);
         if let Some((setting, _)) = counts.find(|(_, value)| *value > MOST) {
             return refuse(setting, MUST_MOST);
         }
@@ -213,12 +217,12 @@ impl ClientConfig {
     }
 }
 
-/// Settings that go together.
+/// Client settings that have passed [`ClientConfig::build`].
 #[derive(Debug)]
 pub struct ValidClientConfig(pub(crate) ClientConfig);
 
 impl ValidClientConfig {
-    /// The stations to dial, with the pins they were given.
+    /// The stations to dial, each with its expected identity.
     pub fn stations(&self) -> impl Iterator<Item = (StationRef, Option<NodeId>)> {
         self.0
             .stations

@@ -1,439 +1,432 @@
-//! Sealed groups: which were joined, and what their keys are asked for.
-//!
-//! Decides: which group covers a topic, what of its keyring becomes a question or wakes a lane, and what an answer of a driver is worth. Leaves
-//! to others: which key is due (the keyring), opening (opening), the tokens' meaning. Believes: both clocks, as the keyring does. Bounded by:
-//! `ClientLimits::{groups, group_periods, group_pulls, group_publishers}`; at the bound of groups another is refused.
+//! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::iter::repeat_with;
+use core::mem;
 
-use super::opening::RefusedInClear;
-use super::timers::Timer;
-use super::{Client, Group, LaneId, Token};
+use super::status::{GroupStatus, RefusedUnsealed};
+use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
-use crate::code::{DiagnosticCode, SealPolicy, UnopenedReason};
+use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
-use crate::crypto::SubkeySlot;
-use crate::error::{Misuse, Refusal, Refused};
+use crate::crypto::{Profile, Subkey};
+use crate::deadlines::Deadlines;
+use crate::delivery::Delivery;
+use crate::error::Refusal;
 use crate::id::Asked;
-use crate::keyring::{HeapKeyring, KeyringStats, NoKey, PeriodSlot, PullSlot, Which};
-use crate::limits::ClientLimits;
+use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot};
+use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
+use crate::request::{Group, Publish, Subscribe};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::topic;
-use crate::{AskId, GroupId, RealmId};
+use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
 
-inner_handle!(/** One question about keys. */ KeyAskId);
+inner_handle!(/** An open request for keys. */ RequestId);
 
-/// A group that was joined.
 #[derive(Debug)]
-pub(super) struct Joined {
-    pub(super) realm: RealmId,
-    pub(super) prefix: String,
-    token: Option<Token>,
-    pub(super) keyring: HeapKeyring,
-    /// The keyring's deadline in the index.
-    armed: Option<Instant>,
-    /// Lanes whose next fact waits for a key.
-    pub(super) waiting: BTreeSet<LaneId>,
-    /// Failures they had looked at when they began to wait.
-    failures: u64,
-    /// What was said of it last.
-    told: Option<Result<SealPolicy, UnopenedReason>>,
+struct JoinedGroup {
+    group: Group,
+    keyring: HeapKeyring,
+    timer: Option<Instant>,
+    /// The lanes whose next fact waits for a key.
+    waiting: BTreeSet<LaneRef>,
+    /// The keyring's failure count when the lanes were last woken.
+    seen_failures: u64,
+    /// The content of the last `Action::Keys`.
+    reported: Option<Result<SealPolicy, UnopenedReason>>,
 }
 
-impl Joined {
-    fn memory(&self) -> usize {
-        // A set's nodes are half full at least.
-        2 * self.waiting.len() * size_of::<LaneId>()
-            + self.prefix.capacity()
-            + self.keyring.memory()
+impl JoinedGroup {
+    fn has_new_failure(&self) -> bool {
+        self.keyring.stats().failures > self.seen_failures
     }
 
-    /// How joining went, if that is known.
-    fn outcome(&self) -> Option<Result<SealPolicy, UnopenedReason>> {
-        match (self.keyring.failed(), self.keyring.policy()) {
-            (Some(reason), _) => Some(Err(reason)),
-            (None, policy) => policy.map(Ok),
+    fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
+        self.seen_failures = self.keyring.stats().failures;
+        KeyUpdate {
+            group,
+            failure,
+            lanes: mem::take(&mut self.waiting),
         }
     }
 }
 
-/// A question that is open.
 #[derive(Debug)]
-struct Open {
+struct KeyRequest {
     group: GroupId,
-    which: Which,
+    which: KeySelector,
     deadline: Instant,
 }
 
-/// The groups of a node.
+/// A change to a group's keys. The caller wakes the lanes and then calls [`Groups::refresh`].
+#[derive(Debug)]
+pub(super) struct KeyUpdate {
+    pub(super) group: GroupId,
+    /// Why a request failed, if one did.
+    pub(super) failure: Option<&'static str>,
+    pub(super) lanes: BTreeSet<LaneRef>,
+}
+
 #[derive(Debug)]
 pub(super) struct Groups {
-    open: Arena<GroupId, Joined>,
-    index: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
-    asks: Arena<KeyAskId, Open>,
-    /// What was refused last because it was in the clear.
-    pub(super) clear: VecDeque<RefusedInClear>,
+    joined: Arena<GroupId, JoinedGroup>,
+    by_prefix: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
+    requests: Arena<RequestId, KeyRequest>,
+    timers: Deadlines<GroupId>,
+    /// The most recent runs of facts that were refused for lack of a seal.
+    unsealed: VecDeque<RefusedUnsealed>,
+    node: NodeId,
+    profile: Profile,
     seed: Seed,
-    made: u64,
+    /// The number of groups joined so far. Each gets its own generator.
+    joins: u64,
 }
 
 impl Groups {
-    pub(super) fn new(seed: Seed) -> Self {
+    pub(super) fn new(node: NodeId, profile: Profile, seed: Seed) -> Self {
         Self {
-            open: Arena::default(),
-            index: BTreeMap::new(),
-            asks: Arena::default(),
-            clear: VecDeque::new(),
+            joined: Arena::default(),
+            by_prefix: BTreeMap::new(),
+            requests: Arena::default(),
+            timers: Deadlines::default(),
+            unsealed: VecDeque::new(),
+            node,
+            profile,
             seed,
-            made: 0,
+            joins: 0,
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.open.len()
+    pub(super) fn ids(&self) -> Vec<GroupId> {
+        self.joined.handles()
     }
 
-    pub(super) fn get(&self, id: GroupId) -> Option<&Joined> {
-        self.open.get(id)
-    }
-
-    pub(super) fn get_mut(&mut self, id: GroupId) -> Option<&mut Joined> {
-        self.open.get_mut(id)
+    fn find(&self, realm: &RealmId, prefix: &str) -> Option<GroupId> {
+        self.by_prefix.get(realm)?.get(prefix).copied()
     }
 
     /// The group with the longest prefix that covers a topic.
-    pub(super) fn covering(&self, realm: &RealmId, name: &str) -> Option<GroupId> {
-        let prefixes = self.index.get(realm)?;
-        if let Some(id) = prefixes.get(name) {
-            return Some(*id);
-        }
-        let mut ends = name.rmatch_indices('/');
-        ends.find_map(|(end, _)| prefixes.get(name.get(..end)?).copied())
+    fn covering(&self, realm: &RealmId, name: &str) -> Option<GroupId> {
+        let prefixes = self.by_prefix.get(realm)?;
+        core::iter::successors(Some(name), |name| Some(name.rsplit_once('/')?.0))
+            .find_map(|prefix| prefixes.get(prefix).copied())
     }
 
-    fn make(&mut self, group: Group, limits: &ClientLimits) -> GroupId {
-        let rng = self.seed.fork(&alloc::format!("group {}", self.made));
-        self.made += 1;
-        let mut subkeys = Vec::new();
-        subkeys.resize_with(limits.group_publishers, SubkeySlot::default);
-        let mut periods = Vec::new();
-        periods.resize_with(limits.group_periods, PeriodSlot::default);
-        let pulls = alloc::vec![PullSlot::EMPTY; limits.group_pulls];
-        let Group {
-            realm,
-            prefix,
-            token,
-        } = group;
-        let id = self.open.insert(Joined {
-            realm,
-            prefix: prefix.clone(),
-            token,
-            keyring: HeapKeyring::new(periods, pulls, subkeys, rng),
-            armed: None,
+    /// Joins a group, or replaces its token. The caller then calls `refresh`.
+    pub(super) fn join(
+        &mut self,
+        now: Now,
+        group: &Group,
+        limits: &ClientLimits,
+    ) -> Result<GroupId, Refusal> {
+        let prefix = &group.prefix;
+        if topic::check_topic(prefix).is_err() || topic::is_system(prefix) || !prefix.contains('/')
+        {
+            return Err(Refusal::BadGroup);
+        }
+        if let Some(id) = self.find(&group.realm, prefix)
+            && let Some(joined) = self.joined.get_mut(id)
+        {
+            joined.group = group.clone();
+            joined.keyring.renew(now);
+            return Ok(id);
+        }
+        if self.joined.len() >= limits.groups {
+            return Err(Refusal::TooManyGroups);
+        }
+        let mut keyring = HeapKeyring::new(
+            empty_slots(limits.group_periods),
+            alloc::vec![RequestSlot::EMPTY; limits.group_pulls],
+            empty_slots(limits.group_publishers),
+            self.seed.fork(&alloc::format!("group {}", self.joins)),
+        );
+        self.joins += 1;
+        keyring.join(now);
+        let id = self.joined.insert(JoinedGroup {
+            group: group.clone(),
+            keyring,
+            timer: None,
             waiting: BTreeSet::new(),
-            failures: 0,
-            told: None,
+            seen_failures: 0,
+            reported: None,
         });
-        self.index.entry(realm).or_default().insert(prefix, id);
-        id
-    }
-
-    fn forget(&mut self, id: GroupId) -> Option<Joined> {
-        let gone = self.open.remove(id)?;
-        if let Some(prefixes) = self.index.get_mut(&gone.realm) {
-            prefixes.remove(&gone.prefix);
-            if prefixes.is_empty() {
-                self.index.remove(&gone.realm);
-            }
-        }
-        self.close_asks(|open| open.group == id);
-        Some(gone)
-    }
-
-    /// Questions that nobody may answer any more.
-    fn close_asks(&mut self, closed: impl Fn(&Open) -> bool) {
-        let gone = self.asks.iter().filter(|(_, open)| closed(open));
-        let gone: Vec<KeyAskId> = gone.map(|(ask, _)| ask).collect();
-        for ask in gone {
-            self.asks.remove(ask);
-        }
-    }
-
-    pub(super) fn memory(&self) -> usize {
-        let groups: usize = self.open.iter().map(|(_, joined)| joined.memory()).sum();
-        let names = self.index.values().flat_map(BTreeMap::keys);
-        let names: usize = names.map(|name| 2 * name.capacity() + 64).sum();
-        let clear = self.clear.iter().map(|run| run.topic.capacity());
-        let clear: usize =
-            clear.sum::<usize>() + self.clear.capacity() * size_of::<RefusedInClear>();
-        groups + names + clear + self.open.memory() + self.asks.memory()
-    }
-}
-
-/// Whether a topic, or a filter, lies under a group's prefix.
-pub(super) fn covers(prefix: &str, name: &str) -> bool {
-    let rest = name.strip_prefix(prefix);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-/// A group at one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct GroupStatus {
-    /// The strictest policy that was heard; `None` before the first answer.
-    pub policy: Option<SealPolicy>,
-    /// Why the last question about what is current brought no key, if it did.
-    pub failed: Option<UnopenedReason>,
-    /// Key periods held.
-    pub periods: usize,
-    /// What is current was asked for, and is not answered: a publication under it is refused as `GroupPending` meanwhile, unless a key is held.
-    pub pending: bool,
-    /// Questions that are not answered.
-    pub under_way: usize,
-    /// Lanes whose next fact waits for a key.
-    pub waiting: usize,
-    /// What was counted.
-    pub stats: KeyringStats,
-}
-
-impl Client {
-    /// Joins a group: its keys are asked for, now and as they rotate, and no fact under its prefix is published in the clear from now on.
-    /// [`Action::Keys`] says how it went, and when that changes. Where it was joined before, its token is the one that goes with its questions
-    /// from now on, and what was refused is asked again.
-    ///
-    /// # Errors
-    /// `Closed`, `BadGroup`, `TooManyGroups`; the request comes back.
-    pub fn join_group(&mut self, now: Now, group: Group) -> Result<GroupId, Refused<Group>> {
-        let now = self.at(now);
-        let found = self.groups.index.get(&group.realm);
-        let found = found.and_then(|prefixes| prefixes.get(&group.prefix));
-        let refused = if self.closed {
-            Some(Refusal::Closed)
-        } else if !is_prefix(&group.prefix) {
-            Some(Refusal::BadGroup)
-        } else if found.is_none() && self.groups.len() >= self.config.limits.groups {
-            Some(Refusal::TooManyGroups)
-        } else {
-            None
-        };
-        if let Some(reason) = refused {
-            return Err(Refused {
-                reason,
-                request: group,
-            });
-        }
-        let id = match found.copied() {
-            Some(id) => {
-                if let Some(joined) = self.groups.get_mut(id) {
-                    joined.token = group.token;
-                    joined.keyring.renew(now);
-                }
-                id
-            }
-            None => {
-                let id = self.groups.make(group, &self.config.limits);
-                if let Some(joined) = self.groups.get_mut(id) {
-                    joined.keyring.join(now);
-                }
-                id
-            }
-        };
-        self.touch_group(id);
+        let prefixes = self.by_prefix.entry(group.realm).or_default();
+        prefixes.insert(prefix.clone(), id);
         Ok(id)
     }
 
-    /// Leaves a group: its keys are wiped, and what waits for one is told as `no_group`.
-    ///
-    /// # Errors
-    /// When it was left before.
-    pub fn leave_group(&mut self, now: Now, group: GroupId) -> Result<(), Misuse> {
-        self.at(now);
-        let gone = self.groups.forget(group).ok_or(Misuse::DeadHandle)?;
-        self.disarm(gone.armed, Timer::Group(group));
-        for lane in gone.waiting {
-            self.touch(lane);
-        }
-        Ok(())
+    /// Leaves a group and wipes its keys.
+    pub(super) fn leave(&mut self, id: GroupId) -> Option<KeyUpdate> {
+        let mut left = self.joined.remove(id)?;
+        self.by_prefix.retain(|_, prefixes| {
+            prefixes.retain(|_, other| *other != id);
+            !prefixes.is_empty()
+        });
+        self.timers.cancel(left.timer, id);
+        self.cancel_requests(|request| request.group == id);
+        Some(left.update(id, None))
     }
 
-    /// The node is closed: no key is left.
-    pub(super) fn leave_all_groups(&mut self) {
-        let all: Vec<GroupId> = self.groups.open.iter().map(|(id, _)| id).collect();
-        for id in all {
-            if let Some(gone) = self.groups.forget(id) {
-                self.disarm(gone.armed, Timer::Group(id));
+    fn cancel_requests(&mut self, select: impl Fn(&KeyRequest) -> bool) {
+        for id in self.requests.handles() {
+            if self.requests.get(id).is_some_and(&select) {
+                self.requests.remove(id);
             }
         }
     }
 
-    /// A group; `None` once it was left.
-    pub fn group(&self, group: GroupId) -> Option<GroupStatus> {
-        let joined = self.groups.get(group)?;
-        let keyring = &joined.keyring;
-        Some(GroupStatus {
-            policy: keyring.policy(),
-            failed: keyring.failed(),
-            periods: keyring.len(),
-            pending: keyring.is_pending(),
-            under_way: keyring.under_way(),
-            waiting: joined.waiting.len(),
-            stats: keyring.stats(),
-        })
+    /// Forgets the waiting lanes of a subscription that has ended.
+    pub(super) fn detach(&mut self, reader: SubscriptionId) {
+        for (_, joined) in self.joined.iter_mut() {
+            joined.waiting.retain(|lane| lane.subscription != reader);
+        }
     }
 
-    /// Whether something may be published or subscribed to under a group, or, in the clear, under none.
-    pub(super) fn check_group(
-        &self,
-        group: Option<GroupId>,
+    /// Returns the keyring of a group, provided that the group covers this topic or filter.
+    fn keyring(
+        &mut self,
+        group: GroupId,
         realm: &RealmId,
         name: &str,
-    ) -> Result<(), Refusal> {
-        let Some(group) = group else { return Ok(()) };
+    ) -> Result<&mut HeapKeyring, Refusal> {
         let reason = UnopenedReason::NoGroup;
-        let joined = self.groups.get(group);
+        let joined = self.joined.get_mut(group);
         let joined = joined.ok_or(Refusal::Group { group, reason })?;
-        match joined.realm == *realm && covers(&joined.prefix, name) {
-            true => Ok(()),
+        let rest = name.strip_prefix(&joined.group.prefix);
+        let covered = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        match covered && joined.group.realm == *realm {
+            true => Ok(&mut joined.keyring),
             false => Err(Refusal::BadGroup),
         }
     }
 
-    /// Whether the key for a publication under this group is there; it is asked for if it is not.
-    pub(super) fn check_sealing(&mut self, now: Now, group: GroupId) -> Result<(), Refusal> {
-        let Some(joined) = self.groups.get_mut(group) else {
+    pub(super) fn check_subscribe(&mut self, request: &Subscribe) -> Result<(), Refusal> {
+        let Some(group) = request.group else {
             return Ok(());
         };
-        let refusal = match joined.keyring.sealing(now, &self.id) {
-            Ok(_) => return Ok(()),
-            Err(NoKey::Pending) => Refusal::GroupPending { group },
-            Err(NoKey::Failed(reason)) => Refusal::Group { group, reason },
-        };
-        self.touch_group(group);
-        Err(refusal)
+        let keyring = self.keyring(group, &request.realm, &request.filter)?;
+        match (keyring.policy(), keyring.failed()) {
+            // The group has never had keys, and its last request failed.
+            (None, Some(reason)) => Err(Refusal::Group { group, reason }),
+            _ => Ok(()),
+        }
     }
 
-    /// An answer to a question about keys.
-    pub(super) fn answer_keys(
+    /// Returns the key that seals a publication, or `None` if it may be sent unsealed. After a
+    /// refusal, the caller calls `refresh` to request a missing key.
+    pub(super) fn sealing_key(
         &mut self,
         now: Now,
-        (index, generation): (u32, u32),
+        request: &Publish,
+    ) -> Result<Option<([u8; 8], &Subkey)>, Refusal> {
+        let (node, realm, topic) = (self.node, &request.realm, &request.topic);
+        let Some(group) = request.group else {
+            let covering = self.covering(realm, topic);
+            return covering.map_or(Ok(None), |group| Err(Refusal::GroupHeld { group }));
+        };
+        match self.keyring(group, realm, topic)?.sealing(now, &node) {
+            Ok(key) => Ok(Some(key)),
+            Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
+            Err(NoKey::Failed(reason)) => Err(Refusal::Group { group, reason }),
+        }
+    }
+
+    /// Requests the key of a sealed fact if it is missing.
+    pub(super) fn prefetch(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        fact: &Delivery,
+        actions: &mut Actions,
+    ) {
+        if let (Some(key_id), Some(joined)) = (fact.sealed_under(), self.joined.get_mut(id)) {
+            joined.keyring.want(now, &key_id, &fact.publisher());
+            self.refresh(now, id, actions);
+        }
+    }
+
+    /// Decrypts a sealed fact. Returns false if `lane` has to wait for the key.
+    pub(super) fn open(
+        &mut self,
+        now: Now,
+        id: Option<GroupId>,
+        lane: LaneRef,
+        fact: &mut Delivery,
+        actions: &mut Actions,
+    ) -> Result<bool, UnopenedReason> {
+        let id = id.ok_or(UnopenedReason::NoGroup)?;
+        let joined = self.joined.get_mut(id).ok_or(UnopenedReason::NoGroup)?;
+        let key_id = fact.sealed_under().unwrap_or_default();
+        let result = match joined.keyring.lookup(now, &key_id, &fact.publisher()) {
+            KeyLookup::Held { subkey, period } => {
+                fact.open(subkey, period, self.profile).map(|()| true)
+            }
+            KeyLookup::Unopened(reason) => Err(reason),
+            KeyLookup::Waiting => {
+                joined.waiting.insert(lane);
+                Ok(false)
+            }
+        };
+        self.refresh(now, id, actions);
+        result
+    }
+
+    /// Whether a fact lacks the seal that its group requires.
+    pub(super) fn lacks_seal(&self, fact: &Delivery) -> bool {
+        if self.by_prefix.is_empty() || fact.sealed_under().is_some() {
+            return false;
+        }
+        let covering = self.covering(&fact.realm(), fact.topic());
+        covering.and_then(|id| self.joined.get(id)?.keyring.policy()) == Some(SealPolicy::Required)
+    }
+
+    /// Records the number of a fact that was refused for lack of a seal.
+    pub(super) fn record_unsealed(&mut self, fact: &Delivery) {
+        let seq = fact.seq();
+        let continues = |run: &&mut RefusedUnsealed| {
+            (run.first..=run.last + 1).contains(&seq)
+                && (run.realm, run.publisher) == (fact.realm(), fact.publisher())
+                && (&*run.topic, run.epoch) == (fact.topic(), fact.epoch())
+        };
+        if fact.anycast() {
+            return;
+        }
+        if let Some(run) = self.unsealed.iter_mut().rfind(continues) {
+            run.last = run.last.max(seq);
+            return;
+        }
+        if self.unsealed.len() == CLEAR_RUNS {
+            self.unsealed.pop_front();
+        }
+        self.unsealed.push_back(RefusedUnsealed {
+            realm: fact.realm(),
+            publisher: fact.publisher(),
+            topic: fact.topic().into(),
+            epoch: fact.epoch(),
+            first: seq,
+            last: seq,
+        });
+    }
+
+    pub(super) fn refused_unsealed(&self) -> Vec<RefusedUnsealed> {
+        self.unsealed.iter().cloned().collect()
+    }
+
+    /// Applies the driver's answer to an open request. Also returns whether it came in time.
+    pub(super) fn answer(
+        &mut self,
+        now: Now,
+        ask: AskId,
         answer: Result<KeyPeriods, UnopenedReason>,
-    ) -> Result<(), Misuse> {
-        let ask = KeyAskId::from_parts(index, generation);
-        let open = self.groups.asks.remove(ask).ok_or(Misuse::DeadHandle)?;
-        let Some(joined) = self.groups.get_mut(open.group) else {
-            return Err(Misuse::DeadHandle);
-        };
-        let late = open.deadline <= now.mono;
-        let failed = match answer {
-            Ok(KeyPeriods { policy, periods }) => {
-                let given = joined
-                    .keyring
-                    .handle_keys(now, open.which, policy, &periods);
-                given.err().map(|fault| fault.text())
-            }
+    ) -> Option<(KeyUpdate, bool)> {
+        let (_, index, generation) = ask.parts_of();
+        let request = self.requests.remove(RequestId { index, generation })?;
+        let joined = self.joined.get_mut(request.group)?;
+        let (keyring, in_time) = (&mut joined.keyring, now.mono < request.deadline);
+        let failure = match &answer {
+            Ok(keys) => keyring
+                .handle_keys(now, request.which, keys.policy, &keys.periods)
+                .err()
+                .map(|fault| fault.text()),
             Err(reason) => {
-                let refused = joined.keyring.handle_refusal(now, open.which, reason);
-                Some(refused.map_or_else(|fault| fault.text(), |()| reason.text()))
+                let applied = keyring.handle_refusal(now, request.which, *reason);
+                Some(applied.map_or_else(|fault| fault.text(), |()| reason.text()))
             }
         };
-        if let Some(reason) = failed.filter(|_| !late) {
-            self.report(DiagnosticCode::KeysFailed, None, reason);
-        }
-        self.wake_group(open.group);
-        match late {
-            true => Err(Misuse::DeadHandle),
-            false => Ok(()),
-        }
+        Some((
+            joined.update(request.group, failure.filter(|_| in_time)),
+            in_time,
+        ))
     }
 
-    pub(super) fn group_timeout(&mut self, now: Now, id: GroupId) {
-        let Some(joined) = self.groups.get_mut(id) else {
-            return;
-        };
-        joined.armed = None;
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timers.next()
+    }
+
+    /// Handles the earliest timer.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<KeyUpdate> {
+        let id = self.timers.pop_due(now.mono)?;
+        self.joined.get_mut(id)?.timer = None;
+        self.expire(now, id)
+    }
+
+    /// Expires a group's keys and requests by whichever clock is ahead.
+    pub(super) fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
+        self.cancel_requests(|request| request.deadline <= now.mono);
+        let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);
-        if joined.keyring.stats().failures > joined.failures {
-            let reason = UnopenedReason::NoDistributor.text();
-            self.report(DiagnosticCode::KeysFailed, None, reason);
-        }
-        self.groups.close_asks(|open| open.deadline <= now.mono);
-        self.wake_group(id);
+        let reason = UnopenedReason::NoDistributor.text();
+        Some(joined.update(id, joined.has_new_failure().then_some(reason)))
     }
 
-    /// The clocks disagree: what a key allows ends by the one that says first.
-    pub(super) fn suspect_keys(&mut self, now: Now) {
-        let all: Vec<GroupId> = self.groups.open.iter().map(|(id, _)| id).collect();
-        for id in all {
-            if let Some(joined) = self.groups.get_mut(id) {
-                joined.keyring.handle_timeout(now);
-            }
-            self.wake_group(id);
-        }
-    }
-
-    /// Something became of a group's questions: lanes that wait look again.
-    fn wake_group(&mut self, id: GroupId) {
-        let Some(joined) = self.groups.get_mut(id) else {
-            return;
-        };
-        joined.failures = joined.keyring.stats().failures;
-        for lane in core::mem::take(&mut joined.waiting) {
-            self.touch(lane);
-        }
-        self.touch_group(id);
-    }
-
-    /// Restores what is derived from a keyring: its questions, its deadline in the index, and what was said of it.
-    pub(super) fn touch_group(&mut self, id: GroupId) {
-        let Groups { open, asks, .. } = &mut self.groups;
-        let Some(joined) = open.get_mut(id) else {
+    /// Passes a keyring's new requests and status to the driver, and updates its timer.
+    pub(super) fn refresh(&mut self, now: Now, group: GroupId, actions: &mut Actions) {
+        let Some(joined) = self.joined.get_mut(group) else {
             return;
         };
         while let Some(ask) = joined.keyring.poll_ask() {
-            let open = Open {
-                group: id,
-                which: ask.which,
-                deadline: ask.deadline,
+            let (which, deadline) = (ask.which, ask.deadline);
+            let request = KeyRequest {
+                group,
+                which,
+                deadline,
             };
-            let (index, generation) = asks.insert(open).parts();
+            let (index, generation) = self.requests.insert(request).parts();
             let question = KeyQuestion {
-                realm: joined.realm,
-                prefix: joined.prefix.clone(),
-                which: ask.which,
-                token: joined.token.clone(),
+                realm: joined.group.realm,
+                prefix: joined.group.prefix.clone(),
+                which,
+                token: joined.group.token.clone(),
             };
-            self.actions.push_back(Action::Ask {
+            actions.push_back(Action::Ask {
                 ask: AskId::about(Asked::Keys, index, generation),
                 question: Question::KeyPeriods(Box::new(question)),
-                deadline: ask.deadline,
+                deadline,
             });
         }
-        let outcome = joined.outcome();
-        if let Some(ready) = outcome
-            && joined.told != outcome
+        let policy = joined.keyring.policy().map(Ok);
+        if let Some(ready) = joined.keyring.failed().map(Err).or(policy)
+            && joined.reported.replace(ready) != Some(ready)
         {
-            joined.told = outcome;
-            self.actions.push_back(Action::Keys { group: id, ready });
+            actions.push_back(Action::Keys { group, ready });
         }
-        // A question was given up by whatever came before the timer did: lanes look at once, but later than now, as this may be called by an output.
-        let missed = joined.keyring.stats().failures > joined.failures;
-        let soon = self.now.mono.saturating_add(Duration::from_micros(1));
-        let soon = joined.armed.map_or(soon, |armed| armed.min(soon));
-        let at = soonest(joined.keyring.poll_timeout(), missed.then_some(soon));
-        let armed = core::mem::replace(&mut joined.armed, at);
-        if armed != at {
-            self.disarm(armed, Timer::Group(id));
-            self.timers.extend(at.map(|at| (at, Timer::Group(id))));
-        }
+        // Any keyring call can expire a request. The waiting lanes are then woken just after `now`,
+        // because `poll_item` must not make a timer due.
+        let soon = now.mono.saturating_add(Duration::from_micros(1));
+        let wake_at = soonest(joined.timer, Some(soon)).filter(|_| joined.has_new_failure());
+        let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
+        self.timers.set(group, &mut joined.timer, deadline);
+    }
+
+    pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {
+        self.joined.get(id).map(|joined| GroupStatus {
+            policy: joined.keyring.policy(),
+            failed: joined.keyring.failed(),
+            periods: joined.keyring.len(),
+            pending: joined.keyring.is_pending(),
+            under_way: joined.keyring.under_way(),
+            waiting: joined.waiting.len(),
+            stats: joined.keyring.stats(),
+        })
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
+        let groups = self.joined.iter().map(|(_, joined)| {
+            let names = 3 * joined.group.prefix.capacity() + 64;
+            names + 2 * joined.waiting.len() * size_of::<LaneRef>() + joined.keyring.memory()
+        });
+        let topics = self.unsealed.iter().map(|run| run.topic.capacity());
+        let bytes = groups.chain(topics).sum::<usize>()
+            + self.unsealed.capacity() * size_of::<RefusedUnsealed>()
+            + self.joined.memory()
+            + self.requests.memory();
+        report.add("groups", self.joined.len(), limits.groups, bytes);
     }
 }
 
-/// A group's prefix: a topic of two segments at least, none of the system's.
-fn is_prefix(prefix: &str) -> bool {
-    topic::check_topic(prefix).is_ok() && !topic::is_system(prefix) && prefix.contains('/')
+fn empty_slots<T: Default>(count: usize) -> Vec<T> {
+    repeat_with(T::default).take(count).collect()
 }

@@ -1,429 +1,364 @@
-//! A publication on its way in.
+//! The path of an incoming publication, from top to bottom:
 //!
-//! Decides: in this order, the first that stops it: known by its signature, shape, match, known by its hash, life, a source that is known to refuse
-//! the claimed publisher, or cannot look it up now (strangers), signature. The life of what is known its memory knows. Leaves to others: signatures
-//! checked elsewhere (asked), room, memory and lanes (admit). Believes: the wall for its life. Bounded by: the publication at hand.
+//! ```text
+//! match ─► seen before? ─► verify ─► sources ─► remember ─► order ─► stream
+//! ```
 //!
-//! What no subscription wants is not hashed, but for the first such one: after a publication that was taken, the next is taken for another and
-//! hashed before it is read, so that reading costs a copy nothing: one that is known has its shape, and was wanted.
+//! A publication can wait at two points: for the driver to verify its signature, and for a verdict
+//! on its publisher. Until it is verified, it starts no lookup and changes no lane.
 
 use alloc::vec::Vec;
+use core::mem;
 
-use super::lanes::LaneKey;
-use super::strangers::Claimed;
-use super::{Client, LaneId, TopicId, Verification, WireId};
-use crate::code::{ObjectFault, SourceRefusal};
-use crate::collections::interner;
+use super::Client;
+use super::admission::{Fate, Rejection, Released, Waiting, Withheld};
+use super::duplicates::Probe;
+use super::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
+use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
-use crate::error::LinkError;
-use crate::inbound::dedup::SignatureKey;
-use crate::time::{Now, WallMs};
-use crate::wire::{Event, Object, Publication, SKEW_MS, Via};
-use crate::{LinkId, NodeId, PublicationHash, SubscriptionId};
+use crate::wire::{Object, Publication, Via};
+use crate::{NodeId, SubscriptionId};
 
-/// How a publication came.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct From {
-    via: Via,
-    /// Whose event it was.
-    pub(super) wire: WireId,
-    pub(super) link: LinkId,
-    /// It belongs to a station's replay.
-    pub(super) replayed: bool,
-}
-
-/// What is found by looking a publication up.
-#[derive(Clone, Copy)]
-struct Seen {
-    hash: PublicationHash,
-    signature: SignatureKey,
-    /// It is remembered.
-    known: bool,
-    /// Whether it carries the key its publisher is known by, if that is kept.
-    same_key: Option<bool>,
-    hint: Option<Hint>,
-    topic: Option<TopicId>,
-}
-
-/// Where the last publication of a publisher went, to be looked at first for its next: what is named here is compared before it is believed.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Hint {
-    topic: TopicId,
-    pub(super) tag: u32,
-    pub(super) lane: LaneId,
-}
-
-/// What is kept of a [`Hint`]: the number of the lane's place, and the tag.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Last {
-    pub(super) lane: u32,
-    pub(super) tag: u32,
-}
-
-impl Default for Last {
-    fn default() -> Self {
-        Self {
-            lane: u32::MAX,
-            tag: interner::NONE,
-        }
-    }
-}
-
-/// A publication that is new and wanted, with what it is remembered by.
-#[derive(Debug)]
-pub(super) struct Arrived {
-    pub(super) delivery: Delivery,
-    pub(super) hash: PublicationHash,
-    /// A keyed hash of that.
-    pub(super) place: u64,
-    pub(super) signature: SignatureKey,
-    pub(super) from: From,
-    /// Its topic's place, if somebody had been heard on it.
-    pub(super) topic: Option<TopicId>,
-    pub(super) hint: Option<Hint>,
-}
-
-/// A link whose events are taken, and what one of them leaves to the next.
-#[derive(Debug)]
-pub(super) struct Reading {
-    link: LinkId,
-    /// Under which number the last one came; none has 0.
-    id: u64,
-    /// The subscription that is.
-    wire: Option<WireId>,
-    /// It carries that one and no replay, so that copies say nothing but how far it is.
-    live: bool,
-    /// How far that is: told before anything that is no copy.
-    to: u64,
-}
-
-impl Reading {
-    pub(super) fn of(link: LinkId) -> Self {
-        Self {
-            link,
-            id: 0,
-            wire: None,
-            live: false,
-            to: 0,
-        }
-    }
-}
+/// The subscriptions that may still get the current publication.
+type Readers = Vec<SubscriptionId>;
 
 impl Client {
-    /// An event came. When its link is read no further, [`move_on`](Self::move_on) comes next.
-    #[inline(always)]
-    pub(super) fn handle_event(
-        &mut self,
-        now: Now,
-        reading: &mut Reading,
-        event: &Event<'_>,
-        object: Result<Object<'_>, ObjectFault>,
-    ) -> Result<(), LinkError> {
-        if reading.id != event.id {
-            self.move_on(now, reading);
-            *reading = self.reading(reading.link, event.id)?;
-        }
-        if let Err(fault) = self.receive(now, reading, event, object) {
-            self.faults.add(fault);
-        }
-        Ok(())
-    }
-
-    #[inline(never)]
-    fn reading(&self, link: LinkId, id: u64) -> Result<Reading, LinkError> {
-        let wire = self.wire_of(link, id)?;
-        Ok(Reading {
-            id,
-            wire,
-            live: wire.is_some_and(|wire| self.reads_live(wire, link)),
-            ..Reading::of(link)
-        })
-    }
-
-    /// What copies said of their reader's position is told.
-    pub(super) fn move_on(&mut self, now: Now, reading: &mut Reading) {
-        let to = core::mem::take(&mut reading.to);
-        if to > 0
-            && let Some(wire) = reading.wire
-        {
-            self.moved(now, wire, reading.link, to);
-        }
-    }
-
-    /// A copy of what is known needs no other look: its signature gives it away, or its hash.
-    #[inline(always)]
-    fn receive(
-        &mut self,
-        now: Now,
-        reading: &mut Reading,
-        event: &Event<'_>,
-        object: Result<Object<'_>, ObjectFault>,
-    ) -> Result<(), ObjectFault> {
-        // A position is moved by its own reader only, by duplicates and refusals as well.
-        reading.to = reading.to.max(event.offset);
-        let moved = match reading.live {
-            true => None,
-            false => Some(self.event_from(now, reading, event)?),
-        };
-        let object = object?;
-        let (key, signed) = object.key_and_signature()?;
-        // By the key as carried, which has one id and stands before `tbs`.
-        let signature = self.dedup.signature_key(key, signed);
-        let mut known = self.dedup.until_by_signature(signature);
-        if let Some(fault) = known.and_then(|until| self.copy(now, until)) {
-            return Err(fault);
-        }
-        let mut hash = None;
-        if self.wanted {
-            hash = Some(self.hashed(now, object.tbs, &mut known)?);
-        }
-        let from = match moved {
-            Some(from) => from,
-            None => self.event_from(now, reading, event)?,
-        };
-        // Put together again, so that it is not in memory for copies.
-        let object = Object {
-            key,
-            signature: signed,
-            ..object
-        };
-        self.receive_new(now, object, from, signature, known, hash)
-    }
-
-    /// How an event came. Its reader's position moves, and has moved with what came before it.
-    fn event_from(
-        &mut self,
-        now: Now,
-        reading: &mut Reading,
-        event: &Event<'_>,
-    ) -> Result<From, ObjectFault> {
-        // Under a subscription that ended meanwhile, or not accepted yet: nothing is promised before that.
-        let wire = reading.wire.ok_or(ObjectFault::Unmatched)?;
-        let to = core::mem::take(&mut reading.to);
-        let replayed = self.moved(now, wire, reading.link, to);
-        Ok(From {
-            via: event.via,
-            wire,
-            link: reading.link,
-            replayed: replayed.ok_or(ObjectFault::Unmatched)?,
-        })
-    }
-
-    /// One that is not known, or whose life has to be judged again. `hash`: if it was made.
-    #[inline(never)]
-    fn receive_new(
-        &mut self,
-        now: Now,
-        object: Object<'_>,
-        from: From,
-        signature: SignatureKey,
-        mut known: Option<WallMs>,
-        hash: Option<PublicationHash>,
-    ) -> Result<(), ObjectFault> {
-        self.wanted = false;
-        let publication = &Publication::of_object(&object, self.profile());
-        let publication = publication.as_ref().map_err(|fault| *fault)?;
-        let publisher = self.publishers.heard(&publication.publisher);
-        let same_key = publisher.map(|(key, _)| key == publication.key);
-        let last = publisher.map_or_else(Last::default, |(_, last)| *last);
-        let hint = self.hint(last);
-        let mut readers = core::mem::take(&mut self.readers);
-        let hinted = hint.filter(|hint| {
-            self.topics
-                .get(hint.topic)
-                .is_some_and(|topic| topic.is(publication))
-                && self.readers_on(hint.topic, &mut readers)
-        });
-        let topic = match hinted {
-            Some(hint) => Some(hint.topic),
-            None => self.matching(&publication.realm, publication.topic, &mut readers),
-        };
-        let hash = match hash {
-            _ if readers.is_empty() => Err(ObjectFault::Unmatched),
-            Some(hash) => Ok(hash),
-            None => self.hashed(now, object.tbs, &mut known),
-        };
-        let judged = hash.and_then(|hash| {
-            let seen = Seen {
-                hash,
-                signature,
-                known: known.is_some(),
-                same_key,
-                hint,
-                topic,
-            };
-            self.judge(now, publication, &seen, from, &mut readers)
-        });
-        self.readers = readers;
-        self.wanted = judged.is_ok();
-        judged
-    }
-
-    /// Its hash, unless that is known and says what it is counted as.
-    #[inline(always)]
-    fn hashed(
-        &self,
-        now: Now,
-        tbs: &[u8],
-        known: &mut Option<WallMs>,
-    ) -> Result<PublicationHash, ObjectFault> {
-        let hash = PublicationHash::of_tbs(tbs);
-        if known.is_none() {
-            *known = self.dedup.until_by_id(&hash);
-            if let Some(fault) = known.and_then(|until| self.copy(now, until)) {
-                return Err(fault);
-            }
-        }
-        Ok(hash)
-    }
-
-    fn hint(&self, Last { lane, tag }: Last) -> Option<Hint> {
-        let (lane, slot) = self.lanes.at(lane)?;
-        let (topic, _) = self.topics.at(slot.topic())?;
-        Some(Hint { topic, tag, lane })
-    }
-
-    /// Puts the readers of a topic into `readers` in place of what is there; false when the topic is gone.
-    pub(super) fn readers_on(&self, topic: TopicId, readers: &mut Vec<SubscriptionId>) -> bool {
-        let Some(topic) = self.topics.get(topic) else {
-            return false;
-        };
-        readers.clear();
-        readers.extend_from_slice(&topic.subscriptions);
-        true
-    }
-
-    /// What a copy is counted as. Life is judged before presence, and its entry knows when it ends. None that is remembered can be early, unless
-    /// the wall has gone back since: then `None`, the copy has to say.
+    /// Receives one publication. The error is the reason under which a rejected one is counted.
     #[inline]
-    fn copy(&self, now: Now, until: WallMs) -> Option<ObjectFault> {
-        if self.published > now.wall.saturating_add(SKEW_MS) {
-            return None;
-        }
-        Some(match now.wall > until {
-            true => ObjectFault::Expired,
-            false => ObjectFault::Duplicate,
-        })
+    pub(super) fn receive(
+        &mut self,
+        object: &Object<'_>,
+        via: Via,
+        origin: Origin,
+    ) -> Result<(), ObjectFault> {
+        // Most copies are recognised by their signature bytes, before anything is parsed.
+        let probe = self.duplicates.check_unparsed(self.now, object)?;
+        let mut readers = mem::take(&mut self.readers);
+        let result = self.check(object, &probe, via, origin, &mut readers);
+        self.readers = readers;
+        self.duplicates.hash_first = result.is_ok();
+        result
     }
 
-    /// Each check in its order; the first that fails says why.
-    fn judge(
+    /// Runs the checks up to the signature, cheapest first.
+    fn check(
         &mut self,
-        now: Now,
-        publication: &Publication<'_>,
-        seen: &Seen,
-        from: From,
-        readers: &mut Vec<SubscriptionId>,
+        object: &Object<'_>,
+        probe: &Probe,
+        via: Via,
+        origin: Origin,
+        readers: &mut Readers,
     ) -> Result<(), ObjectFault> {
-        let Seen { topic, .. } = *seen;
-        // What is over stops here when it is known or its place is told of; else it is verified, so that it can be reported.
-        let life = publication.freshness(now.wall).err();
-        let life = life.map(|(fault, _)| fault);
-        if seen.known {
-            return Err(life.unwrap_or(ObjectFault::Duplicate));
+        let publication = &Publication::of_object(object, self.config.signer.0.profile())?;
+        let publisher = publication.publisher;
+
+        // 1. Match.
+        let topic = self
+            .subscriptions
+            .matching(&publication.realm, publication.topic, readers);
+        if readers.is_empty() {
+            return Err(ObjectFault::Unmatched);
         }
-        if let Some(fault) = life
-            && !publication.one
-            && topic.is_some_and(|topic| self.is_told_of(publication, topic, readers))
+
+        // 2. Seen before? An out-of-date publication continues only if a reader is missing it.
+        let fingerprint = self.duplicates.check(self.now, publication, probe)?;
+        let lane = topic
+            .filter(|_| !publication.one)
+            .map(|topic| LaneKey { publisher, topic });
+        let (epoch, seq) = (publication.epoch.unwrap_or(0), publication.seq);
+        if let (Err((fault, _)), Some(lane)) = (publication.freshness(self.now.wall), &lane)
+            && readers
+                .iter()
+                .all(|id| self.subscriptions.is_reported(*id, lane, epoch, seq))
         {
             return Err(fault);
         }
-        // A copy under the same signature waits for the same answer.
-        let place = self.dedup.place_of(&seen.hash);
-        let twins = self.unverified.twins(place, &seen.hash, seen.signature);
-        let twins = twins.ok_or(ObjectFault::Duplicate)?;
-        self.keep_admitting(publication, readers);
+        if self.checks.is_pending(&fingerprint) {
+            return Err(ObjectFault::Duplicate);
+        }
+
+        // 3. Verify, unless no reader would accept even a valid signature.
+        self.admission.apply_lists(&publisher, readers);
         if readers.is_empty() {
             return Err(ObjectFault::SourceRefused);
         }
-        if self.verdicts.are_asked() {
-            let claimed = Claimed {
-                publication,
-                from,
-                topic,
-                life,
-            };
-            if self.stop_stranger(now, &claimed, readers)? {
-                return Ok(());
-            }
-        }
-        let key_known = match self.config.verification {
-            Verification::Here => self.publishers.verify(publication).map(|()| true),
-            Verification::Asked => match seen.same_key {
-                Some(false) => Err(ObjectFault::KeyIdMismatch),
-                known => Ok(known.is_some()),
-            },
-        }?;
-        if self.config.verification == Verification::Asked
-            && !self.may_ask(now, publication, twins, readers)
-        {
+        if self.admission.uses_lookups() && self.screen(publication, lane, origin, readers)? {
             return Ok(());
         }
-        let delivery = Delivery::copied(publication, from.via);
-        let arrived = Arrived {
-            delivery,
-            hash: seen.hash,
-            place,
-            signature: seen.signature,
-            from,
-            topic,
-            hint: seen.hint,
+        let incoming = || Incoming {
+            delivery: Delivery::copied(publication, via),
+            fingerprint,
+            origin,
         };
-        match self.config.verification {
-            Verification::Here => self.take(now, &arrived, readers),
-            Verification::Asked => self.ask_verification(now, arrived, key_known),
+        let bytes = publication.bytes.len();
+        if self.checks.verify(publication)? {
+            self.accept(incoming(), topic, readers);
+        } else if self.checks.has_room(&fingerprint, bytes)
+            && self.with_subscriptions(|all, host| all.make_room(host, bytes))
+        {
+            self.subscriptions.charge(bytes, None);
+            self.actions
+                .push_back(self.checks.ask(self.now, incoming()));
+        } else {
+            self.drop_unverified(&publisher, readers, DropReason::VerifyFull);
         }
         Ok(())
     }
 
-    /// Leaves the subscriptions whose sources do not refuse the publisher.
-    fn keep_admitting(&mut self, publication: &Publication<'_>, readers: &mut Vec<SubscriptionId>) {
-        if self.all_admit(&publication.publisher, readers) {
-            return;
-        }
-        readers.retain(|id| {
-            let admits = self.all_admit(&publication.publisher, &[*id]);
-            if !admits {
-                self.count_refusal(*id, SourceRefusal::NotListed);
-            }
-            admits
-        });
-    }
-
-    /// Whether no source refuses a publisher, as mostly none does.
-    pub(super) fn all_admit(&self, publisher: &NodeId, readers: &[SubscriptionId]) -> bool {
-        readers.iter().all(|id| {
-            let found = self.subscriptions.get(*id);
-            found.is_some_and(|found| found.admits(publisher))
-        })
-    }
-
-    /// Whether every lane that would take it has told what became of its place.
-    fn is_told_of(
-        &self,
+    /// Rejects an unverified publication if every reader's source would. Returns whether it did.
+    fn screen(
+        &mut self,
         publication: &Publication<'_>,
-        topic: TopicId,
-        readers: &[SubscriptionId],
-    ) -> bool {
-        let publisher = publication.publisher;
-        readers.iter().all(|subscription| {
-            let key = LaneKey {
-                publisher,
-                topic,
-                subscription: *subscription,
+        lane: Option<LaneKey>,
+        origin: Origin,
+        readers: &mut Readers,
+    ) -> Result<bool, ObjectFault> {
+        self.expire_lookups();
+        let (now, publisher) = (self.now, publication.publisher);
+        let freshness = publication.freshness(now.wall).map_err(|(fault, _)| fault);
+        let stale = freshness.is_err();
+        // An existing lane may be waiting for this number, and only a verified fact can release it.
+        if readers.iter().any(|&id| {
+            lane.is_some_and(|lane| self.subscriptions.has_lane(id, &lane))
+                || self
+                    .admission
+                    .screen(now, id, publisher, origin.link, stale)
+                    .is_none()
+        }) {
+            return Ok(false);
+        }
+        if publication.one {
+            self.pick_anycast_reader(publisher, origin, readers);
+        }
+        let mut result = Err(ObjectFault::SourceRefused);
+        for &id in readers.iter() {
+            let rejection = self
+                .admission
+                .screen(now, id, publisher, origin.link, stale);
+            if let Some(rejection) = rejection.filter(|_| !stale) {
+                self.admission.count(id, rejection);
+            }
+            if let Some(Rejection::Dropped(reason)) = rejection {
+                self.drop_unverified(&publisher, &[id], reason);
+                result = Ok(true);
+            }
+        }
+        freshness.and(result)
+    }
+
+    /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
+    pub(super) fn resume_verified(&mut self, incoming: Incoming, valid: Option<bool>) {
+        let (delivery, mut readers) = (&incoming.delivery, mem::take(&mut self.readers));
+        let publisher = delivery.publisher();
+        self.subscriptions.refund(delivery.bytes().len(), None);
+        // Subscriptions may have changed in the meantime, and another copy may have been accepted.
+        let topic = self
+            .subscriptions
+            .matching(&delivery.realm(), delivery.topic(), &mut readers);
+        readers.retain(|id| self.admission.passes_list(*id, &publisher));
+        match valid.map(|valid| self.checks.confirm(&incoming, valid)) {
+            None => self.drop_unverified(&publisher, &readers, DropReason::Unanswered),
+            Some(Err(fault)) => self.reports.faults.add(fault),
+            _ if self.duplicates.contains(&incoming.fingerprint.hash) => {
+                self.reports.faults.add(ObjectFault::Duplicate);
+            }
+            Some(Ok(())) if readers.is_empty() => {}
+            Some(Ok(())) => self.accept(incoming, topic, &mut readers),
+        }
+        self.readers = readers;
+    }
+
+    /// Takes over a verified publication, and drops it if it is out of date.
+    fn accept(&mut self, incoming: Incoming, topic: Option<TopicId>, readers: &mut Readers) {
+        let (now, origin) = (self.now, incoming.origin);
+        let topic = self.subscriptions.retain_topic(topic, &incoming.delivery);
+        let fact = Fact::new(incoming.delivery, topic, origin.replayed);
+        let (key, offer) = (fact.key, fact.offer);
+        if offer.anycast {
+            self.pick_anycast_reader(key.publisher, origin, readers);
+        }
+        if let Err(fault) = fact.delivery.freshness(now.wall) {
+            self.reports.faults.add(fault);
+            let reported = |id| {
+                self.subscriptions
+                    .is_reported(id, &key, offer.epoch, offer.seq)
             };
-            self.is_told(&key, publication.epoch.unwrap_or(0), publication.seq)
+            readers.retain(|id| offer.anycast || !reported(*id));
+            readers.retain(|id| !self.admission.is_refused(now, *id, key.publisher));
+            self.discard(&fact, readers, Some(DropReason::OutOfDate));
+        } else {
+            self.admit(fact, &incoming.fingerprint, origin, readers);
+            self.schedule_sweep();
+        }
+        self.subscriptions.release_topic(topic);
+    }
+
+    /// Runs the steps after the signature.
+    fn admit(
+        &mut self,
+        mut fact: Fact,
+        fingerprint: &Fingerprint,
+        origin: Origin,
+        readers: &mut Readers,
+    ) {
+        // 4. Sources.
+        let (waiting, fate) = self.apply_sources(&fact, origin, readers);
+        if readers.is_empty() && waiting.is_empty() {
+            return self.conclude(&fact, fate);
+        }
+
+        // 5. Remember.
+        let covered = |key: &LaneKey, epoch, seq| {
+            let wants = |id| self.admission.passes_list(id, &key.publisher);
+            self.subscriptions.all_cover(key, epoch, seq, wants)
+        };
+        if !self
+            .duplicates
+            .remember(self.now, &mut fact, fingerprint, covered)
+        {
+            readers.extend(self.admission.cancel(waiting));
+            return self.discard(&fact, readers, Some(DropReason::DedupFull));
+        }
+        if let Some(warning) = self.duplicates.poll_warning() {
+            self.with_subscriptions(|all, host| all.notify_all(host, &warning));
+        }
+
+        // 6. Order and stream, now or after the lookups. A missing seal is refused without waiting.
+        if waiting.is_empty() || self.groups.lacks_seal(&fact.delivery) {
+            readers.extend(self.admission.cancel(waiting));
+            let fate = self.deliver(&fact, readers);
+            return self.conclude(&fact, fate);
+        }
+        let fate = fate.max(self.deliver(&fact, readers));
+        self.subscriptions
+            .retain_topic(Some(fact.key.topic), &fact.delivery);
+        self.subscriptions
+            .charge(fact.delivery.weight(), Some(fact.key.publisher));
+        self.admission
+            .deferred
+            .insert(self.now, fact, waiting, fate);
+    }
+
+    /// Leaves the admitting readers in `readers`. Returns those that wait for a lookup, and the
+    /// fate of the fact with all others.
+    fn apply_sources(
+        &mut self,
+        fact: &Fact,
+        origin: Origin,
+        readers: &mut Readers,
+    ) -> (Waiting, Fate) {
+        let (publisher, mut fate) = (fact.key.publisher, Fate::Refused);
+        if !self.admission.uses_lookups() {
+            return (Waiting::new(), fate);
+        }
+        self.expire_lookups();
+        let Withheld { rejected, waiting } =
+            self.admission
+                .decide(self.now, publisher, origin.link, readers, &mut self.actions);
+        for (id, rejection) in rejected {
+            fate = fate.max(self.reject(fact, &[id], rejection));
+        }
+        if waiting.is_empty()
+            || self.admission.deferred.has_room(fact)
+                && self.with_subscriptions(|all, host| all.make_room_for(host, &fact.delivery))
+        {
+            return (waiting, fate);
+        }
+        let without_room = self.admission.cancel(waiting);
+        self.discard(fact, &without_room, Some(DropReason::BytesFull));
+        (Waiting::new(), Fate::Dropped)
+    }
+
+    /// Continues with facts that have waited for a lookup.
+    pub(super) fn resume_deferred(&mut self, released: Released) {
+        for waiter in released.waiters {
+            let Some((fact, is_last)) = self.admission.deferred.get(&waiter) else {
+                continue;
+            };
+            let (bytes, publisher) = (fact.delivery.weight(), Some(fact.key.publisher));
+            // The lanes need the room that the fact has occupied.
+            if is_last {
+                self.subscriptions.refund(bytes, publisher);
+            }
+            let expired = self.now.wall > fact.offer.until;
+            let expired = expired.then_some(Rejection::Dropped(DropReason::HoldExpired));
+            let fate = match released.rejection.or(expired) {
+                Some(rejection) => self.reject(&fact, &waiter.readers, rejection),
+                None => self.deliver(&fact, &waiter.readers),
+            };
+            if let Some(fate) = self.admission.deferred.finish(&waiter, fate) {
+                if !is_last {
+                    self.subscriptions.refund(bytes, publisher);
+                }
+                self.conclude(&fact, fate);
+                self.subscriptions.release_topic(fact.key.topic);
+            }
+        }
+    }
+
+    /// Passes an admitted fact to the lanes of its readers, unless it lacks a required seal.
+    fn deliver(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
+        if self.groups.lacks_seal(&fact.delivery) {
+            let fault = ObjectFault::ClearRefused;
+            self.groups.record_unsealed(&fact.delivery);
+            self.reports.faults.add(fault);
+            self.reports.unsealed += readers.len() as u64;
+            self.report(DiagnosticCode::ClearRefused, None, fault.text());
+            self.discard(fact, readers, None);
+            return Fate::Handled;
+        }
+        self.with_subscriptions(|all, host| {
+            let fates = readers.iter().map(|id| match all.offer(host, *id, fact) {
+                true => Fate::Handled,
+                false => Fate::Dropped,
+            });
+            fates.max().unwrap_or(Fate::Refused)
         })
     }
 
-    pub(super) fn is_told(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        let lane = self.lanes.find(key);
-        match lane.and_then(|lane| self.lanes.get(lane)) {
-            Some(slot) => slot.is_told(epoch, seq),
-            None => self
-                .resting
-                .get(key)
-                .is_some_and(|rest| rest.is_told(epoch, seq)),
+    /// Finishes a fact after its last reader.
+    fn conclude(&mut self, fact: &Fact, fate: Fate) {
+        match fate {
+            Fate::Refused => self.reports.faults.add(ObjectFault::SourceRefused),
+            Fate::Dropped => self.duplicates.forget(&fact.delivery.hash()),
+            Fate::Handled => {}
+        }
+    }
+
+    /// Reduces `readers` to one, preferring those that are not known to refuse the publisher.
+    fn pick_anycast_reader(&mut self, publisher: NodeId, origin: Origin, readers: &mut Readers) {
+        let may_admit = |id: &_| !self.admission.is_refused(self.now, *id, publisher);
+        if readers.iter().any(may_admit) {
+            readers.retain(may_admit);
+        }
+        let chosen = self.upstream.pick_reader(origin.upstream, readers);
+        readers.retain(|id| Some(*id) == chosen);
+    }
+
+    /// Ends overdue lookups, so that no fact joins one when the driver's timer is late.
+    fn expire_lookups(&mut self) {
+        while let Some(released) = self.admission.expire_lookup(self.now) {
+            self.resume_deferred(released);
+        }
+    }
+
+    fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
+        for id in readers {
+            self.admission.count(*id, rejection);
+        }
+        self.discard(fact, readers, rejection.loss());
+        rejection.loss().map_or(Fate::Refused, |_| Fate::Dropped)
+    }
+
+    fn discard(&mut self, fact: &Fact, readers: &[SubscriptionId], loss: Option<DropReason>) {
+        for id in readers {
+            self.with_subscriptions(|all, host| all.discard(host, *id, fact, loss));
+        }
+    }
+
+    fn drop_unverified(&mut self, from: &NodeId, readers: &[SubscriptionId], reason: DropReason) {
+        for id in readers {
+            self.with_subscriptions(|all, host| all.report_drop(host, *id, reason, from));
         }
     }
 }

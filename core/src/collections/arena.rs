@@ -214,6 +214,10 @@ impl<H: Handle, T> Arena<H, T> {
         })
     }
 
+    pub(crate) fn handles(&self) -> Vec<H> {
+        self.iter().map(|(handle, _)| handle).collect()
+    }
+
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (H, &mut T)> {
         self.slots
             .iter_mut()

@@ -62,6 +62,8 @@ pub(crate) enum Ending {
     Error(LinkError),
     /// The peer sent a `goodbye`, or the transport ended. The peer receives nothing.
     Remote(CloseReason),
+    /// The peer did not send a frame that it owed. The text is the detail of the `goodbye`.
+    Unanswered(&'static str),
 }
 
 impl Ending {
@@ -69,6 +71,7 @@ impl Ending {
         match self {
             Self::Local(reason) | Self::Remote(reason) => reason,
             Self::Error(error) => error.code(),
+            Self::Unanswered(_) => CloseReason::LivenessLost,
         }
     }
 }
@@ -274,6 +277,7 @@ impl<T> Connection<T> {
                 self.was_established.then_some(error.text())
             }
             Ending::Remote(_) => None,
+            Ending::Unanswered(detail) => Some(detail),
         };
         if let Some(detail) = detail {
             let reason = ending.reason();

@@ -1,0 +1,192 @@
+//! Facts that wait for a verdict on their publisher.
+//!
+//! All facts of a publisher wait for the same lookup and leave in arrival order. A fact enters its
+//! lane only when it leaves. If the lane has skipped its number by then, it is delivered late.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::SubscriptionId;
+use crate::client::types::Fact;
+use crate::collections::arena::{Arena, inner_handle};
+use crate::deadlines::Deadlines;
+use crate::inbound::verdicts::LookupId;
+use crate::time::{Instant, Now, WallMs};
+
+inner_handle!(/** A deferred fact. */ DeferredId);
+
+/// The readers of one fact that wait, by lookup.
+pub(crate) type Waiting = BTreeMap<LookupId, Vec<SubscriptionId>>;
+
+/// The best result that a fact has had with any of its readers, from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fate {
+    /// Every source refused the publisher.
+    Refused,
+    /// A reader lost the fact to a limit. A later copy gets another chance.
+    Dropped,
+    /// The fact is accounted for, and later copies are duplicates.
+    Handled,
+}
+
+#[derive(Debug)]
+struct Deferred {
+    fact: Fact,
+    /// The number of waiters that have not finished.
+    waiters: usize,
+    fate: Fate,
+}
+
+/// One fact, and the readers for which it waits on one lookup.
+#[derive(Debug)]
+pub(crate) struct Waiter {
+    id: DeferredId,
+    expires_at: WallMs,
+    pub(super) lookup: LookupId,
+    pub(crate) readers: Vec<SubscriptionId>,
+}
+
+impl Waiter {
+    /// When the fact expires on the monotonic clock, if the wall clock keeps pace.
+    fn deadline(&self, now: Now) -> Instant {
+        let left = self.expires_at.since(now.wall).max(0).unsigned_abs();
+        now.mono.saturating_add_millis(left + 1)
+    }
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    waiters: Vec<Waiter>,
+    /// When the first fact expires.
+    timer: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(crate) struct DeferredFacts {
+    facts: Arena<DeferredId, Deferred>,
+    queues: BTreeMap<LookupId, Queue>,
+    /// The number of facts that wait for each reader.
+    per_reader: BTreeMap<SubscriptionId, usize>,
+    timers: Deadlines<LookupId>,
+    bytes: usize,
+    max_bytes: usize,
+}
+
+impl DeferredFacts {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self {
+            facts: Arena::keeping(64),
+            queues: BTreeMap::new(),
+            per_reader: BTreeMap::new(),
+            timers: Deadlines::default(),
+            bytes: 0,
+            max_bytes,
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.facts.len()
+    }
+
+    pub(crate) fn count_for(&self, reader: SubscriptionId) -> usize {
+        self.per_reader.get(&reader).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn has_room(&self, fact: &Fact) -> bool {
+        self.bytes.saturating_add(fact.delivery.weight()) <= self.max_bytes
+    }
+
+    /// Holds a fact. `fate` is its result with the readers that do not wait.
+    pub(crate) fn insert(&mut self, now: Now, fact: Fact, waiting: Waiting, fate: Fate) {
+        self.bytes += fact.delivery.weight();
+        let (expires_at, waiters) = (fact.offer.until, waiting.len());
+        let id = self.facts.insert(Deferred {
+            fact,
+            waiters,
+            fate,
+        });
+        for (lookup, readers) in waiting {
+            for reader in &readers {
+                *self.per_reader.entry(*reader).or_default() += 1;
+            }
+            let waiter = Waiter {
+                id,
+                expires_at,
+                lookup,
+                readers,
+            };
+            let queue = self.queues.entry(lookup).or_default();
+            self.timers
+                .advance(lookup, &mut queue.timer, Some(waiter.deadline(now)));
+            queue.waiters.push(waiter);
+        }
+    }
+
+    /// Returns the fact of a released waiter, and whether that waiter is the fact's last.
+    pub(crate) fn get(&self, waiter: &Waiter) -> Option<(Fact, bool)> {
+        let deferred = self.facts.get(waiter.id)?;
+        Some((deferred.fact.clone(), deferred.waiters == 1))
+    }
+
+    /// Records the result for a released waiter. After the last one, returns the overall fate.
+    pub(crate) fn finish(&mut self, waiter: &Waiter, fate: Fate) -> Option<Fate> {
+        for reader in &waiter.readers {
+            self.per_reader.entry(*reader).and_modify(|n| *n -= 1);
+        }
+        let deferred = self.facts.get_mut(waiter.id)?;
+        deferred.fate = deferred.fate.max(fate);
+        deferred.waiters -= 1;
+        if deferred.waiters > 0 {
+            return None;
+        }
+        self.bytes -= deferred.fact.delivery.weight();
+        Some(self.facts.remove(waiter.id)?.fate)
+    }
+
+    pub(super) fn take_all(&mut self, lookup: LookupId) -> Vec<Waiter> {
+        let queue = self.queues.remove(&lookup).unwrap_or_default();
+        self.timers.cancel(queue.timer, lookup);
+        queue.waiters
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timers.next()
+    }
+
+    /// Releases the expired facts of one lookup.
+    pub(super) fn take_expired(&mut self, now: Now) -> Option<Vec<Waiter>> {
+        let lookup = self.timers.pop_due(now.mono)?;
+        let Queue { waiters, timer } = self.queues.get_mut(&lookup)?;
+        let expired = waiters
+            .extract_if(.., |w| now.wall > w.expires_at)
+            .collect();
+        let next = waiters.iter().map(|waiter| waiter.deadline(now)).min();
+        self.timers.set(lookup, timer, next);
+        Some(expired)
+    }
+
+    /// Removes a reader from all waiters, and releases those that have no reader left.
+    pub(super) fn remove_reader(&mut self, reader: SubscriptionId) -> Vec<Waiter> {
+        self.per_reader.remove(&reader);
+        let orphaned = |waiter: &mut Waiter| {
+            waiter.readers.retain(|other| *other != reader);
+            waiter.readers.is_empty()
+        };
+        let queues = self.queues.values_mut();
+        queues
+            .flat_map(|queue| queue.waiters.extract_if(.., orphaned))
+            .collect()
+    }
+
+    /// The heap memory in bytes, without the publications.
+    pub(super) fn memory(&self) -> usize {
+        let queues = self.queues.values().map(|queue| {
+            let readers: usize = queue.waiters.iter().map(|w| w.readers.capacity()).sum();
+            // The nodes of a `BTreeMap` are at least half full.
+            2 * size_of::<(LookupId, Queue)>()
+                + readers * size_of::<SubscriptionId>()
+                + queue.waiters.capacity() * size_of::<Waiter>()
+        });
+        queues.sum::<usize>() + self.facts.memory()
+    }
+}

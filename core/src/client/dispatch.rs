@@ -1,0 +1,427 @@
+//! Routes frames and timers to the parts of a client, and passes their results on.
+
+use bytes::{Buf, BytesMut};
+
+use super::Client;
+use super::groups::{Groups, KeyUpdate};
+use super::host::ClientHost;
+use super::outbox::{Outbox, SendContext};
+use super::types::UpstreamId;
+use super::upstream::{Sender, UpstreamEvent};
+use crate::action::{Intake, StationRef};
+use crate::code::{DiagnosticCode, ObjectFault};
+use crate::error::LinkError;
+use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
+use crate::subscriptions::Subscriptions;
+use crate::subscriptions::types::Host;
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{self, Event, Frame, Object, PREFIX, Phase, plain_event, whole_frame};
+use crate::{LinkId, SubscriptionId};
+
+/// How often expired entries are removed, while there are any entries.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The number of entries that one sweep examines in each table.
+const SWEEP_BUDGET: usize = 1 << 16;
+
+/// The owner of a timer. Timers with equal deadlines fire in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Timer {
+    Checks,
+    Groups,
+    Subscriptions,
+    Links,
+    Reports,
+    Sweep,
+    Admission,
+    Outbox,
+    Upstream,
+}
+
+impl Client {
+    /// Calls the subscriptions with their host.
+    pub(super) fn with_subscriptions<R>(
+        &mut self,
+        call: impl FnOnce(&mut Subscriptions, &mut dyn Host) -> R,
+    ) -> R {
+        let mut host = ClientHost {
+            now: self.now,
+            upstream: &self.upstream,
+            checks: &self.checks,
+            admission: &self.admission,
+            groups: &mut self.groups,
+            reports: &mut self.reports,
+            actions: &mut self.actions,
+        };
+        let result = call(&mut self.subscriptions, &mut host);
+        while let Some(ended) = self.subscriptions.poll_ended() {
+            self.detach(ended);
+        }
+        result
+    }
+
+    /// Calls the outbox with its context.
+    pub(super) fn with_outbox<R>(
+        &mut self,
+        call: impl FnOnce(&mut Outbox, &mut SendContext<'_>) -> R,
+    ) -> R {
+        let (outbox, _, mut cx) = self.sending_parts();
+        call(outbox, &mut cx)
+    }
+
+    pub(super) fn sending_parts(&mut self) -> (&mut Outbox, &mut Groups, SendContext<'_>) {
+        let cx = SendContext {
+            now: self.now,
+            config: &self.config,
+            entropy: &mut self.entropy,
+            links: &mut self.links,
+            actions: &mut self.actions,
+        };
+        (&mut self.outbox, &mut self.groups, cx)
+    }
+
+    pub(super) fn report(
+        &mut self,
+        code: DiagnosticCode,
+        station: Option<StationRef>,
+        reason: &'static str,
+    ) {
+        self.actions
+            .extend(self.reports.record(self.now, code, station, reason));
+    }
+
+    /// Handles the complete frames at the front of `input`.
+    pub(super) fn read_frames(
+        &mut self,
+        link: LinkId,
+        input: &mut BytesMut,
+    ) -> Result<Intake, LinkError> {
+        loop {
+            let (pause, connections) = (self.must_pause(link), &mut self.links.connections);
+            let mut len = match connections.next_frame(self.now, link, pause, input)? {
+                NextFrame::Frame { taken, .. } => taken,
+                NextFrame::More { .. } => return Ok(Intake::Open),
+                NextFrame::Stop(intake) => return Ok(intake),
+            };
+            let body = input.get(PREFIX..len).unwrap_or_default();
+            match self.links.max_frame(link) {
+                None => self.handle_handshake(link, body)?,
+                Some(max_frame) => match self.read_events(link, max_frame, input)? {
+                    0 => self.handle_frame(link, &Frame::decode(body, Phase::Established)?)?,
+                    read => len = read,
+                },
+            }
+            input.advance(len);
+        }
+    }
+
+    /// Whether the link feeds a full stream with `OnFull::Pause`.
+    fn must_pause(&self, link: LinkId) -> bool {
+        self.subscriptions
+            .paused()
+            .any(|id| self.upstream.feeds(link, id))
+    }
+
+    fn handle_handshake(&mut self, link: LinkId, body: &[u8]) -> Result<(), LinkError> {
+        let signer = &*self.config.signer.0;
+        if self.links.handshake(self.now, link, body, signer)? {
+            for id in self.upstream.ids() {
+                self.request_upstream(id, link);
+            }
+            self.with_outbox(Outbox::reassign);
+        }
+        Ok(())
+    }
+
+    /// Handles a run of events in their usual encoding, and returns its length in bytes.
+    fn read_events(&mut self, link: LinkId, max: u32, input: &[u8]) -> Result<usize, LinkError> {
+        // Consecutive events mostly belong to one subscription. No request has the id 0.
+        let (mut rest, mut request, mut upstream) = (input, 0, None);
+        while let Some((body, next)) = whole_frame(rest, max)
+            && let Some((event, object)) = plain_event(body)
+            && !self.must_pause(link)
+        {
+            if event.id != request {
+                (request, upstream) = (event.id, self.find_upstream(link, event.id)?);
+            }
+            self.handle_event(link, upstream, &event, Ok(object));
+            rest = next;
+        }
+        Ok(input.len() - rest.len())
+    }
+
+    #[inline]
+    fn handle_event(
+        &mut self,
+        link: LinkId,
+        upstream: Option<UpstreamId>,
+        event: &Event<'_>,
+        object: Result<Object<'_>, ObjectFault>,
+    ) {
+        let origin =
+            upstream.and_then(|id| self.upstream.handle_event(self.now, id, link, event.offset));
+        self.drain_upstream();
+        // Without an origin, the subscription has ended or has not been accepted yet.
+        let origin = origin.ok_or(ObjectFault::Unmatched);
+        if let Err(fault) = origin.and_then(|origin| self.receive(&object?, event.via, origin)) {
+            self.reports.faults.add(fault);
+        }
+    }
+
+    fn handle_frame(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<(), LinkError> {
+        match frame {
+            Frame::Event(event) => {
+                let upstream = self.find_upstream(link, event.id)?;
+                self.handle_event(link, upstream, event, Object::parse(event.publication));
+            }
+            Frame::Published(answer) => {
+                self.links.check_id(link, answer.id)?;
+                match self.links.take_answered(link, answer.id) {
+                    Some(ticket) => {
+                        self.with_outbox(|o, cx| o.handle_answer(cx, link, ticket, answer))
+                    }
+                    None => self.reports.unasked_frames += 1,
+                }
+            }
+            Frame::Subscribed(wire::Subscribed { id, .. })
+            | Frame::Refused(wire::Refused { id, .. })
+            | Frame::Progress(wire::Progress { id, .. })
+            | Frame::Skipped(wire::Skipped { id, .. }) => {
+                if let Some(id) = self.find_upstream(link, *id)? {
+                    self.handle_upstream_frame(id, link, frame);
+                }
+            }
+            Frame::Goodbye(goodbye) => self.end_link(link, Ending::Remote(goodbye.reason)),
+            Frame::Interest(_)
+            | Frame::InterestWanted
+            | Frame::Publish(_)
+            | Frame::Subscribe(_)
+            | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
+            _ => self
+                .links
+                .connections
+                .handle_other_frame(self.now, link, frame),
+        }
+        Ok(())
+    }
+
+    fn find_upstream(&self, link: LinkId, request: u64) -> Result<Option<UpstreamId>, LinkError> {
+        self.links.check_id(link, request)?;
+        Ok(self.upstream.find(link, request))
+    }
+
+    fn handle_upstream_frame(&mut self, id: UpstreamId, link: LinkId, frame: &Frame<'_>) {
+        if let Some(connection) = self.links.connections.get(link)
+            && let Some(peer) = connection.peer()
+        {
+            let from = Sender {
+                link,
+                station: connection.state.station,
+                peer,
+                sent_after: connection.sent_after(self.now),
+            };
+            let expected = self.upstream.handle_frame(self.now, id, &from, frame);
+            self.reports.unasked_frames += u64::from(!expected);
+            self.drain_upstream();
+        }
+    }
+
+    /// Sends a `subscribe` if the link is established and does not have the subscription yet.
+    pub(super) fn request_upstream(&mut self, id: UpstreamId, link: LinkId) {
+        if let Some(connection) = self.links.connections.get(link).filter(|c| c.is_live())
+            && let Some(peer) = connection.peer()
+        {
+            let (to, paused) = ((link, peer.id), connection.paused_time(self.now.mono));
+            let next_id = || self.links.next_id(link);
+            if let Some(frame) = self.upstream.request(self.now, id, to, paused, next_id) {
+                self.links.send_frame(link, &frame, &mut self.actions);
+            }
+        }
+    }
+
+    #[inline]
+    fn drain_upstream(&mut self) {
+        while let Some((id, event)) = self.upstream.poll_event() {
+            self.handle_upstream_event(id, event);
+        }
+    }
+
+    fn handle_upstream_event(&mut self, id: UpstreamId, event: UpstreamEvent) {
+        let readers = self.upstream.readers(id).to_vec();
+        match event {
+            UpstreamEvent::Accepted(offset) => {
+                for id in readers {
+                    self.subscriptions.handle_accepted(self.now, id, offset);
+                }
+            }
+            UpstreamEvent::Refused {
+                station,
+                reason,
+                repeated,
+            } => {
+                if !repeated {
+                    let code = DiagnosticCode::RegistrationRefused;
+                    self.report(code, Some(station), reason.text());
+                }
+                for id in readers {
+                    self.with_subscriptions(|all, host| {
+                        all.handle_refused(host, id, station, reason, repeated)
+                    });
+                }
+            }
+            UpstreamEvent::Notice(notice) => {
+                self.actions
+                    .extend(self.reports.record_outage(self.now, &notice));
+                for id in readers {
+                    self.with_subscriptions(|all, host| all.notify(host, id, notice.clone()));
+                }
+            }
+            UpstreamEvent::Replay { running } => {
+                self.with_subscriptions(|all, host| all.handle_replay(host, &readers, running));
+            }
+            UpstreamEvent::Retry(link) => self.request_upstream(id, link),
+            UpstreamEvent::Unanswered(link, what) => self.end_link(link, Ending::Unanswered(what)),
+        }
+    }
+
+    /// Stops feeding a subscription that has ended.
+    fn detach(&mut self, id: SubscriptionId) {
+        // A closing client sends one `goodbye` per link instead.
+        if !self.closed {
+            for (link, request) in self.upstream.detach(id).unwrap_or_default() {
+                self.links
+                    .send_frame(link, &Frame::Unsubscribe(request), &mut self.actions);
+            }
+        }
+        self.groups.detach(id);
+        self.duplicates.hash_first = false;
+        let orphaned = self.admission.detach(id);
+        self.resume_deferred(orphaned);
+    }
+
+    /// Stops a link and asks the driver to close its transport.
+    pub(super) fn end_link(&mut self, link: LinkId, ending: Ending) {
+        if self.stop_link(link, ending) {
+            let connections = &mut self.links.connections;
+            connections.request_close(link, ending.reason(), &mut self.actions);
+        }
+    }
+
+    /// Takes the subscriptions and publications off a link. Returns false if it had already ended.
+    pub(super) fn stop_link(&mut self, link: LinkId, ending: Ending) -> bool {
+        let Some(stopped) = self.links.stop(link, ending) else {
+            return false;
+        };
+        if !self.closed {
+            let (code, reason) = stopped.diagnosis;
+            self.report(code, Some(stopped.station), reason);
+        }
+        self.upstream
+            .handle_link_ended(self.now, link, ending.reason());
+        self.drain_upstream();
+        self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, &stopped.unanswered));
+        true
+    }
+
+    pub(super) fn apply_key_update(&mut self, update: KeyUpdate) {
+        if let Some(reason) = update.failure {
+            self.report(DiagnosticCode::KeysFailed, None, reason);
+        }
+        self.with_subscriptions(|all, host| all.wake(host, update.lanes));
+        self.groups
+            .refresh(self.now, update.group, &mut self.actions);
+    }
+
+    /// Stores and returns the current time, which never goes back on the monotonic clock. After a
+    /// suspend or a clock step, every link is probed and every key is checked for expiry.
+    pub(super) fn advance_clock(&mut self, now: Now) -> Now {
+        let (before, now) = (self.now, now.after(self.now));
+        self.now = now;
+        if now == before || prompt(before, now) {
+            return now;
+        }
+        if let Some(blind) = BlindTime::between(before, now, || self.poll_timeout()) {
+            self.links.connections.add_blind_time(blind);
+        }
+        if slept(before, now, || self.poll_timeout()) {
+            self.report(DiagnosticCode::ClockJumped, None, "");
+            self.links.connections.probe_all(now, &mut self.actions);
+            for id in self.groups.ids() {
+                if let Some(update) = self.groups.expire(now, id) {
+                    self.apply_key_update(update);
+                }
+            }
+        }
+        now
+    }
+
+    pub(super) fn next_timer(&self) -> Option<(Instant, Timer)> {
+        let timers = [
+            (self.checks.poll_timeout(), Timer::Checks),
+            (self.groups.poll_timeout(), Timer::Groups),
+            (self.subscriptions.poll_timeout(), Timer::Subscriptions),
+            (self.links.poll_timeout(), Timer::Links),
+            (self.reports.poll_timeout(), Timer::Reports),
+            (self.sweep_at, Timer::Sweep),
+            (self.admission.poll_timeout(), Timer::Admission),
+            (self.outbox.poll_timeout(), Timer::Outbox),
+            (self.upstream.poll_timeout(), Timer::Upstream),
+        ];
+        timers.iter().filter_map(|&(at, of)| Some((at?, of))).min()
+    }
+
+    pub(super) fn fire(&mut self, timer: Timer) {
+        let now = self.now;
+        match timer {
+            Timer::Checks => {
+                if let Some(incoming) = self.checks.handle_timeout(now) {
+                    self.resume_verified(incoming, None);
+                }
+            }
+            Timer::Groups => {
+                if let Some(update) = self.groups.handle_timeout(now) {
+                    self.apply_key_update(update);
+                }
+            }
+            Timer::Subscriptions => self.with_subscriptions(Subscriptions::handle_timeout),
+            Timer::Links => {
+                if let Some((link, error)) = self.links.handle_timeout(now, &mut self.actions) {
+                    self.end_link(link, Ending::Error(error));
+                }
+            }
+            Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
+            Timer::Sweep => self.sweep(),
+            Timer::Admission => {
+                if let Some(released) = self.admission.handle_timeout(now) {
+                    self.resume_deferred(released);
+                }
+            }
+            Timer::Outbox => self.with_outbox(Outbox::handle_timeout),
+            Timer::Upstream => {
+                let paused = |link| Some(self.links.connections.get(link)?.paused_time(now.mono));
+                self.upstream.handle_timeout(now, paused);
+                self.drain_upstream();
+            }
+        }
+    }
+
+    fn sweep(&mut self) {
+        self.duplicates.sweep(self.now, SWEEP_BUDGET);
+        self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
+        self.checks.sweep();
+        self.admission.sweep(self.now, SWEEP_BUDGET);
+        self.sweep_at = None;
+        self.schedule_sweep();
+    }
+
+    pub(super) fn schedule_sweep(&mut self) {
+        if self.sweep_at.is_none()
+            && (self.duplicates.needs_sweep()
+                || self.subscriptions.needs_sweep()
+                || self.checks.needs_sweep()
+                || self.admission.needs_sweep())
+        {
+            self.sweep_at = Some(self.now.mono.saturating_add(SWEEP_INTERVAL));
+        }
+    }
+}

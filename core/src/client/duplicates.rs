@@ -1,0 +1,189 @@
+//! Recognises copies of publications that were already accepted.
+//!
+//! A publication is remembered until it expires. When the table is full, an entry is evicted early
+//! if the lanes would recognise a copy by its sequence number.
+
+use super::types::{Fact, Fingerprint, LaneKey};
+use crate::PublicationHash;
+use crate::code::ObjectFault;
+use crate::collections::TableKey;
+use crate::collections::interner::{self, Interner};
+use crate::inbound::dedup::{HeapDedup, NewEntry, SHARES, SignatureKey};
+use crate::limits::{ClientLimits, MemoryReport};
+use crate::notice::Notice;
+use crate::rng::Rng;
+use crate::time::{Now, WallMs};
+use crate::wire::{Object, Publication, SKEW_MS};
+
+/// The number of entries that one search for an evictable entry examines.
+const EVICTION_BUDGET: usize = 4096;
+
+/// The fill level at which readers get a warning, in percent.
+const WARN_AT: u8 = 80;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SequenceKey {
+    lane: LaneKey,
+    epoch: u64,
+}
+
+impl TableKey for SequenceKey {
+    fn prefix(&self) -> [u64; 2] {
+        let [low, high] = self.lane.prefix();
+        [low, high ^ self.epoch]
+    }
+}
+
+/// The work that [`Duplicates::check_unparsed`] has done for one object.
+pub(super) struct Probe {
+    signature: SignatureKey,
+    hash: Option<PublicationHash>,
+    /// The expiry time of the entry that was found.
+    found: Option<WallMs>,
+}
+
+#[derive(Debug)]
+pub(super) struct Duplicates {
+    dedup: HeapDedup,
+    sequences: Interner<SequenceKey, ()>,
+    /// The latest `published_at` of any remembered publication.
+    newest: WallMs,
+    /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
+    /// parsed, which keeps copies cheap. Otherwise only matching publications are hashed.
+    pub(super) hash_first: bool,
+    warned: bool,
+}
+
+impl Duplicates {
+    pub(super) fn new(limits: &ClientLimits, rng: &mut Rng) -> Self {
+        Self {
+            dedup: HeapDedup::with_capacity(limits.dedup_entries, SHARES, rng),
+            sequences: Interner::new(limits.lanes.saturating_mul(2), rng),
+            newest: WallMs::new(0),
+            hash_first: false,
+            warned: false,
+        }
+    }
+
+    /// Rejects the copies that can be recognised without parsing the publication.
+    #[inline]
+    pub(super) fn check_unparsed(
+        &self,
+        now: Now,
+        object: &Object<'_>,
+    ) -> Result<Probe, ObjectFault> {
+        let (key, signature) = object.key_and_signature()?;
+        let signature = self.dedup.signature_key(key, signature);
+        let (mut found, mut hash) = (self.dedup.until_by_signature(signature), None);
+        if found.is_none() && self.hash_first {
+            found = self
+                .dedup
+                .until_by_id(hash.insert(PublicationHash::of_tbs(object.tbs)));
+        }
+        // After the wall clock was set back, a copy may be early. Only its own date can show that.
+        match found.filter(|_| self.newest <= now.wall.saturating_add(SKEW_MS)) {
+            Some(until) if now.wall > until => Err(ObjectFault::Expired),
+            Some(_) => Err(ObjectFault::Duplicate),
+            None => Ok(Probe {
+                signature,
+                hash,
+                found,
+            }),
+        }
+    }
+
+    /// Rejects all remaining copies. A copy that is out of date is counted as out of date.
+    pub(super) fn check(
+        &self,
+        now: Now,
+        publication: &Publication<'_>,
+        probe: &Probe,
+    ) -> Result<Fingerprint, ObjectFault> {
+        let hash = probe.hash.unwrap_or_else(|| publication.hash());
+        if probe.found.is_some() || probe.hash.is_none() && self.contains(&hash) {
+            publication
+                .freshness(now.wall)
+                .map_err(|(fault, _)| fault)?;
+            return Err(ObjectFault::Duplicate);
+        }
+        Ok(Fingerprint {
+            hash,
+            keyed: self.dedup.place_of(&hash),
+            signature: probe.signature,
+        })
+    }
+
+    pub(super) fn contains(&self, hash: &PublicationHash) -> bool {
+        self.dedup.until_by_id(hash).is_some()
+    }
+
+    /// Remembers a fact and sets its `copy_possible`. Returns false if the table is full.
+    /// `covered` says whether the lanes would recognise a copy with this epoch and number.
+    pub(super) fn remember(
+        &mut self,
+        now: Now,
+        fact: &mut Fact,
+        fingerprint: &Fingerprint,
+        covered: impl Fn(&LaneKey, u64, u64) -> bool,
+    ) -> bool {
+        let (lane, offer, sequences) = (fact.key, &mut fact.offer, &mut self.sequences);
+        let (epoch, signature) = (offer.epoch, fingerprint.signature);
+        // No lane tracks an anycast, so its entry is never evicted early.
+        let tag = match offer.anycast {
+            true => interner::NONE,
+            false => sequences.tag(now, SequenceKey { lane, epoch }, offer.until),
+        };
+        offer.copy_possible = sequences.may_be_copy(tag, offer.seq);
+        let entry = NewEntry {
+            id: &fingerprint.hash,
+            signature,
+            until: offer.until,
+            tag,
+            seq: offer.seq,
+        };
+        if let Err(full) = self.dedup.commit_new(now, entry) {
+            let evict = |tag, seq| {
+                sequences.give_up(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq))
+            };
+            self.dedup
+                .make_room(now, full, signature, EVICTION_BUDGET, evict);
+            if self.dedup.commit_new(now, entry).is_err() {
+                return false;
+            }
+        }
+        self.newest = self.newest.max(fact.delivery.published_at());
+        true
+    }
+
+    /// Forgets a publication that no reader received, so that a later copy gets another chance.
+    pub(super) fn forget(&mut self, hash: &PublicationHash) {
+        self.dedup.forget(hash);
+    }
+
+    /// Warns once when the table is nearly full, and again only after its fill level has halved.
+    pub(super) fn poll_warning(&mut self) -> Option<Notice> {
+        let (table, fill) = ("dedup", self.fill());
+        self.warned &= fill >= WARN_AT / 2;
+        let warn = fill >= WARN_AT && !core::mem::replace(&mut self.warned, true);
+        warn.then_some(Notice::Warning { table, fill })
+    }
+
+    pub(super) fn fill(&self) -> u8 {
+        self.dedup.fill()
+    }
+
+    pub(super) fn sweep(&mut self, now: Now, budget: usize) {
+        self.dedup.sweep(now, budget);
+        self.sequences.sweep(now);
+    }
+
+    pub(super) fn needs_sweep(&self) -> bool {
+        !self.dedup.is_empty() || !self.sequences.is_empty()
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        let (dedup, tags) = (&self.dedup, &self.sequences);
+        report.add("dedup", dedup.len(), dedup.capacity(), dedup.memory());
+        report.add("numberings", tags.len(), tags.capacity(), tags.memory());
+    }
+}

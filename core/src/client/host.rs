@@ -1,0 +1,78 @@
+//! Lends the local subscriptions the services of the other parts for the length of one call.
+
+use alloc::vec::Vec;
+
+use super::admission::Admission;
+use super::groups::Groups;
+use super::reports::Reports;
+use super::signature_checks::SignatureChecks;
+use super::types::{Actions, LaneRef, StationOffset};
+use super::upstream::Upstream;
+use crate::action::{Action, Ready};
+use crate::code::{DiagnosticCode, DropReason, ObjectFault};
+use crate::delivery::Delivery;
+use crate::subscriptions::types::Host;
+use crate::time::{Now, WallMs};
+use crate::{GroupId, SubscriptionId};
+
+pub(super) struct ClientHost<'a> {
+    pub(super) now: Now,
+    pub(super) upstream: &'a Upstream,
+    pub(super) checks: &'a SignatureChecks,
+    pub(super) admission: &'a Admission,
+    pub(super) groups: &'a mut Groups,
+    pub(super) reports: &'a mut Reports,
+    pub(super) actions: &'a mut Actions,
+}
+
+impl ClientHost<'_> {
+    fn report(&mut self, code: DiagnosticCode, reason: &'static str) {
+        self.actions
+            .extend(self.reports.record(self.now, code, None, reason));
+    }
+}
+
+impl Host for ClientHost<'_> {
+    fn now(&self) -> Now {
+        self.now
+    }
+
+    fn wake_reader(&mut self, id: SubscriptionId) {
+        self.actions
+            .push_back(Action::Ready(Ready::Subscription(id)));
+    }
+
+    fn count_drop(&mut self, reason: DropReason) {
+        self.report(DiagnosticCode::FactsDropped, reason.text());
+    }
+
+    fn count_fault(&mut self, fault: ObjectFault) {
+        self.reports.faults.add(fault);
+    }
+
+    fn prefetch_key(&mut self, group: GroupId, fact: &Delivery) {
+        self.groups.prefetch(self.now, group, fact, self.actions);
+    }
+
+    fn open(&mut self, group: Option<GroupId>, lane: LaneRef, fact: &mut Delivery) -> bool {
+        let opened = self.groups.open(self.now, group, lane, fact, self.actions);
+        opened.unwrap_or_else(|reason| {
+            fact.set_unopened(reason);
+            self.report(DiagnosticCode::EventUnopened, reason.text());
+            true
+        })
+    }
+
+    fn is_replaying(&self, id: SubscriptionId) -> bool {
+        self.upstream.is_replaying(id)
+    }
+
+    fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
+        let nothing_held = self.checks.is_idle() && self.admission.deferred.count_for(id) == 0;
+        nothing_held.then(|| self.upstream.offsets(id))?
+    }
+
+    fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs> {
+        Some(self.upstream.continuity(id)?.shown(moment, self.now))
+    }
+}

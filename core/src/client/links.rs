@@ -1,0 +1,304 @@
+//! The links to the configured stations: dialling, the handshake and each link's output queue.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use super::config::ClientConfig;
+use super::status::{LinkState, LinkStatus};
+use super::types::{Actions, LinkLoad, PublishSink, Signed};
+use crate::action::{StationRef, Transmit};
+use crate::code::DiagnosticCode;
+use crate::crypto::Signer;
+use crate::error::{LinkError, Misuse};
+use crate::link::connection::{Connections, Ending, PendingOutput};
+use crate::link::dialler::{DialState, Dialler};
+use crate::link::{Binding, LinkSettings};
+use crate::rng::{Entropy, Seed};
+use crate::time::{Instant, Now, soonest};
+use crate::wire::{Frame, MAX_HEAD, Role, publish_head};
+use crate::{LinkId, Ticket};
+
+#[derive(Debug)]
+enum QueuedFrame {
+    Encoded(Vec<u8>),
+    /// A publication, with its request id on this link.
+    Publish(Ticket, u64, Signed),
+}
+
+/// The client's state for one link.
+#[derive(Debug)]
+pub(super) struct ClientLink {
+    pub(super) station: StationRef,
+    /// The last request id. Subscriptions and publications share one counter.
+    last_id: u64,
+    /// The publications that the station has not answered, by request id.
+    unanswered: BTreeMap<u64, Ticket>,
+    queue: VecDeque<QueuedFrame>,
+    /// The publications that the driver is writing, each with the byte count at which it ends.
+    writing: VecDeque<(u64, Ticket)>,
+}
+
+impl PendingOutput for ClientLink {
+    fn has_output(&self) -> bool {
+        !self.queue.is_empty()
+    }
+}
+
+/// The remains of a link that has ended.
+pub(super) struct Stopped {
+    pub(super) station: StationRef,
+    pub(super) diagnosis: (DiagnosticCode, &'static str),
+    pub(super) unanswered: Vec<Ticket>,
+}
+
+#[derive(Debug)]
+pub(super) struct Links {
+    pub(super) connections: Connections<ClientLink>,
+    pub(super) dialler: Dialler,
+}
+
+impl Links {
+    pub(super) fn new(now: Now, config: &ClientConfig, seed: Seed, actions: &mut Actions) -> Self {
+        let signer = &config.signer.0;
+        let settings = LinkSettings {
+            max_frame: config.max_frame,
+            allow_local: config.allow_local,
+            probe_every: config.probe_every,
+            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Node)
+        };
+        Self {
+            connections: Connections::new(settings, config.limits.answers),
+            dialler: Dialler::new(now, &config.stations, seed, actions),
+        }
+    }
+
+    fn state(&mut self, link: LinkId) -> Option<&mut ClientLink> {
+        Some(&mut self.connections.get_mut(link)?.state)
+    }
+
+    pub(super) fn ids(&self) -> Vec<LinkId> {
+        self.connections.iter().map(|(link, _)| link).collect()
+    }
+
+    /// Starts the handshake on a new transport.
+    pub(super) fn open(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        binding: Binding,
+        entropy: &mut Entropy,
+    ) -> Result<LinkId, Misuse> {
+        let state = ClientLink {
+            station,
+            last_id: 0,
+            unanswered: BTreeMap::new(),
+            queue: VecDeque::new(),
+            writing: VecDeque::new(),
+        };
+        let connections = &mut self.connections;
+        let dial = |expected| connections.dial(now, expected, binding, entropy.draw(), state);
+        self.dialler.handle_connected(station, dial)
+    }
+
+    /// Handles a handshake frame and returns whether it established the link.
+    pub(super) fn handshake(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        body: &[u8],
+        signer: &dyn Signer,
+    ) -> Result<bool, LinkError> {
+        if let Some(connection) = self.connections.get_mut(link)
+            && connection.handshake(now, body, signer, |_| Ok(()))?
+        {
+            self.dialler
+                .handle_established(now, connection.state.station);
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
+    /// The maximum length of an incoming frame. `None` during the handshake.
+    pub(super) fn max_frame(&self, link: LinkId) -> Option<u32> {
+        let link = &self.connections.get(link)?.link;
+        link.is_up().then(|| link.frame_cap())
+    }
+
+    /// Ends a link and discards its queue. Returns `None` if the link had already ended.
+    pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> Option<Stopped> {
+        let connection = self.connections.stop(link, ending)?;
+        let state = &mut connection.state;
+        state.queue.clear();
+        state.writing.clear();
+        self.dialler.handle_stopped(state.station, ending);
+        Some(Stopped {
+            station: state.station,
+            unanswered: core::mem::take(&mut state.unanswered)
+                .into_values()
+                .collect(),
+            diagnosis: connection.diagnose(ending.reason()),
+        })
+    }
+
+    /// Removes a stopped link and schedules the next dial.
+    pub(super) fn remove(&mut self, now: Now, link: LinkId) -> Result<(), Misuse> {
+        let removed = self.connections.remove(link).ok_or(Misuse::DeadHandle)?;
+        let others = self.connections.iter().any(|(_, other)| other.is_live());
+        self.dialler
+            .handle_down(now, removed.state.station, removed.link.error(), others);
+        Ok(())
+    }
+
+    /// Allocates a request id.
+    pub(super) fn next_id(&mut self, link: LinkId) -> Option<u64> {
+        let state = self.state(link)?;
+        state.last_id += 1;
+        Some(state.last_id)
+    }
+
+    /// Fails if a station refers to a request that was never made. A finished request is no error,
+    /// because frames about it may still be in transit.
+    pub(super) fn check_id(&self, link: LinkId, id: u64) -> Result<(), LinkError> {
+        match self.connections.get(link) {
+            Some(connection) if id > connection.state.last_id => Err(LinkError::UnknownId),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn send_frame(&mut self, link: LinkId, frame: &Frame<'_>, actions: &mut Actions) {
+        if let Some(state) = self.state(link) {
+            let mut bytes = Vec::new();
+            frame.encode_framed(&mut bytes);
+            state.queue.push_back(QueuedFrame::Encoded(bytes));
+            self.connections.mark_ready(link, actions);
+        }
+    }
+
+    /// Returns the publication that a `published` frame answers, unless it was answered before.
+    pub(super) fn take_answered(&mut self, link: LinkId, id: u64) -> Option<Ticket> {
+        self.state(link)?.unanswered.remove(&id)
+    }
+
+    /// Returns the next publication that the transport has accepted completely.
+    pub(super) fn poll_written(&mut self, link: LinkId) -> Option<Ticket> {
+        let connection = self.connections.get_mut(link)?;
+        let (written, writing) = (connection.link.written(), &mut connection.state.writing);
+        writing.front().filter(|(end, _)| *end <= written)?;
+        writing.pop_front().map(|(_, ticket)| ticket)
+    }
+
+    pub(super) fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        let connection = self.connections.get_mut(link)?;
+        let (start, mut body) = (out.len(), None);
+        if !connection.take_priority(out) {
+            let (link, state) = (&mut connection.link, &mut connection.state);
+            match state.queue.pop_front() {
+                Some(QueuedFrame::Encoded(bytes)) => {
+                    out.extend_from_slice(&bytes);
+                    link.handle_queued(bytes.len());
+                }
+                Some(QueuedFrame::Publish(ticket, id, Signed { object, route })) => {
+                    publish_head(out, id, route, object.len());
+                    link.handle_queued(out.len() - start + object.len());
+                    state.writing.push_back((link.queued(), ticket));
+                    body = Some(object);
+                }
+                None => {}
+            }
+        }
+        let (head, more) = (out.len() - start, connection.finish_transmit());
+        (head > 0).then_some(Transmit { head, body, more })
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.dialler.poll_timeout(), self.connections.poll_timeout())
+    }
+
+    /// Handles the earliest timer. Returns a link that has timed out, which the caller must end.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Now,
+        actions: &mut Actions,
+    ) -> Option<(LinkId, LinkError)> {
+        if self.dialler.poll_timeout() == self.poll_timeout() {
+            actions.extend(self.dialler.handle_timeout(now));
+            return None;
+        }
+        self.connections.handle_timeout(now, actions)
+    }
+
+    pub(super) fn status(&self) -> Vec<LinkStatus> {
+        let stations = self.dialler.iter().map(|(station, configured)| {
+            let link = configured.link();
+            let connection = link.and_then(|link| self.connections.get(link));
+            LinkStatus {
+                station,
+                link,
+                state: match (connection, configured.state) {
+                    (Some(connection), _) if connection.is_live() => LinkState::Up,
+                    (Some(_), _) => LinkState::Handshaking,
+                    (None, DialState::Waiting(until)) => LinkState::Waiting { until },
+                    (None, _) => LinkState::Dialling,
+                },
+                peer: connection.and_then(|c| Some(c.peer()?.id)),
+                since: connection.map_or(configured.since, |c| c.since()).wall,
+                heard: connection.and_then(|c| Some(c.last_received()?.wall)),
+                round_trip: connection.and_then(|c| Some(c.link.answered()?.round_trip())),
+                clock_offset_ms: connection
+                    .and_then(|c| Some(c.peer()?.wall?.since(c.since().wall))),
+                probes: connection.map(|c| c.link.probes()).unwrap_or_default(),
+                unanswered: connection.map_or(0, |c| c.state.unanswered.len()),
+                links: configured.links,
+                last_end: configured.last_end,
+                last_error: configured.last_error,
+                dial_failure: configured.dial_failure,
+            }
+        });
+        stations.collect()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.connections.memory(|state| {
+            state.queue.capacity() * size_of::<QueuedFrame>()
+                + state.writing.capacity() * size_of::<(u64, Ticket)>()
+                + state.unanswered.len() * 32
+        })
+    }
+}
+
+impl PublishSink for Links {
+    fn by_load(&self) -> Vec<LinkLoad> {
+        let loads = self.dialler.iter().filter_map(|(_, configured)| {
+            let link = configured.link()?;
+            let connection = self.connections.get(link).filter(|c| c.is_live())?;
+            Some(LinkLoad {
+                link,
+                unanswered: connection.state.unanswered.len(),
+                max_len: (connection.peer()?.max_frame as usize).saturating_sub(MAX_HEAD),
+            })
+        });
+        let mut loads: Vec<_> = loads.collect();
+        loads.sort_by_key(|load| load.unanswered);
+        loads
+    }
+
+    fn send(&mut self, link: LinkId, ticket: Ticket, signed: Signed, actions: &mut Actions) {
+        if let (Some(id), Some(state)) = (self.next_id(link), self.state(link)) {
+            state.unanswered.insert(id, ticket);
+            state
+                .queue
+                .push_back(QueuedFrame::Publish(ticket, id, signed));
+            self.connections.mark_ready(link, actions);
+        }
+    }
+
+    fn withdraw(&mut self, link: LinkId, ticket: Ticket) {
+        let matches = |frame: &_| matches!(frame, QueuedFrame::Publish(t, ..) if *t == ticket);
+        if let Some(state) = self.state(link)
+            && let Some(position) = state.queue.iter().position(matches)
+            && let Some(QueuedFrame::Publish(_, id, _)) = state.queue.remove(position)
+        {
+            state.unanswered.remove(&id);
+        }
+    }
+}

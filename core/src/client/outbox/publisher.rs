@@ -1,0 +1,78 @@
+//! A publisher handle and its announcements (WIRE.md section 7.1).
+
+use alloc::vec::Vec;
+
+use crate::RealmId;
+use crate::action::Outcome;
+use crate::request::Publish;
+use crate::rng::Entropy;
+use crate::wire::cbor::Writer;
+
+const STARTED: &str = "pubsub.publish_started_v1";
+const COMPLETED: &str = "pubsub.publish_completed_v1";
+
+/// A set of publications that are cancelled and announced together.
+#[derive(Debug, Default)]
+pub(super) struct Publisher {
+    announce: bool,
+    /// The realm and the `publish_id` of the start announcement.
+    announced: Option<(RealmId, [u8; 16])>,
+    unsettled: usize,
+    /// The reason for the first failure.
+    failure: Option<&'static str>,
+    /// Whether the handle refuses further publications.
+    pub(super) ended: bool,
+}
+
+impl Publisher {
+    pub(super) fn new(announce: bool) -> Self {
+        Self {
+            announce,
+            ..Self::default()
+        }
+    }
+
+    /// Counts a publication. For the first one, returns the announcement that precedes it.
+    pub(super) fn add(&mut self, request: &Publish, entropy: &mut Entropy) -> Option<Publish> {
+        self.unsettled += 1;
+        if !self.announce || self.announced.is_some() {
+            return None;
+        }
+        let id = *entropy.draw().first_chunk()?;
+        self.announced = Some((request.realm, id));
+        let mut payload = Vec::new();
+        let mut writer = Writer::new(&mut payload);
+        writer.map(2).text("topic").text(&request.topic);
+        writer.text("publish_id").bytes(&id);
+        Some(Publish::raw(request.realm, STARTED, payload))
+    }
+
+    pub(super) fn settle(&mut self, outcome: Outcome) {
+        self.unsettled -= 1;
+        let failure = match outcome {
+            Outcome::Routed { .. } | Outcome::NoSubscriber => None,
+            Outcome::Refused(reason) => Some(reason.text()),
+            Outcome::Cancelled | Outcome::Unknown => Some(outcome.code().text()),
+        };
+        self.failure = self.failure.or(failure);
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.ended && self.unsettled == 0
+    }
+
+    /// Returns the closing announcement if the start was announced.
+    pub(super) fn completion(&self, cancelled: bool) -> Option<Publish> {
+        let (realm, id) = self.announced?;
+        let mut payload = Vec::new();
+        let mut writer = Writer::new(&mut payload);
+        let (writer, outcome) = match self.failure {
+            _ if cancelled => (writer.map(2), "cancelled"),
+            Some(reason) => (writer.map(3).text("reason").text(reason), "failed"),
+            None => (writer.map(2), "completed"),
+        };
+        writer.text("outcome").text(outcome);
+        writer.text("publish_id").bytes(&id);
+        Some(Publish::raw(realm, COMPLETED, payload))
+    }
+}

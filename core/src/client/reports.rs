@@ -1,0 +1,62 @@
+//! A client's counters and rate-limited diagnostics.
+
+use crate::action::{Action, StationRef};
+use crate::code::DiagnosticCode;
+use crate::diagnostic::{Diagnostics, FaultCounts};
+use crate::notice::Notice;
+use crate::time::{Instant, Now};
+
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    diagnostics: Diagnostics,
+    /// Caches the next deadline of `diagnostics`.
+    timer: Option<Instant>,
+    pub(super) faults: FaultCounts,
+    /// Facts refused for lack of a seal, counted once per subscription.
+    pub(super) unsealed: u64,
+    /// Frames that answer no open request.
+    pub(super) unasked_frames: u64,
+}
+
+impl Reports {
+    /// Counts an occurrence, and returns its report unless the rate limit delays it.
+    pub(super) fn record(
+        &mut self,
+        now: Now,
+        code: DiagnosticCode,
+        station: Option<StationRef>,
+        reason: &'static str,
+    ) -> Option<Action> {
+        let due = self.diagnostics.record(now.mono, code, station, reason);
+        self.timer = self.diagnostics.poll_timeout();
+        due.map(Action::Report)
+    }
+
+    /// Like `record`, for a notice about an outage.
+    pub(super) fn record_outage(&mut self, now: Now, notice: &Notice) -> Option<Action> {
+        let (code, reason) = match notice {
+            Notice::Gap { reason, .. } => (DiagnosticCode::DeliveryGap, reason.text()),
+            Notice::Interrupted { reason, .. } => {
+                (DiagnosticCode::DeliveryInterrupted, reason.text())
+            }
+            Notice::Resumed { .. } => (DiagnosticCode::DeliveryResumed, ""),
+            _ => return None,
+        };
+        self.record(now, code, None, reason)
+    }
+
+    pub(super) fn total(&self, code: DiagnosticCode) -> u64 {
+        self.diagnostics.total(code)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timer
+    }
+
+    /// Returns one delayed report that is due.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<Action> {
+        let due = self.diagnostics.handle_timeout(now.mono);
+        self.timer = self.diagnostics.poll_timeout();
+        due.map(Action::Report)
+    }
+}

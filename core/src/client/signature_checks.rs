@@ -1,0 +1,205 @@
+//! Verifies signatures, either at once or by asking the driver.
+//!
+//! Anyone can send an unverified publication, so the pending checks are limited in number and to a
+//! quarter of `ClientLimits::held_bytes`.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use super::config::{ClientConfig, Verification};
+use super::types::{Fingerprint, Incoming};
+use crate::AskId;
+use crate::action::{Action, Question, VerifyJob};
+use crate::code::ObjectFault;
+use crate::collections::arena::Arena;
+use crate::crypto::Profile;
+use crate::limits::MemoryReport;
+use crate::rng::Rng;
+use crate::time::{Duration, Instant, Now};
+use crate::verifier::Verifier;
+use crate::wire::{Object, Publication};
+
+/// How long the driver may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The maximum number of pending copies of one publication, each with a different signature. This
+/// bounds the chain that a forger can make the client search.
+const MAX_COPIES: usize = 16;
+
+/// The number of answered checks that may stay in the deadline queue, beyond one per pending check.
+const DEADLINE_SLACK: usize = 64;
+
+#[derive(Debug)]
+struct Pending {
+    incoming: Incoming,
+    /// The next check in the same bucket.
+    next: Option<AskId>,
+}
+
+#[derive(Debug)]
+pub(super) struct SignatureChecks {
+    verifier: Verifier<()>,
+    profile: Profile,
+    mode: Verification,
+    /// Checks come and go quickly, so this storage never shrinks.
+    pending: Arena<AskId, Pending>,
+    /// The newest check in each hash bucket. The length is a power of two.
+    buckets: Vec<Option<AskId>>,
+    /// The deadlines, earliest first. Some belong to checks that have been answered.
+    deadlines: VecDeque<(Instant, AskId)>,
+    /// May be earlier than any deadline, so that the driver's timer rarely has to move.
+    timer: Option<Instant>,
+    bytes: usize,
+    max_bytes: usize,
+    max_pending: usize,
+}
+
+impl SignatureChecks {
+    pub(super) fn new(config: &ClientConfig, rng: &mut Rng) -> Self {
+        let (profile, limits) = (config.signer.0.profile(), &config.limits);
+        let buckets = match config.verification {
+            Verification::Asked => limits.pending_verifications.next_power_of_two(),
+            Verification::Here => 1,
+        };
+        Self {
+            verifier: Verifier::new(profile, limits.publishers, rng),
+            profile,
+            mode: config.verification,
+            pending: Arena::keeping(limits.pending_verifications),
+            buckets: alloc::vec![None; buckets],
+            deadlines: VecDeque::new(),
+            timer: None,
+            bytes: 0,
+            max_bytes: limits.held_bytes / 4,
+            max_pending: limits.pending_verifications,
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending.len() == 0
+    }
+
+    fn bucket(&self, fingerprint: &Fingerprint) -> usize {
+        fingerprint.keyed as usize & (self.buckets.len() - 1)
+    }
+
+    fn chain(&self, fingerprint: &Fingerprint) -> impl Iterator<Item = (AskId, &Pending)> {
+        let get = |ask: Option<AskId>| Some((ask?, self.pending.get(ask?)?));
+        let first = get(self.buckets[self.bucket(fingerprint)]);
+        core::iter::successors(first, move |(_, pending)| get(pending.next))
+    }
+
+    /// Whether the same publication with the same signature is already being checked.
+    pub(super) fn is_pending(&self, fingerprint: &Fingerprint) -> bool {
+        self.chain(fingerprint)
+            .any(|(_, pending)| pending.incoming.fingerprint == *fingerprint)
+    }
+
+    /// Returns true if the signature is verified, and false if the driver has to be asked.
+    pub(super) fn verify(&mut self, publication: &Publication<'_>) -> Result<bool, ObjectFault> {
+        if self.mode == Verification::Here {
+            return self.verifier.verify(publication).map(|()| true);
+        }
+        match self.verifier.heard(&publication.publisher) {
+            Some((key, ())) if key != publication.key => Err(ObjectFault::KeyIdMismatch),
+            _ => Ok(false),
+        }
+    }
+
+    pub(super) fn has_room(&self, fingerprint: &Fingerprint, bytes: usize) -> bool {
+        let hashes = self
+            .chain(fingerprint)
+            .map(|(_, p)| p.incoming.fingerprint.hash);
+        self.pending.len() < self.max_pending
+            && self.bytes.saturating_add(bytes) <= self.max_bytes
+            && hashes.filter(|hash| *hash == fingerprint.hash).count() < MAX_COPIES
+    }
+
+    /// Holds a publication and returns the question for the driver.
+    pub(super) fn ask(&mut self, now: Now, incoming: Incoming) -> Action {
+        let (object, bucket) = (
+            incoming.delivery.shared(),
+            self.bucket(&incoming.fingerprint),
+        );
+        let (next, deadline) = (self.buckets[bucket], now.mono.saturating_add(TIMEOUT));
+        let ask = self.pending.insert(Pending { incoming, next });
+        self.buckets[bucket] = Some(ask);
+        self.bytes += object.len();
+        self.deadlines.push_back((deadline, ask));
+        self.timer.get_or_insert(deadline);
+        let question = Question::Verify(VerifyJob::new(object, self.profile));
+        Action::Ask {
+            ask,
+            question,
+            deadline,
+        }
+    }
+
+    /// Ends a check and returns its publication.
+    pub(super) fn take(&mut self, ask: AskId) -> Option<Incoming> {
+        let Pending { incoming, next } = self.pending.remove(ask)?;
+        let bucket = self.bucket(&incoming.fingerprint);
+        let previous = self
+            .chain(&incoming.fingerprint)
+            .find(|(_, p)| p.next == Some(ask));
+        match previous
+            .map(|(id, _)| id)
+            .and_then(|id| self.pending.get_mut(id))
+        {
+            Some(previous) => previous.next = next,
+            None => self.buckets[bucket] = next,
+        }
+        self.bytes -= incoming.delivery.bytes().len();
+        let is_open = |(_, ask): &(Instant, AskId)| self.pending.get(*ask).is_some();
+        while self.deadlines.front().is_some_and(|first| !is_open(first)) {
+            self.deadlines.pop_front();
+        }
+        if self.deadlines.len() > 2 * self.pending.len() + DEADLINE_SLACK {
+            self.deadlines.retain(is_open);
+        }
+        Some(incoming)
+    }
+
+    /// Completes the driver's check by confirming that the signing key belongs to the publisher.
+    pub(super) fn confirm(&mut self, incoming: &Incoming, valid: bool) -> Result<(), ObjectFault> {
+        let (object, publisher) = (incoming.delivery.bytes(), incoming.delivery.publisher());
+        if !valid {
+            return Err(ObjectFault::SignatureInvalid);
+        }
+        match self.verifier.heard(&publisher) {
+            Some((key, ())) if key == Object::parse(object)?.key => Ok(()),
+            _ => self.verifier.keep_verified(object, &publisher),
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timer
+    }
+
+    /// Returns one publication whose check was not answered in time.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<Incoming> {
+        let due = self.deadlines.front().filter(|(at, _)| *at <= now.mono);
+        let expired = due.copied().and_then(|(_, ask)| self.take(ask));
+        self.timer = self.deadlines.front().map(|(at, _)| *at);
+        expired
+    }
+
+    pub(super) fn sweep(&mut self) {
+        self.verifier.sweep();
+    }
+
+    pub(super) fn needs_sweep(&self) -> bool {
+        !self.verifier.is_empty()
+    }
+
+    pub(super) fn report_key_memory(&self, report: &mut MemoryReport) {
+        let keys = &self.verifier;
+        report.add("publishers", keys.len(), keys.capacity(), keys.memory());
+    }
+
+    pub(super) fn report_pending_memory(&self, report: &mut MemoryReport) {
+        let deadlines = self.deadlines.capacity() * size_of::<(Instant, AskId)>();
+        let bytes = self.pending.memory() + size_of_val(&*self.buckets) + deadlines;
+        report.add("verifications", self.pending.len(), self.max_pending, bytes);
+    }
+}

@@ -1,0 +1,80 @@
+//! The values that pass between the parts of a client.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::action::Action;
+use crate::collections::arena::arena_handle;
+use crate::delivery::Delivery;
+use crate::inbound::dedup::SignatureKey;
+pub(super) use crate::subscriptions::types::{
+    Fact, LaneKey, LaneRef, MAX_RESUMED_STATIONS, StationOffset, TopicId,
+};
+use crate::wire::Route;
+use crate::{LinkId, PublicationHash, Ticket};
+
+/// The actions that the driver has not taken yet.
+pub(super) type Actions = VecDeque<Action>;
+
+/// One realm and filter, subscribed at every station.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct UpstreamId {
+    index: u32,
+    generation: u32,
+}
+arena_handle!(UpstreamId);
+
+/// The route by which a publication arrived.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    pub(super) upstream: UpstreamId,
+    pub(super) link: LinkId,
+    /// Whether the publication is part of a replay.
+    pub(super) replayed: bool,
+}
+
+/// The hashes by which copies of a publication are recognised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    pub(super) hash: PublicationHash,
+    /// A keyed hash of `hash`, which a peer cannot predict.
+    pub(super) keyed: u64,
+    pub(super) signature: SignatureKey,
+}
+
+/// A new publication that matches a subscription.
+#[derive(Debug)]
+pub(super) struct Incoming {
+    pub(super) delivery: Delivery,
+    pub(super) fingerprint: Fingerprint,
+    pub(super) origin: Origin,
+}
+
+/// A signed publication, ready to send.
+#[derive(Clone, Debug)]
+pub(super) struct Signed {
+    pub(super) object: Bytes,
+    pub(super) route: Route,
+}
+
+/// The capacity of an established link to take publications.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LinkLoad {
+    pub(super) link: LinkId,
+    pub(super) unanswered: usize,
+    /// The size of the largest publication that the station reads, in bytes.
+    pub(super) max_len: usize,
+}
+
+/// A set of links that send publications.
+pub(super) trait PublishSink {
+    /// The established links, least loaded first. Equal loads are in configuration order.
+    fn by_load(&self) -> Vec<LinkLoad>;
+
+    fn send(&mut self, link: LinkId, ticket: Ticket, signed: Signed, actions: &mut Actions);
+
+    /// Removes a publication that is still queued, which frees its slot in the publish window.
+    fn withdraw(&mut self, link: LinkId, ticket: Ticket);
+}

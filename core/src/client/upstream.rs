@@ -1,0 +1,548 @@
+//! The subscriptions at the stations, and the interruptions, replays and gaps of each.
+//!
+//! Local subscriptions with the same realm and filter share one upstream subscription, which is
+//! requested on every link. Inputs queue [`UpstreamEvent`]s, which the caller drains afterwards.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::types::{MAX_RESUMED_STATIONS, Origin, StationOffset, UpstreamId};
+use crate::code::{CloseReason, SkipReason, SubscribeRefusal};
+use crate::collections::arena::Arena;
+use crate::deadlines::Deadlines;
+use crate::inbound::continuity::{
+    Accepted, Advance, Carrier, Continuity, ContinuityEvent, Resume, Skip,
+};
+use crate::link::Peer;
+use crate::link::backoff::Backoff;
+use crate::notice::Notice;
+use crate::request::Subscribe;
+use crate::rng::Rng;
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{self, Frame, ResumeOutcome};
+use crate::{LinkId, NodeId, RealmId, StationRef, SubscriptionId};
+
+/// How long a station may take to answer a `subscribe`, not counting pauses in reading.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often a running replay is announced. Lanes wait ten times as long for the next announcement.
+const REPLAY_HEARTBEAT: Duration = Duration::from_secs(1);
+
+type Carriers = Continuity<LinkId, Vec<Option<Carrier<LinkId>>>>;
+
+/// A change to one upstream subscription that the caller has to act on.
+#[derive(Debug)]
+pub(super) enum UpstreamEvent {
+    /// A station accepted the subscription.
+    Accepted(Option<StationOffset>),
+    /// A station refused it. `repeated` means that its previous answer was the same.
+    Refused {
+        station: StationRef,
+        reason: SubscribeRefusal,
+        repeated: bool,
+    },
+    /// The readers get this `Gap`, `Interrupted` or `Resumed`.
+    Notice(Notice),
+    /// A replay is running, or the last one has ended.
+    Replay { running: bool },
+    /// The subscription should be requested again on this link.
+    Retry(LinkId),
+    /// The station owes a frame, so the link must end. The text is the detail of the `goodbye`.
+    Unanswered(LinkId, &'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    Retry(UpstreamId, LinkId),
+    /// The answer to a request id is due. The duration is the link's paused time at the start.
+    Answer(LinkId, u64, Duration),
+    Continuity(UpstreamId),
+}
+
+#[derive(Debug)]
+struct UpstreamRefusal {
+    reason: SubscribeRefusal,
+    backoff: Backoff,
+}
+
+#[derive(Debug)]
+struct UpstreamSubscription {
+    realm: RealmId,
+    filter: String,
+    readers: Vec<SubscriptionId>,
+    continuity: Carriers,
+    /// The request id on each link that has the subscription pending or accepted.
+    requests: BTreeMap<LinkId, u64>,
+    /// When each unanswered request was made.
+    pending: BTreeMap<LinkId, Now>,
+    refusals: BTreeMap<LinkId, UpstreamRefusal>,
+    /// Rotates anycast publications among the readers.
+    turn: usize,
+    timer: Option<Instant>,
+    replay_announced_at: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Upstream {
+    subscriptions: Arena<UpstreamId, UpstreamSubscription>,
+    by_filter: BTreeMap<(RealmId, String), UpstreamId>,
+    by_reader: BTreeMap<SubscriptionId, UpstreamId>,
+    by_request: BTreeMap<(LinkId, u64), UpstreamId>,
+    timers: Deadlines<Timer>,
+    events: VecDeque<(UpstreamId, UpstreamEvent)>,
+    /// The number of configured stations.
+    stations: usize,
+    jitter: Rng,
+}
+
+impl Upstream {
+    pub(super) fn new(stations: usize, jitter: Rng) -> Self {
+        Self {
+            subscriptions: Arena::default(),
+            by_filter: BTreeMap::new(),
+            by_reader: BTreeMap::new(),
+            by_request: BTreeMap::new(),
+            timers: Deadlines::default(),
+            events: VecDeque::new(),
+            stations,
+            jitter,
+        }
+    }
+
+    pub(super) fn poll_event(&mut self) -> Option<(UpstreamId, UpstreamEvent)> {
+        self.events.pop_front()
+    }
+
+    pub(super) fn ids(&self) -> Vec<UpstreamId> {
+        self.subscriptions.handles()
+    }
+
+    /// The subscription with this request id. `None` if it has ended or was refused.
+    pub(super) fn find(&self, link: LinkId, request: u64) -> Option<UpstreamId> {
+        self.by_request.get(&(link, request)).copied()
+    }
+
+    pub(super) fn readers(&self, id: UpstreamId) -> &[SubscriptionId] {
+        self.subscriptions.get(id).map_or(&[], |s| &s.readers)
+    }
+
+    fn of_reader(&self, reader: SubscriptionId) -> Option<&UpstreamSubscription> {
+        self.subscriptions.get(*self.by_reader.get(&reader)?)
+    }
+
+    pub(super) fn continuity(&self, reader: SubscriptionId) -> Option<&Carriers> {
+        Some(&self.of_reader(reader)?.continuity)
+    }
+
+    /// The number of stations that serve a reader.
+    pub(super) fn carriers(&self, reader: SubscriptionId) -> usize {
+        self.continuity(reader).map_or(0, |c| c.live().count())
+    }
+
+    pub(super) fn is_replaying(&self, reader: SubscriptionId) -> bool {
+        self.continuity(reader).is_some_and(Carriers::is_replaying)
+    }
+
+    pub(super) fn offsets(&self, reader: SubscriptionId) -> Option<Vec<StationOffset>> {
+        Some(self.continuity(reader)?.carriers().map(offset).collect())
+    }
+
+    /// Whether events for a reader can arrive on this link.
+    pub(super) fn feeds(&self, link: LinkId, reader: SubscriptionId) -> bool {
+        self.of_reader(reader)
+            .is_some_and(|s| s.requests.contains_key(&link) && s.readers.contains(&reader))
+    }
+
+    /// Adds a local subscription, and creates its upstream subscription if necessary.
+    pub(super) fn attach(
+        &mut self,
+        now: Now,
+        reader: SubscriptionId,
+        request: &Subscribe,
+    ) -> UpstreamId {
+        let key = (request.realm, request.filter.clone());
+        let saved = request.resume.as_ref().map_or(&[][..], |r| r.stations());
+        // A station replays only to a new subscription, so a resuming reader cannot share one.
+        if let Some(&id) = self.by_filter.get(&key).filter(|_| saved.is_empty())
+            && let Some(shared) = self.subscriptions.get_mut(id)
+        {
+            shared.readers.push(reader);
+            self.by_reader.insert(reader, id);
+            return id;
+        }
+        let saved = saved.iter().take(MAX_RESUMED_STATIONS);
+        let mut continuity = Carriers::new(vec![None; 2 * self.stations + saved.len()]);
+        for at in saved {
+            let imported = continuity.import(now, at.station, at.mesh, at.position, at.from);
+            debug_assert!(imported, "each saved position has a slot");
+        }
+        let id = self.subscriptions.insert(UpstreamSubscription {
+            realm: request.realm,
+            filter: request.filter.clone(),
+            readers: vec![reader],
+            continuity,
+            requests: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+            turn: 0,
+            timer: None,
+            replay_announced_at: Instant::ORIGIN,
+        });
+        self.by_filter.entry(key).or_insert(id);
+        self.by_reader.insert(reader, id);
+        id
+    }
+
+    /// Stops feeding a reader. If it was the last one, returns the requests to unsubscribe.
+    pub(super) fn detach(&mut self, reader: SubscriptionId) -> Option<BTreeMap<LinkId, u64>> {
+        let id = *self.by_reader.get(&reader)?;
+        let readers = &mut self.subscriptions.get_mut(id)?.readers;
+        readers.retain(|other| *other != reader);
+        if !readers.is_empty() {
+            return None;
+        }
+        let removed = self.subscriptions.remove(id)?;
+        self.timers.cancel(removed.timer, Timer::Continuity(id));
+        self.by_filter.retain(|_, other| *other != id);
+        for (link, request) in &removed.requests {
+            self.by_request.remove(&(*link, *request));
+        }
+        Some(removed.requests)
+    }
+
+    /// Forgets a reader whose stream has been read to its end.
+    pub(super) fn forget(&mut self, reader: SubscriptionId) {
+        self.detach(reader);
+        self.by_reader.remove(&reader);
+    }
+
+    /// Returns the `subscribe` frame for a link, unless the link already has the subscription.
+    /// `paused` is the total time for which the link has not been read.
+    pub(super) fn request(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        (link, station): (LinkId, NodeId),
+        paused: Duration,
+        next_id: impl FnOnce() -> Option<u64>,
+    ) -> Option<Frame<'_>> {
+        let subscription = self.subscriptions.get_mut(id)?;
+        if subscription.requests.contains_key(&link) {
+            return None;
+        }
+        let request = next_id()?;
+        subscription.requests.insert(link, request);
+        subscription.pending.insert(link, now);
+        self.by_request.insert((link, request), id);
+        let deadline = now.mono.saturating_add(SUBSCRIBE_TIMEOUT);
+        self.timers
+            .insert(deadline, Timer::Answer(link, request, paused));
+        Some(Frame::Subscribe(wire::Subscribe {
+            id: request,
+            realm: subscription.realm,
+            filter: &subscription.filter,
+            resume: subscription.continuity.position_of(&station),
+        }))
+    }
+
+    /// Handles a station's frame about a subscription. Returns false if it was not expected.
+    pub(super) fn handle_frame(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        from: &Sender<'_>,
+        frame: &Frame<'_>,
+    ) -> bool {
+        let handled = match frame {
+            Frame::Subscribed(frame) => self.handle_subscribed(now, id, from, frame),
+            Frame::Refused(frame) => self.handle_refused(now, id, from, frame.reason),
+            Frame::Progress(frame) => self.handle_progress(now, id, from, frame),
+            Frame::Skipped(frame) => self.handle_skipped(now, id, from, frame),
+            _ => None,
+        };
+        handled.is_some()
+    }
+
+    fn handle_subscribed(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        from: &Sender<'_>,
+        frame: &wire::Subscribed,
+    ) -> Option<()> {
+        let subscription = self.subscriptions.get_mut(id)?;
+        // A second acceptance must not move the position.
+        let requested_at = subscription.pending.remove(&from.link)?;
+        subscription.refusals.remove(&from.link);
+        let accepted = Accepted {
+            link: from.link,
+            station: from.peer.id,
+            mesh: from.peer.mesh.unwrap_or(*from.peer.id.as_bytes()),
+            since: core::cmp::max_by_key(requested_at, from.sent_after, |at| at.mono),
+            resume: match frame.resume {
+                ResumeOutcome::Resumed { count } => Resume::Resumed { count },
+                ResumeOutcome::Expired { .. } => Resume::Expired,
+                _ => Resume::None,
+            },
+            position: frame.position,
+        };
+        let event = subscription.continuity.handle_accepted(now, accepted);
+        let start = subscription.continuity.carrier(from.link).map(offset);
+        let replaying = subscription.continuity.is_replaying();
+        self.events.push_back((id, UpstreamEvent::Accepted(start)));
+        self.continuity_changed(id, event);
+        if replaying {
+            self.announce_replay(now, id, true);
+        }
+        Some(())
+    }
+
+    fn handle_refused(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        from: &Sender<'_>,
+        reason: SubscribeRefusal,
+    ) -> Option<()> {
+        use SubscribeRefusal::{BadFilter, NotAllowed, Purged};
+        let Sender { link, station, .. } = *from;
+        self.end_request(now, id, link, CloseReason::Refused);
+        let refusals = &mut self.subscriptions.get_mut(id)?.refusals;
+        let repeated = refusals.get(&link).is_some_and(|r| r.reason == reason);
+        let refusal = refusals.entry(link).or_insert_with(|| {
+            // Step the generator, so that each backoff has its own jitter.
+            self.jitter.next_u64();
+            let backoff = Backoff::new(self.jitter.clone());
+            UpstreamRefusal { reason, backoff }
+        });
+        refusal.reason = reason;
+        let needs_operator = matches!(reason, BadFilter | NotAllowed | Purged);
+        let wait = refusal.backoff.after(Duration::ZERO, needs_operator);
+        self.timers
+            .insert(now.mono.saturating_add(wait), Timer::Retry(id, link));
+        let event = UpstreamEvent::Refused {
+            station,
+            reason,
+            repeated,
+        };
+        self.events.push_back((id, event));
+        Some(())
+    }
+
+    fn handle_progress(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        from: &Sender<'_>,
+        frame: &wire::Progress,
+    ) -> Option<()> {
+        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
+        let (link, sent) = (from.link, Some(from.sent_after));
+        let advance = continuity.handle_progress(now, link, frame.offset, frame.behind_ms, sent)?;
+        self.advanced(now, id, advance);
+        Some(())
+    }
+
+    fn handle_skipped(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        from: &Sender<'_>,
+        frame: &wire::Skipped,
+    ) -> Option<()> {
+        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
+        continuity.carrier(from.link)?;
+        // The ages count from when the frame was sent, which may have been before a suspend.
+        let transit = now.longest_since(from.sent_after).as_micros();
+        let transit_ms = u64::try_from(transit.div_ceil(1000)).unwrap_or(u64::MAX);
+        let at_peer = frame.reason == SkipReason::PeerInterrupted;
+        let skip = Skip {
+            from: frame.from.saturating_add(transit_ms),
+            to: frame.to,
+            count: frame.count,
+            peer: frame.peer.filter(|_| at_peer),
+        };
+        let event = continuity.handle_skipped(now, from.link, &skip);
+        self.continuity_changed(id, event);
+        Some(())
+    }
+
+    /// Moves a link's position past an event, whatever becomes of its publication. Returns `None`
+    /// if the station has not accepted the subscription.
+    #[inline]
+    pub(super) fn handle_event(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        link: LinkId,
+        offset: u64,
+    ) -> Option<Origin> {
+        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
+        let advance = continuity.handle_event(link, offset)?;
+        self.advanced(now, id, advance);
+        let replayed = matches!(advance, Advance::Replayed | Advance::ReplayEnds);
+        Some(Origin {
+            upstream: id,
+            link,
+            replayed,
+        })
+    }
+
+    #[inline]
+    fn advanced(&mut self, now: Now, id: UpstreamId, advance: Advance) {
+        if advance != Advance::Live
+            && let Some(subscription) = self.subscriptions.get(id)
+        {
+            let elapsed = now.mono.saturating_since(subscription.replay_announced_at);
+            if advance != Advance::Replayed && !subscription.continuity.is_replaying() {
+                self.announce_replay(now, id, false);
+                self.continuity_changed(id, None);
+            } else if elapsed >= REPLAY_HEARTBEAT {
+                self.announce_replay(now, id, true);
+            }
+        }
+    }
+
+    fn announce_replay(&mut self, now: Now, id: UpstreamId, running: bool) {
+        if let Some(subscription) = self.subscriptions.get_mut(id) {
+            subscription.replay_announced_at = now.mono;
+            self.events
+                .push_back((id, UpstreamEvent::Replay { running }));
+        }
+    }
+
+    pub(super) fn handle_link_ended(&mut self, now: Now, link: LinkId, reason: CloseReason) {
+        let requests = self.by_request.range((link, 0)..=(link, u64::MAX));
+        for id in requests.map(|(_, id)| *id).collect::<Vec<_>>() {
+            self.end_request(now, id, link, reason);
+        }
+        for (_, subscription) in self.subscriptions.iter_mut() {
+            subscription.refusals.remove(&link);
+        }
+    }
+
+    fn end_request(&mut self, now: Now, id: UpstreamId, link: LinkId, reason: CloseReason) {
+        let Some(subscription) = self.subscriptions.get_mut(id) else {
+            return;
+        };
+        if let Some(request) = subscription.requests.remove(&link) {
+            self.by_request.remove(&(link, request));
+        }
+        subscription.pending.remove(&link);
+        let was_replaying = subscription.continuity.is_replaying();
+        let event = subscription.continuity.handle_ended(now, link, reason);
+        if was_replaying && !subscription.continuity.is_replaying() {
+            self.announce_replay(now, id, false);
+        }
+        self.continuity_changed(id, event);
+    }
+
+    /// Updates the subscription's timer and queues the notice for `event`.
+    fn continuity_changed(&mut self, id: UpstreamId, event: Option<ContinuityEvent>) {
+        if let Some(subscription) = self.subscriptions.get_mut(id) {
+            let deadline = subscription.continuity.poll_timeout();
+            self.timers
+                .set(Timer::Continuity(id), &mut subscription.timer, deadline);
+        }
+        self.events
+            .extend(event.map(|event| (id, UpstreamEvent::Notice(notice(event)))));
+    }
+
+    /// Chooses the recipient of an anycast. The readers of `id` take turns. If none of them is a
+    /// candidate, the first candidate gets it.
+    pub(super) fn pick_reader(
+        &mut self,
+        id: UpstreamId,
+        candidates: &[SubscriptionId],
+    ) -> Option<SubscriptionId> {
+        let own = self.subscriptions.get_mut(id).and_then(|s| {
+            s.turn = s.turn.wrapping_add(1);
+            let mut eligible = s.readers.iter().filter(|r| candidates.contains(r));
+            eligible.nth(s.turn.checked_rem(eligible.clone().count())?)
+        });
+        own.or_else(|| candidates.first()).copied()
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timers.next()
+    }
+
+    /// Handles the earliest timer. `paused` returns the total time for which a link was not read.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Now,
+        paused: impl Fn(LinkId) -> Option<Duration>,
+    ) -> Option<()> {
+        match self.timers.pop_due(now.mono)? {
+            Timer::Retry(id, link) => self.events.push_back((id, UpstreamEvent::Retry(link))),
+            Timer::Answer(link, request, paused_before) => {
+                let (id, paused) = (self.find(link, request)?, paused(link)?);
+                self.subscriptions.get(id)?.pending.get(&link)?;
+                // The answer may be waiting behind input that this client has not read.
+                if paused > paused_before {
+                    let deadline = now.mono.saturating_add(paused - paused_before);
+                    self.timers
+                        .insert(deadline, Timer::Answer(link, request, paused));
+                } else {
+                    let event = UpstreamEvent::Unanswered(link, "subscribe_unanswered");
+                    self.events.push_back((id, event));
+                }
+            }
+            Timer::Continuity(id) => {
+                let subscription = self.subscriptions.get_mut(id)?;
+                subscription.timer = None;
+                let event = subscription.continuity.handle_timeout(now);
+                self.continuity_changed(id, event);
+            }
+        }
+        Some(())
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let each = self.subscriptions.iter().map(|(_, s)| {
+            2 * s.filter.capacity()
+                + s.readers.capacity() * size_of::<SubscriptionId>()
+                + s.continuity.memory()
+                + (s.requests.len() + s.pending.len() + s.refusals.len()) * 128
+        });
+        each.sum::<usize>() + self.subscriptions.memory()
+    }
+}
+
+/// The station that sent a frame.
+pub(super) struct Sender<'a> {
+    pub(super) link: LinkId,
+    pub(super) station: StationRef,
+    pub(super) peer: &'a Peer,
+    /// The earliest time at which the station can have sent the frame.
+    pub(super) sent_after: Now,
+}
+
+fn offset(carrier: &Carrier<LinkId>) -> StationOffset {
+    StationOffset {
+        station: carrier.station(),
+        mesh: carrier.mesh(),
+        position: carrier.position(),
+        read_until: carrier.level(),
+    }
+}
+
+fn notice(event: ContinuityEvent) -> Notice {
+    match event {
+        ContinuityEvent::Gap {
+            from,
+            to,
+            reason,
+            count,
+        } => Notice::Gap {
+            from,
+            to,
+            reason,
+            count,
+        },
+        ContinuityEvent::Interrupted { from, reason } => Notice::Interrupted { from, reason },
+        ContinuityEvent::Resumed { recovered } => Notice::Resumed { recovered },
+    }
+}

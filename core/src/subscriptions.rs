@@ -1,0 +1,425 @@
+//! All local subscriptions: which of them want a topic, and the limits that they share.
+//!
+//! Each [`Subscriber`] owns its lanes and its stream. The owner of [`Subscriptions`] supplies keys
+//! and station offsets through [`Host`], so this module knows nothing about links.
+
+mod active_lane;
+mod budget;
+mod checkpoint;
+mod lane_map;
+mod lanes;
+mod shared;
+mod stream;
+mod subscriber;
+mod topics;
+pub(crate) mod types;
+
+use alloc::vec::Vec;
+
+use self::shared::{Context, Shared, Timer};
+use self::subscriber::Subscriber;
+pub use self::subscriber::SubscriptionStatus;
+use self::types::{Fact, Host, LaneKey, LaneRef, StationOffset, TopicId};
+use crate::code::{DropReason, EndReason, SubscribeRefusal};
+use crate::collections::arena::{Arena, Handle};
+use crate::delivery::Delivery;
+use crate::error::Misuse;
+use crate::limits::{ClientLimits, MemoryReport};
+use crate::notice::{Item, Notice};
+use crate::request::Subscribe;
+use crate::rng::Rng;
+use crate::time::{Duration, Instant, Now};
+use crate::{NodeId, RealmId, StationRef, SubscriptionId};
+
+/// The local subscriptions. Methods ignore a subscription that no longer exists.
+#[derive(Debug)]
+pub(crate) struct Subscriptions {
+    subscribers: Arena<SubscriptionId, Subscriber>,
+    /// The subscriptions that have not ended, oldest first.
+    open: Vec<SubscriptionId>,
+    /// The subscriptions with `OnFull::Pause`.
+    pausing: Vec<SubscriptionId>,
+    /// Ended subscriptions that `poll_ended` has not returned yet.
+    ended: Vec<SubscriptionId>,
+    sweep_cursor: usize,
+    shared: Shared,
+}
+
+impl Subscriptions {
+    pub(crate) fn new(limits: &ClientLimits, order_timeout: Duration, rng: Rng) -> Self {
+        Self {
+            subscribers: Arena::default(),
+            open: Vec::new(),
+            pausing: Vec::new(),
+            ended: Vec::new(),
+            sweep_cursor: 0,
+            shared: Shared::new(limits, order_timeout, rng),
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.subscribers.len()
+    }
+
+    pub(crate) fn get(&self, id: SubscriptionId) -> Option<&Subscriber> {
+        self.subscribers.get(id)
+    }
+
+    pub(crate) fn add(&mut self, now: Now, request: &Subscribe) -> SubscriptionId {
+        let new = |id| Subscriber::new(now, id, request, &mut self.shared);
+        let id = self.subscribers.insert_with(new);
+        self.shared
+            .topics
+            .add_reader(id, &request.realm, &request.filter);
+        self.open.push(id);
+        if request.on_full == crate::OnFull::Pause {
+            self.pausing.push(id);
+        }
+        id
+    }
+
+    /// Runs `change` on one subscriber, and ends the subscription if its queue overflowed.
+    fn update<R>(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        change: impl FnOnce(&mut Subscriber, &mut Context<'_>) -> R,
+    ) -> Option<R> {
+        let subscriber = self.subscribers.get_mut(id)?;
+        let result = change(subscriber, &mut self.shared.context(host));
+        if subscriber.stream.has_overflowed() {
+            self.end(host, id, EndReason::LaggedOut);
+        }
+        Some(result)
+    }
+
+    /// Ends a subscription. Its reader gets the queued items, the pending notices and `Ended`.
+    pub(crate) fn end(&mut self, host: &mut dyn Host, id: SubscriptionId, reason: EndReason) {
+        if let Some(subscriber) = self.subscribers.get_mut(id)
+            && !subscriber.stream.is_closed()
+        {
+            subscriber.end(&mut self.shared.context(host), reason);
+            self.shared.topics.remove_reader(id);
+            self.open.retain(|open| *open != id);
+            self.ended.push(id);
+        }
+    }
+
+    pub(crate) fn end_all(&mut self, host: &mut dyn Host, reason: EndReason) {
+        for id in self.subscribers.handles() {
+            self.end(host, id, reason);
+        }
+    }
+
+    /// Returns each ended subscription once, so that the owner can stop feeding it.
+    pub(crate) fn poll_ended(&mut self) -> Option<SubscriptionId> {
+        self.ended.pop()
+    }
+
+    /// Returns the next item of a stream. Returning `Ended` removes the subscription.
+    pub(crate) fn poll_item(&mut self, host: &mut dyn Host, id: SubscriptionId) -> Option<Item> {
+        let item = self.update(host, id, Subscriber::poll_item)??;
+        if matches!(&item, Item::Notice(notice) if matches!(**notice, Notice::Ended { .. })) {
+            self.update(host, id, |subscriber, cx| subscriber.lanes.clear(cx));
+            self.subscribers.remove(id);
+            self.pausing.retain(|pausing| *pausing != id);
+        }
+        Some(item)
+    }
+
+    /// Encodes the reader's positions. `last`, if given, must be the last fact that it took.
+    pub(crate) fn commit(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        last: Option<&Delivery>,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.update(host, id, |subscriber, cx| subscriber.commit(cx, last))
+            .ok_or(Misuse::DeadHandle)?
+    }
+
+    /// Fills `readers` with the subscriptions that match a topic, oldest first. Returns the id of
+    /// the topic if it is in use.
+    pub(crate) fn matching(
+        &self,
+        realm: &RealmId,
+        name: &str,
+        readers: &mut Vec<SubscriptionId>,
+    ) -> Option<TopicId> {
+        readers.clear();
+        let topic = self.shared.topics.find(realm, name);
+        let matches = |id: &&_| self.get(**id).is_some_and(|s| s.matches(realm, name));
+        match topic.and_then(|topic| self.shared.topics.readers(topic)) {
+            Some(known) => readers.extend_from_slice(known),
+            None => readers.extend(self.open.iter().filter(matches)),
+        }
+        topic
+    }
+
+    /// Returns an id for the topic of `delivery` that stays valid until `release_topic`. `known` is
+    /// the result of `matching`.
+    pub(crate) fn retain_topic(&mut self, known: Option<TopicId>, delivery: &Delivery) -> TopicId {
+        if let Some(topic) = known.filter(|topic| self.shared.topics.retain(*topic)) {
+            return topic;
+        }
+        let (realm, name, mut readers) = (delivery.realm(), delivery.topic(), Vec::new());
+        match self.matching(&realm, name, &mut readers) {
+            Some(topic) if self.shared.topics.retain(topic) => topic,
+            _ => self.shared.topics.insert(realm, name, readers),
+        }
+    }
+
+    pub(crate) fn release_topic(&mut self, topic: TopicId) {
+        self.shared.topics.release(topic);
+    }
+
+    /// Whether a subscription has a lane for `key`, in any state.
+    pub(crate) fn has_lane(&self, id: SubscriptionId, key: &LaneKey) -> bool {
+        self.get(id).is_some_and(|s| s.lanes.contains(key))
+    }
+
+    /// Whether a subscription has delivered a sequence number or reported it as missing.
+    pub(crate) fn is_reported(
+        &self,
+        id: SubscriptionId,
+        key: &LaneKey,
+        epoch: u64,
+        seq: u64,
+    ) -> bool {
+        self.get(id)
+            .is_some_and(|s| s.lanes.is_reported(key, epoch, seq))
+    }
+
+    /// Whether every reader that `wants` the publisher would recognise a copy by its number alone.
+    pub(crate) fn all_cover(
+        &self,
+        key: &LaneKey,
+        epoch: u64,
+        seq: u64,
+        wants: impl Fn(SubscriptionId) -> bool,
+    ) -> bool {
+        let covers = |id| self.get(id).is_none_or(|s| s.lanes.covers(key, epoch, seq));
+        let readers = self.shared.topics.readers(key.topic);
+        readers.is_some_and(|readers| readers.iter().all(|id| !wants(*id) || covers(*id)))
+    }
+
+    /// Offers a fact to one subscription. Returns false if the fact was dropped.
+    pub(crate) fn offer(&mut self, host: &mut dyn Host, id: SubscriptionId, fact: &Fact) -> bool {
+        if self.get(id).is_none_or(|s| s.stream.is_closed()) {
+            return false;
+        }
+        if !self.make_room_for(host, &fact.delivery) {
+            self.discard(host, id, fact, Some(DropReason::BytesFull));
+            return false;
+        }
+        self.update(host, id, |subscriber, cx| subscriber.offer(cx, fact)) == Some(true)
+    }
+
+    /// Stops a subscription from waiting for a verified fact. With a `reason`, the fact is a loss
+    /// and the reader is notified. Without one, policy has refused the fact.
+    pub(crate) fn discard(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        fact: &Fact,
+        reason: Option<DropReason>,
+    ) {
+        self.update(host, id, |subscriber, cx| {
+            subscriber.discard(cx, fact, reason)
+        });
+    }
+
+    /// Reports the drop of an unverified publication. Its claimed number has no effect on any lane.
+    pub(crate) fn report_drop(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        reason: DropReason,
+        publisher: &NodeId,
+    ) {
+        self.update(host, id, |s, cx| {
+            s.stream.record_drop(cx, reason, publisher)
+        });
+    }
+
+    pub(crate) fn notify(&mut self, host: &mut dyn Host, id: SubscriptionId, notice: Notice) {
+        self.update(host, id, |s, cx| s.stream.notify(cx, notice));
+    }
+
+    pub(crate) fn notify_all(&mut self, host: &mut dyn Host, notice: &Notice) {
+        for id in self.subscribers.handles() {
+            self.notify(host, id, notice.clone());
+        }
+    }
+
+    /// Records that a station has accepted the subscription, starting at `offset`.
+    pub(crate) fn handle_accepted(
+        &mut self,
+        now: Now,
+        id: SubscriptionId,
+        offset: Option<StationOffset>,
+    ) {
+        if let Some(subscriber) = self.subscribers.get_mut(id) {
+            subscriber.handle_accepted(now, offset);
+        }
+    }
+
+    /// Reports a station's refusal. A `repeated` one reaches only readers that know of no refusal.
+    pub(crate) fn handle_refused(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        station: StationRef,
+        reason: SubscribeRefusal,
+        repeated: bool,
+    ) {
+        self.update(host, id, |subscriber, cx| {
+            if subscriber.refused.replace(reason).is_none() || !repeated {
+                subscriber
+                    .stream
+                    .notify(cx, Notice::SubscriptionRefused { station, reason });
+            }
+        });
+    }
+
+    /// Pauses the gap timers while a replay is `running`, and restarts them when it has ended.
+    pub(crate) fn handle_replay(
+        &mut self,
+        host: &mut dyn Host,
+        ids: &[SubscriptionId],
+        running: bool,
+    ) {
+        for id in ids {
+            self.update(host, *id, |subscriber, cx| {
+                subscriber.handle_replay(cx, running)
+            });
+        }
+    }
+
+    /// Retries lanes that were waiting for a key.
+    pub(crate) fn wake(&mut self, host: &mut dyn Host, lanes: impl IntoIterator<Item = LaneRef>) {
+        for lane in lanes {
+            self.update(host, lane.subscription, |s, cx| s.sync(cx, lane.id));
+        }
+    }
+
+    /// The subscriptions whose input must pause until their readers catch up.
+    pub(crate) fn paused(&self) -> impl Iterator<Item = SubscriptionId> {
+        let is_full = |id: &_| self.get(*id).is_some_and(|s| s.stream.queue().is_full());
+        self.pausing.iter().copied().filter(is_full)
+    }
+
+    /// Frees `bytes` of the shared budget at the expense of the slowest readers, if possible.
+    pub(crate) fn make_room(&mut self, host: &mut dyn Host, bytes: usize) -> bool {
+        while !self.shared.bytes.fits(bytes) {
+            if !self.evict_from_largest(host) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Like `make_room`, but fails if the publisher has used up its share.
+    pub(crate) fn make_room_for(&mut self, host: &mut dyn Host, delivery: &Delivery) -> bool {
+        let bytes = delivery.weight();
+        self.shared.bytes.fits_share(&delivery.publisher(), bytes) && self.make_room(host, bytes)
+    }
+
+    fn evict_from_largest(&mut self, host: &mut dyn Host) -> bool {
+        let sizes = self
+            .subscribers
+            .iter()
+            .map(|(id, s)| (s.stream.evictable_bytes(), id));
+        sizes.max().is_some_and(|(bytes, id)| {
+            bytes > 0 && self.update(host, id, |s, cx| s.stream.evict_oldest(cx)) == Some(true)
+        })
+    }
+
+    /// Counts a publication that the owner holds against the budget. Pass the `publisher` only if
+    /// the signature is verified, so that a forger cannot use up another publisher's share.
+    pub(crate) fn charge(&mut self, bytes: usize, publisher: Option<NodeId>) {
+        self.shared.bytes.resize(publisher, 0, bytes);
+    }
+
+    /// Reverses `charge`.
+    pub(crate) fn refund(&mut self, bytes: usize, publisher: Option<NodeId>) {
+        self.shared.bytes.resize(publisher, bytes, 0);
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.shared.timers.next()
+    }
+
+    /// Handles the earliest timer if it is due.
+    pub(crate) fn handle_timeout(&mut self, host: &mut dyn Host) {
+        match self.shared.timers.pop_due(host.now().mono) {
+            Some(Timer::DropReport(id)) => {
+                self.update(host, id, |s, cx| s.stream.handle_timeout(cx))
+            }
+            Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
+                s.handle_timeout(cx, lane.id)
+            }),
+            None => None,
+        };
+    }
+
+    /// Retires silent lanes and forgets expired ones. Examines up to `budget` lanes per table.
+    pub(crate) fn sweep(&mut self, host: &mut dyn Host, budget: usize) {
+        let (mut lanes, slots) = (self.ranked(), self.shared.ranks.slots());
+        if slots > 0 {
+            if self.sweep_cursor == 0 || self.sweep_cursor >= slots {
+                self.sweep_cursor = slots;
+            }
+            lanes.sort_by_key(|lane| {
+                lane.rank
+                    .map(|rank| (rank.parts().0 as usize) < self.sweep_cursor)
+            });
+        }
+        for lane in lanes {
+            self.update(host, lane.subscription, |s, cx| {
+                s.lanes.retire_if_silent(cx, lane.id)
+            });
+        }
+        for id in self.subscribers.handles() {
+            self.update(host, id, |s, cx| s.lanes.sweep(cx, budget));
+        }
+    }
+
+    fn ranked(&self) -> Vec<LaneRef> {
+        let mut lanes: Vec<_> = self
+            .subscribers
+            .iter()
+            .flat_map(|(_, s)| s.lanes.ranks.keys().map(|id| s.lanes.reference(*id)))
+            .collect();
+        lanes.sort();
+        lanes
+    }
+
+    pub(crate) fn needs_sweep(&self) -> bool {
+        self.shared.lanes + self.shared.idle_lanes > 0
+    }
+
+    /// The number of lanes, not counting idle ones.
+    pub(crate) fn lanes(&self) -> usize {
+        self.shared.lanes
+    }
+
+    /// `extra` is the memory that the owner uses for these subscriptions, in bytes.
+    pub(crate) fn report_memory(&self, report: &mut MemoryReport, extra: usize) {
+        let Shared { limits, topics, .. } = &self.shared;
+        let sum = |of: fn(&Subscriber) -> usize| -> usize {
+            self.subscribers.iter().map(|(_, s)| of(s)).sum()
+        };
+        let bytes = sum(Subscriber::memory) + self.subscribers.memory() + extra;
+        report.add("subscriptions", self.len(), limits.subscriptions, bytes);
+        let spare = self.shared.spare.as_ref().map_or(0, |lane| lane.memory());
+        let bytes = sum(|s| s.lanes.memory()) + spare;
+        report.add("lanes", self.lanes(), limits.lanes, bytes);
+        let max_topics = limits.lanes + limits.resting_lanes;
+        report.add("topics", topics.len(), max_topics, topics.memory());
+        let (idle, bytes) = (self.shared.idle_lanes, sum(|s| s.lanes.idle_memory()));
+        report.add("resting_lanes", idle, limits.resting_lanes, bytes);
+        let held = self.shared.bytes.used();
+        report.add("held_bytes", held, limits.held_bytes, held);
+    }
+}

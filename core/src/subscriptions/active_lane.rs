@@ -1,0 +1,135 @@
+//! A lane in its full form, and the conversion of its output to stream items.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::topics::Topics;
+use super::types::{Fact, LaneKey};
+use crate::delivery::Delivery;
+use crate::inbound::lane::{Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
+use crate::notice::{Item, Notice, SequenceId};
+use crate::time::{Instant, Now};
+
+/// The ordering machine of a lane, with its bookkeeping.
+#[derive(Debug)]
+pub(super) struct ActiveLane {
+    pub(super) machine: Lane<Delivery, Vec<Option<OrderSlot<Delivery>>>>,
+    /// The size of the facts in the machine.
+    pub(super) bytes: usize,
+    /// The value of `bytes` when the budget was last updated.
+    pub(super) charged: usize,
+    /// The number of facts in the machine that arrived sealed.
+    sealed: usize,
+    /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
+    pub(super) blocked: bool,
+    pub(super) timer: Option<Instant>,
+}
+
+impl ActiveLane {
+    /// Creates an empty lane, reusing the storage of `spare` if there is one.
+    pub(super) fn new(spare: Option<Box<Self>>, config: LaneConfig) -> Box<Self> {
+        if let Some(mut lane) = spare {
+            debug_assert_eq!((lane.bytes, lane.charged, lane.sealed), (0, 0, 0));
+            lane.machine.renew(config);
+            lane.blocked = false;
+            return lane;
+        }
+        Box::new(Self {
+            machine: Lane::growing(config),
+            bytes: 0,
+            charged: 0,
+            sealed: 0,
+            blocked: false,
+            timer: None,
+        })
+    }
+
+    pub(super) fn offer(&mut self, now: Now, fact: &Fact) -> OfferResult<Delivery> {
+        let result = self.machine.offer(now, fact.offer, fact.delivery.clone());
+        if matches!(result, OfferResult::Taken) {
+            self.bytes += fact.delivery.weight();
+            self.sealed += usize::from(fact.delivery.sealed());
+        }
+        result
+    }
+
+    /// The next item, if it is a fact that still has to be decrypted.
+    pub(super) fn sealed_front(&mut self) -> Option<&mut Delivery> {
+        if self.sealed == 0 {
+            return None;
+        }
+        let front = self.machine.front()?.item;
+        front.sealed_under().is_some().then_some(front)
+    }
+
+    pub(super) fn poll(&mut self, key: &LaneKey, topics: &Topics) -> Option<Item> {
+        let item = self.machine.poll()?;
+        if let LaneItem::Fact { item, .. } = &item {
+            self.bytes -= item.weight();
+            self.sealed -= usize::from(item.sealed());
+        }
+        Some(stream_item(key, topics, item))
+    }
+
+    /// Returns a pending `Conflict` notice before it is due.
+    pub(super) fn poll_conflict(&mut self, key: &LaneKey, topics: &Topics) -> Option<Item> {
+        Some(stream_item(key, topics, self.machine.finish()?))
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.machine.memory() + size_of::<Self>()
+    }
+}
+
+fn stream_item(key: &LaneKey, topics: &Topics, item: LaneItem<Delivery>) -> Item {
+    let sequence = |epoch| SequenceId {
+        publisher: key.publisher,
+        topic: topics.name(key.topic).into(),
+        epoch,
+    };
+    Item::Notice(Box::new(match item {
+        LaneItem::Fact {
+            epoch,
+            seq,
+            late,
+            mut item,
+        } => {
+            let Some((reason, seal_key_id)) = item.unopened() else {
+                item.late = late;
+                return Item::Fact(item);
+            };
+            Notice::Unopened {
+                of: sequence(epoch),
+                seq,
+                seal_key_id,
+                reason,
+            }
+        }
+        LaneItem::Conflict {
+            epoch,
+            first,
+            last,
+            count,
+        } => Notice::Conflict {
+            of: sequence(epoch),
+            first,
+            last,
+            count,
+        },
+        LaneItem::Restarted { epoch, greater } => Notice::Restarted {
+            of: sequence(epoch),
+            greater,
+        },
+        LaneItem::Resynced { epoch } => Notice::Resynced {
+            of: sequence(epoch),
+        },
+        LaneItem::Skipped { epoch, first, last } => Notice::Skipped {
+            of: sequence(epoch),
+            first,
+            last,
+        },
+        LaneItem::TwoCounters { epoch } => Notice::TwoCounters {
+            of: sequence(epoch),
+        },
+    }))
+}

@@ -1,0 +1,192 @@
+//! The positions from which a later run resumes: station offsets and the progress of each lane.
+//!
+//! A station offset is safe to commit only after the reader has taken everything before it. A
+//! checkpoint pairs the offsets with the end of the queue at a moment when no lane holds a fact. It
+//! becomes usable when the reader passes that end. An older checkpoint only costs a longer replay,
+//! because the lane positions filter out duplicates.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use super::types::{MAX_RESUMED_STATIONS, StationOffset};
+use crate::NodeId;
+use crate::inbound::continuity::read_by;
+use crate::inbound::epoch_guess::EpochGuess;
+use crate::notice::{Item, Notice};
+use crate::time::Now;
+use crate::wire::{LanePosition, Positions};
+
+/// The number of items between checkpoints of a queue that never runs empty.
+const INTERVAL: u64 = 256;
+const MAX_CHECKPOINTS: usize = 16;
+/// The maximum number of CBOR items for the lanes of one commit. The decoder accepts a few more.
+const MAX_CBOR_ITEMS: usize = 126_000;
+
+#[derive(Debug)]
+struct Checkpoint {
+    /// Everything up to `offsets` lies before this queue position.
+    end: u64,
+    offsets: Vec<StationOffset>,
+}
+
+#[derive(Debug)]
+pub(super) struct Checkpoints {
+    recent: VecDeque<Checkpoint>,
+    /// Positions from an earlier run for which this run has no lane yet.
+    saved: BTreeMap<NodeId, Vec<LanePosition>>,
+}
+
+impl Checkpoints {
+    pub(super) fn new(now: Now, earlier: &Positions) -> Self {
+        let mut saved: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for lane in earlier.lanes() {
+            saved.entry(lane.publisher).or_default().push(lane.clone());
+        }
+        let offsets = earlier.stations().iter().map(|saved| StationOffset {
+            station: saved.station,
+            mesh: saved.mesh,
+            position: saved.position,
+            read_until: read_by(now, saved.from),
+        });
+        let offsets = offsets.take(MAX_RESUMED_STATIONS).collect();
+        let recent = VecDeque::from([Checkpoint { end: 0, offsets }]);
+        Self { recent, saved }
+    }
+
+    /// Removes the saved positions of a new lane and returns those of its two greatest epochs.
+    pub(super) fn take_saved(&mut self, publisher: &NodeId, topic: &str) -> Vec<LanePosition> {
+        let Some(lanes) = self.saved.get_mut(publisher) else {
+            return Vec::new();
+        };
+        let mut taken: Vec<_> = lanes.extract_if(.., |lane| *lane.topic == *topic).collect();
+        if lanes.is_empty() {
+            self.saved.remove(publisher);
+        }
+        taken.split_off(taken.len().saturating_sub(2))
+    }
+
+    /// Adds the starting offset of a new station to the existing checkpoints.
+    pub(super) fn add_station(&mut self, start: StationOffset) {
+        for Checkpoint { offsets, .. } in &mut self.recent {
+            if offsets.iter().all(|known| known.station != start.station) {
+                offsets.push(start);
+            }
+        }
+    }
+
+    pub(super) fn is_due(&self, end: u64) -> bool {
+        end.saturating_sub(self.recent.back().map_or(0, |last| last.end)) >= INTERVAL
+    }
+
+    pub(super) fn record(&mut self, end: u64, offsets: Vec<StationOffset>) {
+        if self.recent.back().is_some_and(|last| last.end == end) {
+            self.recent.pop_back();
+        }
+        if self.recent.len() >= MAX_CHECKPOINTS {
+            // Keep every second checkpoint. The first may be the only usable one.
+            self.recent = self.recent.drain(..).step_by(2).collect();
+        }
+        self.recent.push_back(Checkpoint { end, offsets });
+    }
+
+    /// Returns the newest offsets that a reader at `position` has passed, and discards older ones.
+    pub(super) fn offsets_before(&mut self, position: u64) -> &[StationOffset] {
+        while self.recent.get(1).is_some_and(|next| next.end <= position) {
+            self.recent.pop_front();
+        }
+        self.recent.front().map_or(&[], |first| &first.offsets)
+    }
+
+    /// Starts a commit with the positions that carry over from the earlier run.
+    pub(super) fn saved_positions(&self) -> LanePositions<'_> {
+        let mut positions = LanePositions::default();
+        for lane in self.saved.values().flatten() {
+            positions.add(
+                (lane.publisher, &lane.topic, lane.epoch),
+                lane.seq,
+                &lane.untold,
+            );
+        }
+        positions
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let offsets: usize = self.recent.iter().map(|c| c.offsets.capacity()).sum();
+        let saved = self.saved.values().flatten();
+        offsets * size_of::<StationOffset>()
+            + saved.map(|l| size_of_val(l) + l.topic.len()).sum::<usize>()
+            + self.recent.capacity() * size_of::<Checkpoint>()
+            + size_of::<Self>()
+    }
+}
+
+/// Whether an item concerns numbers that its lane has already passed. A commit cannot exclude it.
+pub(super) fn must_be_read_first(item: &Item) -> bool {
+    match item {
+        Item::Fact(fact) => fact.late(),
+        Item::Notice(notice) => matches!(
+            **notice,
+            Notice::Dropped { .. } | Notice::Conflict { .. } | Notice::Resynced { .. }
+        ),
+    }
+}
+
+/// A publisher, a topic and an epoch.
+type Sequence<'a> = (NodeId, &'a str, u64);
+
+/// Collects the lane positions of one commit.
+#[derive(Debug, Default)]
+pub(super) struct LanePositions<'a> {
+    lanes: BTreeMap<Sequence<'a>, LanePosition>,
+    cbor_items: usize,
+}
+
+impl<'a> LanePositions<'a> {
+    /// Adds a sequence that has reached `seq`. A guessed epoch means nothing to the next run and is
+    /// left out.
+    pub(super) fn add(&mut self, sequence: Sequence<'a>, seq: u64, unreported: &[(u64, u64)]) {
+        let (publisher, topic, epoch) = sequence;
+        let cbor_items = self.cbor_items + LanePosition::ITEMS + 2 * unreported.len();
+        if epoch != 0 && !EpochGuess::made_up(epoch) && cbor_items <= MAX_CBOR_ITEMS {
+            let position = LanePosition {
+                publisher,
+                topic: topic.into(),
+                epoch,
+                seq,
+                untold: unreported.to_vec(),
+            };
+            self.lanes.insert(sequence, position);
+            self.cbor_items = cbor_items;
+        }
+    }
+
+    /// Moves a position back to just before an item that the reader has not taken.
+    pub(super) fn exclude(&mut self, item: &'a Item) {
+        let (sequence, seq) = match item {
+            Item::Fact(fact) => match fact.epoch().filter(|_| !fact.anycast()) {
+                Some(epoch) => ((fact.publisher(), fact.topic(), epoch), fact.seq()),
+                None => return,
+            },
+            Item::Notice(notice) => match &**notice {
+                Notice::Skipped { of, first: seq, .. } | Notice::Unopened { of, seq, .. } => {
+                    ((of.publisher, of.topic.as_str(), of.epoch), *seq)
+                }
+                _ => return,
+            },
+        };
+        if let Some(lane) = self.lanes.get_mut(&sequence) {
+            lane.seq = lane.seq.min(seq.saturating_sub(1));
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Vec<LanePosition> {
+        for lane in self.lanes.values_mut() {
+            // `exclude` may have moved the position below an unreported range.
+            lane.untold.retain_mut(|(first, last)| {
+                *last = (*last).min(lane.seq);
+                first <= last
+            });
+        }
+        self.lanes.into_values().collect()
+    }
+}

@@ -1,0 +1,320 @@
+//! The lanes of one subscription, one per publisher and topic.
+//!
+//! A lane is *active* while it holds facts or tracks a gap, and *compact* otherwise. After ten
+//! silent minutes it becomes *idle* and keeps only enough to prevent a second delivery. An idle
+//! lane is forgotten when its publications have expired.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::active_lane::ActiveLane;
+use super::checkpoint::Checkpoints;
+use super::lane_map::LaneMap;
+use super::shared::{Context, Shared, Timer};
+use super::types::{Fact, LaneId, LaneKey, LaneRef};
+use crate::inbound::lane::{CompactLane, Coverage, IdleLane, LaneConfig, Mode};
+use crate::request::Subscribe;
+use crate::time::{Duration, Now, WallMs};
+use crate::wire::SKEW_MS;
+use crate::{NodeId, SubscriptionId};
+
+#[derive(Debug)]
+enum LaneState {
+    Compact(CompactLane),
+    Active(Box<ActiveLane>),
+}
+
+const _: () = assert!(size_of::<LaneState>() <= 40);
+
+/// The settings of a subscription that apply to its lanes.
+#[derive(Debug)]
+struct Settings {
+    mode: Mode,
+    sparse: Vec<NodeId>,
+    /// When a station first accepted the subscription.
+    accepted_at: Option<WallMs>,
+}
+
+impl Settings {
+    fn new_lane(&self, cx: &mut Context<'_>, key: &LaneKey, forgotten: bool) -> Box<ActiveLane> {
+        let config = LaneConfig {
+            mode: self.mode,
+            accepted_wall: self.accepted_at.unwrap_or(cx.now.wall),
+            sparse: self.sparse.contains(&key.publisher),
+            forgotten,
+            order_timeout: cx.shared.order_timeout,
+            order_max_buffer: cx.shared.limits.order_max_buffer,
+            ..LaneConfig::default()
+        };
+        ActiveLane::new(cx.shared.spare.take(), config)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Lanes {
+    subscription: SubscriptionId,
+    settings: Settings,
+    pub(super) ranks: alloc::collections::BTreeMap<LaneId, LaneId>,
+    live: LaneMap<LaneState>,
+    idle: LaneMap<IdleLane>,
+    /// When a lane was last forgotten.
+    forgotten_at: Option<WallMs>,
+    /// The size of the facts in all lanes.
+    bytes: usize,
+}
+
+impl Lanes {
+    pub(super) fn new(id: SubscriptionId, request: &Subscribe, shared: &mut Shared) -> Self {
+        Self {
+            subscription: id,
+            settings: Settings {
+                mode: request.mode,
+                sparse: request.sparse.clone(),
+                accepted_at: None,
+            },
+            live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
+            idle: LaneMap::new(shared.limits.resting_lanes, &mut shared.rng),
+            forgotten_at: None,
+            ranks: Default::default(),
+            bytes: 0,
+        }
+    }
+
+    pub(super) fn handle_accepted(&mut self, now: Now) {
+        self.settings.accepted_at.get_or_insert(now.wall);
+    }
+
+    pub(super) fn reference(&self, id: LaneId) -> LaneRef {
+        let subscription = self.subscription;
+        LaneRef {
+            rank: self.ranks.get(&id).copied(),
+            subscription,
+            id,
+        }
+    }
+
+    /// Finds an active or compact lane.
+    pub(super) fn find(&self, key: &LaneKey) -> Option<LaneId> {
+        self.live.find(key).map(|(id, _)| id)
+    }
+
+    pub(super) fn contains(&self, key: &LaneKey) -> bool {
+        self.live.find(key).is_some() || self.idle.find(key).is_some()
+    }
+
+    pub(super) fn holds_facts(&self) -> bool {
+        self.bytes > 0
+    }
+
+    /// Whether the lane has moved past this number.
+    pub(super) fn covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        match self.live.find(key) {
+            Some((_, LaneState::Compact(lane))) => lane.covers(epoch, seq),
+            Some((_, LaneState::Active(lane))) => lane.machine.covers(epoch, seq),
+            None => matches!(self.idle.find(key), Some((_, lane)) if lane.covers(epoch, seq)),
+        }
+    }
+
+    /// Whether the lane has delivered this number or reported it as missing.
+    pub(super) fn is_reported(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        match self.live.find(key) {
+            Some((_, LaneState::Compact(lane))) => lane.is_told(epoch, seq),
+            Some((_, LaneState::Active(lane))) => lane.machine.is_told(epoch, seq),
+            None => matches!(self.idle.find(key), Some((_, lane)) if lane.is_told(epoch, seq)),
+        }
+    }
+
+    /// How far each lane has advanced in each of its epochs.
+    pub(super) fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
+        let live = self.live.iter().map(|(_, key, state)| match state {
+            LaneState::Compact(lane) => (key, [Some(lane.reach()), None]),
+            LaneState::Active(lane) => (key, lane.machine.reaches()),
+        });
+        live.chain(self.idle.iter().map(|(_, key, lane)| (key, lane.reaches())))
+            .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
+    }
+
+    pub(super) fn active(&self) -> impl Iterator<Item = (LaneId, &ActiveLane)> {
+        self.live.iter().filter_map(|(id, _, state)| match state {
+            LaneState::Active(lane) => Some((id, &**lane)),
+            LaneState::Compact(_) => None,
+        })
+    }
+
+    pub(super) fn active_ids(&self) -> Vec<LaneId> {
+        let mut ids: Vec<_> = self.active().map(|(id, _)| id).collect();
+        ids.sort_by_key(|id| self.reference(*id));
+        ids
+    }
+
+    /// Returns a lane if it is active.
+    pub(super) fn get_mut(&mut self, id: LaneId) -> Option<(&LaneKey, &mut ActiveLane)> {
+        match self.live.get_mut(id)? {
+            (key, LaneState::Active(lane)) => Some((key, lane)),
+            (_, LaneState::Compact(_)) => None,
+        }
+    }
+
+    /// Returns a lane in its active form. Call `store` after changing it.
+    pub(super) fn activate(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<&mut ActiveLane> {
+        let (key, state) = self.live.get_mut(id)?;
+        if let LaneState::Compact(compact) = state {
+            let mut lane = self.settings.new_lane(cx, key, false);
+            lane.machine.expand(compact);
+            *state = LaneState::Active(lane);
+        }
+        self.get_mut(id).map(|(_, lane)| lane)
+    }
+
+    /// Finds, wakes or creates the lane of a fact. Returns `None` at `ClientLimits::lanes`.
+    pub(super) fn open(
+        &mut self,
+        cx: &mut Context<'_>,
+        fact: &Fact,
+        checkpoints: Option<&mut Checkpoints>,
+    ) -> Option<LaneId> {
+        let key = &fact.key;
+        if let Some(id) = self.find(key) {
+            return Some(id);
+        }
+        if cx.shared.lanes >= cx.shared.limits.lanes || !self.live.has_room() {
+            return None;
+        }
+        // A forgotten lane was silent for ten minutes, and a publisher's clock is at most five
+        // minutes ahead. The lane cannot have seen an epoch from its last five minutes.
+        let began = WallMs::new(fact.offer.epoch / 1000 + SKEW_MS);
+        let forgotten = self.forgotten_at.is_some_and(|at| began <= at);
+        let mut lane = self.settings.new_lane(cx, key, forgotten);
+        cx.shared.topics.retain(key.topic);
+        if let Some((id, &idle)) = self.idle.find(key) {
+            lane.machine.wake(cx.now, idle);
+            self.remove_idle(cx, id);
+        } else if let Some(checkpoints) = checkpoints {
+            for saved in checkpoints.take_saved(&key.publisher, fact.delivery.topic()) {
+                let resumed = lane.machine.resume(saved.epoch, saved.seq, &saved.untold);
+                debug_assert!(resumed, "a new lane has room for two epochs");
+            }
+        }
+        cx.shared.lanes += 1;
+        let id = self.live.insert(*key, LaneState::Active(lane));
+        self.ranks.insert(id, cx.shared.ranks.insert(()));
+        Some(id)
+    }
+
+    /// Updates the byte budget and the timer of a changed lane, and compacts the lane if possible.
+    pub(super) fn store(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let timer = Timer::Lane(self.reference(id));
+        let Some((key, state)) = self.live.get_mut(id) else {
+            return;
+        };
+        let LaneState::Active(lane) = state else {
+            return;
+        };
+        let before = mem::replace(&mut lane.charged, lane.bytes);
+        self.bytes = self.bytes + lane.bytes - before;
+        cx.shared
+            .bytes
+            .resize(Some(key.publisher), before, lane.bytes);
+        if let Some(compact) = lane.machine.compact() {
+            // A compact lane needs no timer, because the sweep retires it.
+            cx.shared.timers.set(timer, &mut lane.timer, None);
+            if let LaneState::Active(lane) = mem::replace(state, LaneState::Compact(compact)) {
+                cx.shared.spare.get_or_insert(lane);
+            }
+            return;
+        }
+        // A lane that was blocked for long is overdue, but `poll_item` must not make a timer due.
+        let soon = cx.now.mono.saturating_add(Duration::from_micros(1));
+        let retire_at = || lane.machine.rest_at().map(|at| at.max(soon));
+        let deadline = lane.machine.poll_timeout().or_else(retire_at);
+        // The timer may fire early. Otherwise every fact would have to move it.
+        cx.shared.timers.advance(timer, &mut lane.timer, deadline);
+    }
+
+    /// Makes a lane idle if it has been silent for long enough. At `ClientLimits::resting_lanes`
+    /// the lane is forgotten instead, and the reader gets `Resynced` if the publisher returns.
+    pub(super) fn retire(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let Some(idle) = self
+            .activate(cx, id)
+            .and_then(|lane| lane.machine.rest(cx.now))
+        else {
+            return self.store(cx, id);
+        };
+        if let Some((&key, _)) = self.live.get_mut(id)
+            && cx.shared.idle_lanes < cx.shared.limits.resting_lanes
+            && self.idle.has_room()
+        {
+            cx.shared.topics.retain(key.topic);
+            cx.shared.idle_lanes += 1;
+            self.idle.insert(key, idle);
+        } else {
+            self.forgotten_at = Some(cx.now.wall);
+        }
+        self.remove(cx, id);
+    }
+
+    /// Retires silent compact lanes and forgets expired idle ones.
+    pub(super) fn retire_if_silent(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let now = cx.now;
+        let silent = |state: &_| matches!(state, LaneState::Compact(l) if l.rest_at() <= now.mono);
+        if self
+            .live
+            .get_mut(id)
+            .is_some_and(|(_, state)| silent(state))
+        {
+            self.retire(cx, id);
+        }
+    }
+
+    pub(super) fn sweep(&mut self, cx: &mut Context<'_>, budget: usize) {
+        let now = cx.now;
+        for id in self.idle.scan(budget, |lane| lane.is_expired(now)) {
+            self.remove_idle(cx, id);
+            self.forgotten_at = Some(now.wall);
+        }
+    }
+
+    pub(super) fn clear(&mut self, cx: &mut Context<'_>) {
+        let mut ids = self.live.scan(usize::MAX, |_| true);
+        ids.sort_by_key(|id| self.reference(*id));
+        for id in ids {
+            self.remove(cx, id);
+        }
+        for id in self.idle.scan(usize::MAX, |_| true) {
+            self.remove_idle(cx, id);
+        }
+    }
+
+    fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let timer = Timer::Lane(self.reference(id));
+        let Some((key, state)) = self.live.remove(id) else {
+            return;
+        };
+        if let LaneState::Active(mut lane) = state {
+            self.bytes -= lane.charged;
+            cx.shared.bytes.resize(Some(key.publisher), lane.charged, 0);
+            cx.shared.timers.set(timer, &mut lane.timer, None);
+        }
+        cx.shared.lanes -= 1;
+        self.ranks
+            .remove(&id)
+            .and_then(|rank| cx.shared.ranks.remove(rank));
+        cx.shared.topics.release(key.topic);
+    }
+
+    fn remove_idle(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        if let Some((key, _)) = self.idle.remove(id) {
+            cx.shared.idle_lanes -= 1;
+            cx.shared.topics.release(key.topic);
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.live.memory() + self.active().map(|(_, lane)| lane.memory()).sum::<usize>()
+    }
+
+    pub(super) fn idle_memory(&self) -> usize {
+        self.idle.memory()
+    }
+}

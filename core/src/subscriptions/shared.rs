@@ -1,0 +1,70 @@
+//! The resources that all subscribers draw on.
+
+use alloc::boxed::Box;
+
+use super::active_lane::ActiveLane;
+use super::budget::ByteBudget;
+use super::topics::Topics;
+use super::types::{Host, LaneRef};
+use crate::SubscriptionId;
+use crate::deadlines::Deadlines;
+use crate::limits::ClientLimits;
+use crate::rng::Rng;
+use crate::time::{Duration, Now};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Timer {
+    /// A `Dropped` notice is due.
+    DropReport(SubscriptionId),
+    /// A gap has timed out, or the lane has fallen silent.
+    Lane(LaneRef),
+}
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) limits: ClientLimits,
+    pub(super) order_timeout: Duration,
+    pub(super) topics: Topics,
+    pub(super) bytes: ByteBudget,
+    pub(super) timers: Deadlines<Timer>,
+    /// The number of active and compact lanes.
+    pub(super) lanes: usize,
+    pub(super) idle_lanes: usize,
+    /// Storage for the next lane that becomes active, so that a fact in order allocates nothing.
+    pub(super) spare: Option<Box<ActiveLane>>,
+    /// The source of hash keys.
+    pub(super) rng: Rng,
+    pub(super) ranks: crate::collections::arena::Arena<super::types::LaneId, ()>,
+}
+
+impl Shared {
+    pub(super) fn new(limits: &ClientLimits, order_timeout: Duration, rng: Rng) -> Self {
+        Self {
+            limits: limits.clone(),
+            order_timeout,
+            topics: Topics::default(),
+            bytes: ByteBudget::new(limits.held_bytes),
+            timers: Deadlines::default(),
+            lanes: 0,
+            idle_lanes: 0,
+            spare: None,
+            ranks: Default::default(),
+            rng,
+        }
+    }
+
+    pub(super) fn context<'a>(&'a mut self, host: &'a mut dyn Host) -> Context<'a> {
+        Context {
+            now: host.now(),
+            shared: self,
+            host,
+        }
+    }
+}
+
+/// Everything that a subscriber borrows for one call.
+pub(super) struct Context<'a> {
+    pub(super) now: Now,
+    pub(super) shared: &'a mut Shared,
+    pub(super) host: &'a mut dyn Host,
+}

@@ -1,0 +1,255 @@
+//! The output of one subscription: the reader's queue and the pending `Dropped` notices.
+
+use alloc::boxed::Box;
+
+use super::shared::{Context, Timer};
+use crate::code::{DropReason, EndReason};
+use crate::collections::TableKey;
+use crate::inbound::drop_report::{DropReports, Dropped, OpenReport};
+use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
+use crate::limits::ClientLimits;
+use crate::notice::{Item, Notice, SequenceId};
+use crate::request::Subscribe;
+use crate::time::{Instant, WallMs};
+use crate::{NodeId, SubscriptionId};
+
+#[derive(Debug)]
+pub(super) struct Stream {
+    id: SubscriptionId,
+    queue: HeapQueue<Item>,
+    on_full: OnFull,
+    drops: DropReports<DropReason, [Option<OpenReport<DropReason>>; DropReason::ALL.len()]>,
+    /// When the next `Dropped` notice is due.
+    timer: Option<Instant>,
+    closed: bool,
+    /// The queue position of the last fact that the reader took.
+    pub(super) last_read: Option<u64>,
+    pub(super) delivered: u64,
+    pub(super) late: u64,
+}
+
+impl Stream {
+    pub(super) fn new(id: SubscriptionId, request: &Subscribe, limits: &ClientLimits) -> Self {
+        let items = request.queue_capacity.unwrap_or(limits.queue_capacity);
+        let bounds = QueueBounds {
+            items,
+            reserve: items.max(256),
+            bytes: limits.held_bytes,
+        };
+        Self {
+            id,
+            queue: HeapQueue::with_bounds(bounds, request.on_full),
+            on_full: request.on_full,
+            drops: DropReports::new([None; DropReason::ALL.len()]),
+            timer: None,
+            closed: false,
+            last_read: None,
+            delivered: 0,
+            late: 0,
+        }
+    }
+
+    pub(super) fn queue(&self) -> &HeapQueue<Item> {
+        &self.queue
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    /// Whether a queue with `OnFull::Disconnect` has overflowed and the stream is still open.
+    pub(super) fn has_overflowed(&self) -> bool {
+        self.queue.is_ended() && !self.closed
+    }
+
+    /// Whether a loss has been counted that is not yet an item in the queue.
+    pub(super) fn has_unreported_loss(&self) -> bool {
+        self.timer.is_some() || self.queue.is_lagged()
+    }
+
+    /// Changes the queue, updates the byte budget and wakes the reader.
+    fn change<R>(&mut self, cx: &mut Context<'_>, f: impl FnOnce(&mut HeapQueue<Item>) -> R) -> R {
+        let before = self.queue.bytes();
+        let result = f(&mut self.queue);
+        cx.shared.bytes.resize(None, before, self.queue.bytes());
+        if self.queue.take_ready() {
+            cx.host.wake_reader(self.id);
+        }
+        result
+    }
+
+    pub(super) fn push(&mut self, cx: &mut Context<'_>, item: Item) {
+        if self.closed {
+            return;
+        }
+        if let Item::Fact(delivery) = &item
+            && !self.queue.is_ended()
+        {
+            self.delivered += 1;
+            self.late += u64::from(delivery.late());
+        }
+        self.change(cx, |queue| drop(queue.push(item)));
+    }
+
+    pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
+        self.push(cx, Item::Notice(Box::new(notice)));
+    }
+
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Option<Item> {
+        let position = self.queue.places().start;
+        let notice = match self.change(cx, HeapQueue::poll)? {
+            Queued::Item(mut item) => {
+                if let Item::Fact(delivery) = &mut item {
+                    delivery.place = position;
+                    self.last_read = Some(position);
+                }
+                return Some(item);
+            }
+            Queued::Lagged(lagged) => {
+                // The window is empty if none of the lost items had a time.
+                let (from, to) = match lagged.from <= lagged.to {
+                    true => (lagged.from, lagged.to),
+                    false => (cx.now.wall, cx.now.wall),
+                };
+                Notice::Lagged {
+                    missed: lagged.missed,
+                    notices: lagged.notices,
+                    first: lagged.first,
+                    from,
+                    to,
+                }
+            }
+            Queued::Ended(reason) => Notice::Ended { reason },
+        };
+        Some(Item::Notice(Box::new(notice)))
+    }
+
+    /// The bytes that eviction can free. Nothing is evicted from a pausing stream.
+    pub(super) fn evictable_bytes(&self) -> usize {
+        match self.on_full {
+            OnFull::Pause => 0,
+            _ => self.queue.bytes(),
+        }
+    }
+
+    /// Replaces the oldest item with a count in `Lagged`. Returns false if the queue is empty.
+    pub(super) fn evict_oldest(&mut self, cx: &mut Context<'_>) -> bool {
+        self.change(cx, HeapQueue::collapse_oldest)
+    }
+
+    /// Counts one dropped publication. Drops in quick succession share one notice.
+    pub(super) fn record_drop(&mut self, cx: &mut Context<'_>, reason: DropReason, from: &NodeId) {
+        cx.host.count_drop(reason);
+        if let Some(report) = self.drops.record(cx.now, reason, from.prefix()[0], 1) {
+            self.notify(cx, dropped_notice(report));
+        }
+        self.update_timer(cx);
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        while let Some(report) = self.drops.handle_timeout(cx.now.mono) {
+            self.notify(cx, dropped_notice(report));
+        }
+        self.update_timer(cx);
+    }
+
+    /// Queues all pending `Dropped` notices before they are due.
+    pub(super) fn flush_drops(&mut self, cx: &mut Context<'_>) {
+        while let Some(report) = self.drops.finish() {
+            self.notify(cx, dropped_notice(report));
+        }
+        self.update_timer(cx);
+    }
+
+    fn update_timer(&mut self, cx: &mut Context<'_>) {
+        let (timer, deadline) = (Timer::DropReport(self.id), self.drops.poll_timeout());
+        cx.shared.timers.set(timer, &mut self.timer, deadline);
+    }
+
+    pub(super) fn close(&mut self, cx: &mut Context<'_>, reason: EndReason) {
+        self.flush_drops(cx);
+        self.change(cx, |queue| queue.end(reason));
+        self.closed = true;
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let notices = self.queue.held().map(|item| match item {
+            Item::Fact(_) => 0,
+            Item::Notice(notice) => {
+                size_of::<Notice>() + notice.numbering().map_or(0, |of| of.topic.capacity())
+            }
+        });
+        self.queue.memory() + notices.sum::<usize>()
+    }
+}
+
+fn dropped_notice(report: Dropped<DropReason>) -> Notice {
+    Notice::Dropped {
+        reason: report.reason,
+        count: report.count,
+        publishers: report.publishers,
+        from: report.from,
+        to: report.to,
+    }
+}
+
+impl QueueItem for Item {
+    type First = Box<(SequenceId, u64)>;
+
+    fn missed(&self) -> u64 {
+        match self {
+            Self::Fact(_) => 1,
+            Self::Notice(notice) => match **notice {
+                Notice::Skipped { first, last, .. } => last.saturating_sub(first).saturating_add(1),
+                Notice::Conflict { count, .. } | Notice::Dropped { count, .. } => count,
+                Notice::Lagged { missed, .. } => missed,
+                Notice::Unopened { .. } => 1,
+                Notice::Gap { count, .. } => count.unwrap_or(0),
+                _ => 0,
+            },
+        }
+    }
+
+    fn notices(&self) -> u64 {
+        match self {
+            Self::Fact(_) => 0,
+            Self::Notice(notice) => match **notice {
+                Notice::Lagged { notices, .. } => notices,
+                _ => 1,
+            },
+        }
+    }
+
+    /// Notices cannot be refused, so they do not count against the byte budget.
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Fact(delivery) => delivery.weight(),
+            Self::Notice(_) => 0,
+        }
+    }
+
+    fn window(&self) -> (WallMs, WallMs) {
+        match self {
+            Self::Fact(delivery) => (delivery.published_at(), delivery.published_at()),
+            Self::Notice(notice) => notice.window(),
+        }
+    }
+
+    fn first(&self) -> Option<Self::First> {
+        match self {
+            Self::Fact(delivery) => Some(Box::new((
+                SequenceId {
+                    publisher: delivery.publisher(),
+                    topic: delivery.topic().into(),
+                    epoch: delivery.epoch().unwrap_or(0),
+                },
+                delivery.seq(),
+            ))),
+            Self::Notice(notice) => match &**notice {
+                Notice::Lagged { first, .. } => first.clone(),
+                Notice::Skipped { of, first, .. } => Some(Box::new((of.clone(), *first))),
+                _ => None,
+            },
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! One local subscription. It moves facts through its lanes into its stream.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::checkpoint::{Checkpoints, must_be_read_first};
+use super::lanes::Lanes;
+use super::shared::{Context, Shared};
+use super::stream::Stream;
+use super::types::{Fact, LaneId, StationOffset};
+use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
+use crate::delivery::Delivery;
+use crate::error::Misuse;
+use crate::inbound::lane::{Offer, OfferResult};
+use crate::notice::Item;
+use crate::request::Subscribe;
+use crate::time::{Now, WallMs};
+use crate::wire::{Positions, StationPosition};
+use crate::{GroupId, RealmId, SubscriptionId, topic};
+
+/// A snapshot of one subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubscriptionStatus {
+    /// The number of stations that have accepted the subscription and still serve it.
+    pub carriers: usize,
+    /// The number of items that the reader has not taken yet.
+    pub queued: usize,
+    /// The number of facts put into the stream so far.
+    pub delivered: u64,
+    /// How many of the delivered facts were marked late.
+    pub late: u64,
+    /// The number of facts discarded because a newer one was delivered (`latest_only`).
+    pub superseded: u64,
+    /// The number of publications whose publisher the subscription's sources refused. See
+    /// [`SourceStatus::refused`](crate::SourceStatus::refused) for how copies are counted.
+    pub source_refused: u64,
+    /// The number of facts that are waiting for a missing earlier one.
+    pub held: usize,
+    /// The most recent refusal, unless a station has accepted since. Refused requests are retried.
+    pub refused: Option<SubscribeRefusal>,
+    /// The start of the current interruption, if there is one.
+    pub interrupted_since: Option<WallMs>,
+    /// Whether a station is replaying missed publications.
+    pub replaying: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    id: SubscriptionId,
+    realm: RealmId,
+    filter: String,
+    /// The group whose keys decrypt sealed facts.
+    group: Option<GroupId>,
+    pub(super) lanes: Lanes,
+    pub(super) stream: Stream,
+    /// Lanes with output for which a pausing stream has no room.
+    blocked: VecDeque<LaneId>,
+    /// Present if the application commits positions.
+    checkpoints: Option<Box<Checkpoints>>,
+    pub(super) refused: Option<SubscribeRefusal>,
+    superseded: u64,
+}
+
+impl Subscriber {
+    pub(super) fn new(
+        now: Now,
+        id: SubscriptionId,
+        request: &Subscribe,
+        shared: &mut Shared,
+    ) -> Self {
+        let saved = request.resume.as_ref();
+        Self {
+            id,
+            realm: request.realm,
+            filter: request.filter.clone(),
+            group: request.group,
+            lanes: Lanes::new(id, request, shared),
+            stream: Stream::new(id, request, &shared.limits),
+            blocked: VecDeque::new(),
+            checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
+            refused: None,
+            superseded: 0,
+        }
+    }
+
+    pub(super) fn matches(&self, realm: &RealmId, name: &str) -> bool {
+        self.realm == *realm && topic::matches(&self.filter, name)
+    }
+
+    pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
+        self.lanes.handle_accepted(now);
+        self.refused = None;
+        if let (Some(checkpoints), Some(offset)) = (&mut self.checkpoints, offset) {
+            checkpoints.add_station(offset);
+        }
+    }
+
+    /// Passes a fact to its lane. Returns false if the fact was dropped.
+    pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
+        let id = self.lanes.open(cx, fact, self.checkpoints.as_deref_mut());
+        let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
+            self.stream
+                .record_drop(cx, DropReason::LanesFull, publisher);
+            return false;
+        };
+        if cx.host.is_replaying(self.id) {
+            lane.machine.replay_progress(cx.now);
+        }
+        match lane.offer(cx.now, fact) {
+            // The lane reports a conflict itself.
+            OfferResult::Taken | OfferResult::Conflict(_) => {}
+            OfferResult::Duplicate(_) => cx.host.count_fault(ObjectFault::Duplicate),
+            OfferResult::Superseded(_) => {
+                self.superseded += 1;
+                cx.host.count_fault(ObjectFault::Superseded);
+            }
+            // The lane is full and blocked by a paused stream or a pending key.
+            OfferResult::Busy(_) => {
+                if fact.offer.anycast || !lane.machine.give_up(cx.now, epoch, seq) {
+                    self.stream
+                        .record_drop(cx, DropReason::BytesFull, publisher);
+                }
+                self.sync(cx, id);
+                return false;
+            }
+        }
+        if let Some(group) = self.group {
+            cx.host.prefetch_key(group, &fact.delivery);
+        }
+        self.sync(cx, id);
+        true
+    }
+
+    /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.
+    pub(super) fn discard(
+        &mut self,
+        cx: &mut Context<'_>,
+        fact: &Fact,
+        reason: Option<DropReason>,
+    ) {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let mut skipped = false;
+        if !fact.offer.anycast
+            && let Some(id) = self.lanes.find(&fact.key)
+            && let Some(lane) = self.lanes.activate(cx, id)
+        {
+            // A blocked lane may have no room to record the number. It reports `Skipped` instead.
+            let lane = &mut lane.machine;
+            skipped = !lane.close(cx.now, epoch, seq) && lane.give_up(cx.now, epoch, seq);
+            self.sync(cx, id);
+        }
+        if let Some(reason) = reason.filter(|_| !skipped) {
+            self.stream.record_drop(cx, reason, &fact.key.publisher);
+        }
+    }
+
+    /// Moves a lane's output to the stream and updates its bookkeeping. Follows every lane change.
+    pub(super) fn sync(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        self.drain(cx, id);
+        self.lanes.store(cx, id);
+        let end = self.stream.queue().places().end;
+        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end)) {
+            self.checkpoint(cx);
+        }
+    }
+
+    fn drain(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let reference = self.lanes.reference(id);
+        let Some((key, lane)) = self.lanes.get_mut(id) else {
+            return;
+        };
+        while lane.machine.is_ready() {
+            if self.stream.queue().is_full() {
+                if !mem::replace(&mut lane.blocked, true) {
+                    self.blocked.push_back(id);
+                }
+                return;
+            }
+            // An overflowed stream only counts its items, so they need no key.
+            if let Some(sealed) = lane.sealed_front()
+                && !self.stream.has_overflowed()
+                && !cx.host.open(self.group, reference, sealed)
+            {
+                return;
+            }
+            let Some(item) = lane.poll(key, &cx.shared.topics) else {
+                return;
+            };
+            self.stream.push(cx, item);
+        }
+    }
+
+    pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
+        let item = self.stream.poll(cx)?;
+        while !self.stream.queue().is_full()
+            && let Some(id) = self.blocked.pop_front()
+        {
+            if let Some((_, lane)) = self.lanes.get_mut(id) {
+                lane.blocked = false;
+            }
+            self.sync(cx, id);
+        }
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        Some(item)
+    }
+
+    pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {
+        for id in self.lanes.active_ids() {
+            match self.lanes.get_mut(id) {
+                Some((_, lane)) if running => lane.machine.replay_progress(cx.now),
+                Some((_, lane)) => lane.machine.replay_end(cx.now),
+                None => {}
+            }
+            self.sync(cx, id);
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let Some((_, lane)) = self.lanes.get_mut(id) else {
+            return;
+        };
+        lane.timer = None;
+        match lane.machine.poll_timeout() {
+            Some(_) => lane.machine.handle_timeout(cx.now),
+            None => self.lanes.retire(cx, id),
+        }
+        self.sync(cx, id);
+    }
+
+    /// Queues all pending `Conflict` notices before they are due.
+    fn flush_conflicts(&mut self, cx: &mut Context<'_>) {
+        for id in self.lanes.active_ids() {
+            if let Some((key, lane)) = self.lanes.get_mut(id)
+                && lane.machine.has_untold()
+            {
+                while let Some(item) = lane.poll_conflict(key, &cx.shared.topics) {
+                    self.stream.push(cx, item);
+                }
+                self.sync(cx, id);
+            }
+        }
+    }
+
+    pub(super) fn end(&mut self, cx: &mut Context<'_>, reason: EndReason) {
+        if self.stream.has_overflowed() {
+            for id in self.lanes.active_ids() {
+                self.drain(cx, id);
+            }
+        }
+        self.flush_conflicts(cx);
+        self.lanes.clear(cx);
+        self.stream.close(cx, reason);
+    }
+
+    /// Records the station offsets, provided that everything before them has reached the queue.
+    fn checkpoint(&mut self, cx: &Context<'_>) {
+        if let Some(checkpoints) = &mut self.checkpoints
+            && !self.lanes.holds_facts()
+            && self.blocked.is_empty()
+            && !self.stream.has_unreported_loss()
+            && let Some(offsets) = cx.host.offsets(self.id)
+        {
+            checkpoints.record(self.stream.queue().places().end, offsets);
+        }
+    }
+
+    pub(super) fn commit(
+        &mut self,
+        cx: &mut Context<'_>,
+        last: Option<&Delivery>,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.checkpoints.as_ref().ok_or(Misuse::NotCommitting)?;
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        // Lane positions lie beyond dropped and conflicting facts. The next run cannot report
+        // those, so this run reports them first.
+        self.stream.flush_drops(cx);
+        self.flush_conflicts(cx);
+        let queue = self.stream.queue();
+        // The position of a lane with blocked output is unknown.
+        if self.lanes.active().any(|(_, lane)| lane.machine.is_ready())
+            || last.is_some_and(|last| self.stream.last_read != Some(last.place))
+            || queue.is_lagged()
+            || queue.held().any(must_be_read_first)
+        {
+            return Err(Misuse::NotCommittable);
+        }
+        let wall_time = |moment| cx.host.wall_time(self.id, moment).ok_or(Misuse::DeadHandle);
+        wall_time(cx.now)?;
+        let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
+        let mut stations = Vec::new();
+        for offset in checkpoints.offsets_before(queue.places().start) {
+            stations.push(StationPosition {
+                station: offset.station,
+                mesh: offset.mesh,
+                position: offset.position,
+                from: wall_time(offset.read_until)?,
+            });
+        }
+        let mut lanes = checkpoints.saved_positions();
+        for (key, covered) in self.lanes.coverage() {
+            let sequence = (
+                key.publisher,
+                cx.shared.topics.name(key.topic),
+                covered.epoch,
+            );
+            lanes.add(sequence, covered.edge, covered.untold.as_slice());
+        }
+        queue.held().for_each(|item| lanes.exclude(item));
+        Ok(Positions::new(lanes.finish(), stations).encode())
+    }
+
+    /// The local figures. The owner fills in the fields about stations and sources.
+    pub(crate) fn status(&self) -> SubscriptionStatus {
+        SubscriptionStatus {
+            carriers: 0,
+            queued: self.stream.queue().len(),
+            delivered: self.stream.delivered,
+            late: self.stream.late,
+            superseded: self.superseded,
+            source_refused: 0,
+            held: self.lanes.active().map(|(_, l)| l.machine.held()).sum(),
+            refused: self.refused,
+            interrupted_since: None,
+            replaying: false,
+        }
+    }
+
+    /// The heap memory in bytes, without lanes and publications.
+    pub(super) fn memory(&self) -> usize {
+        self.stream.memory()
+            + self.blocked.capacity() * size_of::<LaneId>()
+            + self.filter.capacity()
+            + self.checkpoints.as_ref().map_or(0, |c| c.memory())
+    }
+}

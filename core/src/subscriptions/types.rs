@@ -1,0 +1,123 @@
+//! The values and the trait through which the subscriptions and their owner communicate.
+
+use alloc::vec::Vec;
+
+use crate::code::{DropReason, ObjectFault};
+use crate::collections::TableKey;
+use crate::collections::arena::arena_handle;
+use crate::delivery::Delivery;
+use crate::inbound::lane::Offer;
+use crate::time::{Now, WallMs};
+use crate::wire::Position;
+use crate::{GroupId, NodeId, SubscriptionId};
+
+/// The maximum number of station positions that are taken from an earlier run.
+pub(crate) const MAX_RESUMED_STATIONS: usize = 16;
+
+/// The services that the subscriptions need from their owner.
+pub(crate) trait Host {
+    fn now(&self) -> Now;
+
+    /// A stream that was empty has an item to read.
+    fn wake_reader(&mut self, id: SubscriptionId);
+
+    /// A fact was dropped for one subscription.
+    fn count_drop(&mut self, reason: DropReason);
+
+    /// A lane rejected a fact as a duplicate or as superseded.
+    fn count_fault(&mut self, fault: ObjectFault);
+
+    /// Requests the key of a sealed fact before the fact is due for delivery.
+    fn prefetch_key(&mut self, group: GroupId, delivery: &Delivery);
+
+    /// Decrypts a sealed fact or marks it as unopened. Returns false while the key is pending. The
+    /// owner then wakes `lane` when the request ends.
+    fn open(&mut self, group: Option<GroupId>, lane: LaneRef, delivery: &mut Delivery) -> bool;
+
+    /// Whether a station is replaying publications to the subscription.
+    fn is_replaying(&self, id: SubscriptionId) -> bool;
+
+    /// How far each station has been read. `None` while the owner still holds a publication from
+    /// before these offsets.
+    fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>>;
+
+    /// Converts a past moment to the wall time to report. `None` if no station feeds `id` any more.
+    fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs>;
+}
+
+/// A topic that has a lane or a publication in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TopicId {
+    index: u32,
+    generation: u32,
+}
+arena_handle!(TopicId);
+
+/// A lane within its subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LaneId {
+    index: u32,
+    generation: u32,
+}
+arena_handle!(LaneId);
+
+/// A lane of any subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LaneRef {
+    /// Orders simultaneous events among the lanes of all subscriptions.
+    pub(super) rank: Option<LaneId>,
+    pub(crate) subscription: SubscriptionId,
+    pub(super) id: LaneId,
+}
+
+/// One publisher on one topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LaneKey {
+    pub(crate) publisher: NodeId,
+    pub(crate) topic: TopicId,
+}
+
+impl TableKey for LaneKey {
+    fn prefix(&self) -> [u64; 2] {
+        // A node id is a hash, so a publisher cannot choose one that collides.
+        let [low, high] = self.publisher.prefix();
+        let topic = u64::from(self.topic.index).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        [low ^ topic, high]
+    }
+}
+
+/// A verified publication on its way to the lanes.
+#[derive(Clone, Debug)]
+pub(crate) struct Fact {
+    pub(crate) delivery: Delivery,
+    pub(crate) key: LaneKey,
+    pub(crate) offer: Offer,
+}
+
+impl Fact {
+    pub(crate) fn new(delivery: Delivery, topic: TopicId, replayed: bool) -> Self {
+        let publisher = delivery.publisher();
+        Self {
+            key: LaneKey { publisher, topic },
+            offer: Offer {
+                epoch: delivery.epoch().unwrap_or(0),
+                seq: delivery.seq(),
+                until: delivery.expires_at(),
+                replayed,
+                anycast: delivery.anycast(),
+                copy_possible: false,
+            },
+            delivery,
+        }
+    }
+}
+
+/// How far one station has been read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StationOffset {
+    pub(crate) station: NodeId,
+    pub(crate) mesh: [u8; 32],
+    pub(crate) position: Position,
+    /// Everything that the station accepted before this moment has been read.
+    pub(crate) read_until: Now,
+}
