@@ -93,10 +93,6 @@ impl Client {
         let (signer, limits) = (&config.signer.0, &config.limits);
         let id = NodeId::of_key(signer.profile().name(), &signer.public_key());
         let (mut actions, mut tables) = (Actions::new(), seed.fork("tables"));
-        // Keeps the hash keys that a seed has always produced.
-        for _ in 0..4 {
-            tables.next_u64();
-        }
         Self {
             links: Links::new(now, &config, seed, &mut actions),
             upstream: Upstream::new(config.stations.len(), seed.fork("asking")),

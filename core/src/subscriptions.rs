@@ -21,7 +21,7 @@ use self::subscriber::Subscriber;
 pub use self::subscriber::SubscriptionStatus;
 use self::types::{Fact, Host, LaneKey, LaneRef, StationOffset, TopicId};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
-use crate::collections::arena::{Arena, Handle};
+use crate::collections::arena::Arena;
 use crate::delivery::Delivery;
 use crate::error::Misuse;
 use crate::limits::{ClientLimits, MemoryReport};
@@ -41,7 +41,6 @@ pub(crate) struct Subscriptions {
     pausing: Vec<SubscriptionId>,
     /// Ended subscriptions that `poll_ended` has not returned yet.
     ended: Vec<SubscriptionId>,
-    sweep_cursor: usize,
     shared: Shared,
 }
 
@@ -52,7 +51,6 @@ impl Subscriptions {
             open: Vec::new(),
             pausing: Vec::new(),
             ended: Vec::new(),
-            sweep_cursor: 0,
             shared: Shared::new(limits, order_timeout, rng),
         }
     }
@@ -365,34 +363,9 @@ impl Subscriptions {
 
     /// Retires silent lanes and forgets expired ones. Examines up to `budget` lanes per table.
     pub(crate) fn sweep(&mut self, host: &mut dyn Host, budget: usize) {
-        let (mut lanes, slots) = (self.ranked(), self.shared.ranks.slots());
-        if slots > 0 {
-            if self.sweep_cursor == 0 || self.sweep_cursor >= slots {
-                self.sweep_cursor = slots;
-            }
-            lanes.sort_by_key(|lane| {
-                lane.rank
-                    .map(|rank| (rank.parts().0 as usize) < self.sweep_cursor)
-            });
-        }
-        for lane in lanes {
-            self.update(host, lane.subscription, |s, cx| {
-                s.lanes.retire_if_silent(cx, lane.id)
-            });
-        }
         for id in self.subscribers.handles() {
             self.update(host, id, |s, cx| s.lanes.sweep(cx, budget));
         }
-    }
-
-    fn ranked(&self) -> Vec<LaneRef> {
-        let mut lanes: Vec<_> = self
-            .subscribers
-            .iter()
-            .flat_map(|(_, s)| s.lanes.ranks.keys().map(|id| s.lanes.reference(*id)))
-            .collect();
-        lanes.sort();
-        lanes
     }
 
     pub(crate) fn needs_sweep(&self) -> bool {

@@ -55,7 +55,6 @@ impl Settings {
 pub(super) struct Lanes {
     subscription: SubscriptionId,
     settings: Settings,
-    pub(super) ranks: alloc::collections::BTreeMap<LaneId, LaneId>,
     live: LaneMap<LaneState>,
     idle: LaneMap<IdleLane>,
     /// When a lane was last forgotten.
@@ -76,7 +75,6 @@ impl Lanes {
             live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
             idle: LaneMap::new(shared.limits.resting_lanes, &mut shared.rng),
             forgotten_at: None,
-            ranks: Default::default(),
             bytes: 0,
         }
     }
@@ -87,11 +85,7 @@ impl Lanes {
 
     pub(super) fn reference(&self, id: LaneId) -> LaneRef {
         let subscription = self.subscription;
-        LaneRef {
-            rank: self.ranks.get(&id).copied(),
-            subscription,
-            id,
-        }
+        LaneRef { subscription, id }
     }
 
     /// Finds an active or compact lane.
@@ -143,9 +137,7 @@ impl Lanes {
     }
 
     pub(super) fn active_ids(&self) -> Vec<LaneId> {
-        let mut ids: Vec<_> = self.active().map(|(id, _)| id).collect();
-        ids.sort_by_key(|id| self.reference(*id));
-        ids
+        self.active().map(|(id, _)| id).collect()
     }
 
     /// Returns a lane if it is active.
@@ -197,9 +189,7 @@ impl Lanes {
             }
         }
         cx.shared.lanes += 1;
-        let id = self.live.insert(*key, LaneState::Active(lane));
-        self.ranks.insert(id, cx.shared.ranks.insert(()));
-        Some(id)
+        Some(self.live.insert(*key, LaneState::Active(lane)))
     }
 
     /// Updates the byte budget and the timer of a changed lane, and compacts the lane if possible.
@@ -255,20 +245,12 @@ impl Lanes {
     }
 
     /// Retires silent compact lanes and forgets expired idle ones.
-    pub(super) fn retire_if_silent(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        let now = cx.now;
-        let silent = |state: &_| matches!(state, LaneState::Compact(l) if l.rest_at() <= now.mono);
-        if self
-            .live
-            .get_mut(id)
-            .is_some_and(|(_, state)| silent(state))
-        {
-            self.retire(cx, id);
-        }
-    }
-
     pub(super) fn sweep(&mut self, cx: &mut Context<'_>, budget: usize) {
         let now = cx.now;
+        let silent = |state: &_| matches!(state, LaneState::Compact(l) if l.rest_at() <= now.mono);
+        for id in self.live.scan(budget, silent) {
+            self.retire(cx, id);
+        }
         for id in self.idle.scan(budget, |lane| lane.is_expired(now)) {
             self.remove_idle(cx, id);
             self.forgotten_at = Some(now.wall);
@@ -276,9 +258,7 @@ impl Lanes {
     }
 
     pub(super) fn clear(&mut self, cx: &mut Context<'_>) {
-        let mut ids = self.live.scan(usize::MAX, |_| true);
-        ids.sort_by_key(|id| self.reference(*id));
-        for id in ids {
+        for id in self.live.scan(usize::MAX, |_| true) {
             self.remove(cx, id);
         }
         for id in self.idle.scan(usize::MAX, |_| true) {
@@ -297,9 +277,6 @@ impl Lanes {
             cx.shared.timers.set(timer, &mut lane.timer, None);
         }
         cx.shared.lanes -= 1;
-        self.ranks
-            .remove(&id)
-            .and_then(|rank| cx.shared.ranks.remove(rank));
         cx.shared.topics.release(key.topic);
     }
 

@@ -34,7 +34,6 @@ pub(super) struct Shared {
     pub(super) spare: Option<Box<ActiveLane>>,
     /// The source of hash keys.
     pub(super) rng: Rng,
-    pub(super) ranks: crate::collections::arena::Arena<super::types::LaneId, ()>,
 }
 
 impl Shared {
@@ -48,7 +47,6 @@ impl Shared {
             lanes: 0,
             idle_lanes: 0,
             spare: None,
-            ranks: Default::default(),
             rng,
         }
     }

@@ -64,8 +64,6 @@ arena_handle!(LaneId);
 /// A lane of any subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneRef {
-    /// Orders simultaneous events among the lanes of all subscriptions.
-    pub(super) rank: Option<LaneId>,
     pub(crate) subscription: SubscriptionId,
     pub(super) id: LaneId,
 }
