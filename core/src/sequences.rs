@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use crate::RealmId;
+use crate::error::Refusal;
 use crate::time::WallMs;
 
 /// The realm, the topic, and whether the sequence is for anycast.
@@ -38,6 +39,16 @@ pub(crate) struct Sequences {
 pub(crate) struct SequenceNumber {
     pub(crate) epoch: u64,
     pub(crate) seq: u64,
+}
+
+impl SequenceNumber {
+    /// Fails if the wire cannot represent the epoch.
+    pub(crate) fn check(self) -> Result<(), Refusal> {
+        match self.epoch < 1 << 53 {
+            true => Ok(()),
+            false => Err(Refusal::EpochsExhausted),
+        }
+    }
 }
 
 impl Sequences {
@@ -78,7 +89,8 @@ impl Sequences {
         let number = self.next(wall, realm, topic, false);
         let epoch = number.epoch.min(self.kept);
         let usable = number.seq > 1 || epoch > self.last_epoch;
-        usable.then_some(SequenceNumber { epoch, ..number })
+        let number = SequenceNumber { epoch, ..number };
+        (usable && number.check().is_ok()).then_some(number)
     }
 
     /// The number that the next publication on this topic would get.

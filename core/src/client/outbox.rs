@@ -154,6 +154,7 @@ impl Outbox {
         let number = self
             .sequences
             .next(cx.now.wall, request.realm, &request.topic, request.one);
+        number.check()?;
         if !self.sequences.is_kept(number) {
             return Err(Refusal::EpochNotKept {
                 epoch: number.epoch,

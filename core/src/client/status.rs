@@ -8,7 +8,7 @@ use crate::code::{CloseReason, DropReason, SealPolicy, SourceRefusal, UnopenedRe
 use crate::diagnostic::FaultCounts;
 use crate::error::LinkError;
 use crate::keyring::KeyringStats;
-use crate::link::Probes;
+use crate::link::ProbeCounts;
 use crate::time::{Duration, Instant, WallMs};
 use crate::{LinkId, NodeId, RealmId};
 
@@ -51,7 +51,7 @@ pub struct LinkStatus {
     /// at most the duration of the handshake.
     pub clock_offset_ms: Option<i64>,
     /// The keepalive counters of the link.
-    pub probes: Probes,
+    pub probes: ProbeCounts,
     /// The number of publications that the station has not answered.
     pub unanswered: usize,
     /// The number of links established with this station so far.

@@ -48,6 +48,9 @@ pub enum Refusal {
         /// The epoch that the publication would use.
         epoch: u64,
     },
+    /// The publication needs a new epoch, and none is left below 2^53. Check the wall clock and
+    /// `ClientConfig::last_epoch`, or use a new key.
+    EpochsExhausted,
     /// The group's keys are unavailable. The client keeps requesting them and never falls back to
     /// plaintext.
     Group {
@@ -107,6 +110,7 @@ impl fmt::Display for Refusal {
             Self::EpochNotKept { epoch } => {
                 write!(f, "epoch {epoch} is not persisted: save it and call epochs_kept")
             }
+            Self::EpochsExhausted => f.write_str("no epoch is left below 2^53: check the clock and the stored epoch, or use a new key"),
             Self::Group { group, reason } => {
                 write!(f, "no key for group {group}: {reason}")
             }

@@ -45,7 +45,6 @@ impl Settings {
             forgotten,
             order_timeout: cx.shared.order_timeout,
             order_max_buffer: cx.shared.limits.order_max_buffer,
-            ..LaneConfig::default()
         };
         ActiveLane::new(cx.shared.spare.take(), config)
     }
