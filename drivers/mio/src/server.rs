@@ -65,8 +65,8 @@ impl StationServer {
     pub fn start(settings: StationSettings) -> Result<Self, StartError> {
         let secure = settings.is_secure();
         // A station needs no resolver.
-        let nobody = ResolverThread::default();
-        let (shared, address) = Shared::start("tidings-station", nobody, |registry| {
+        let resolver = ResolverThread::default();
+        let (shared, address) = Shared::start("tidings-station", resolver, |registry| {
             PollDriver::station(settings, registry, SOCKETS)
         })?;
         let id = shared.lock().driver.machine().id();

@@ -33,8 +33,8 @@ impl Socket for Stream {
     }
 
     fn shut(&mut self) -> io::Result<()> {
-        let mut nobody = Context::from_waker(Waker::noop());
-        match Pin::new(&mut self.0).poll_shutdown(&mut nobody) {
+        let mut context = Context::from_waker(Waker::noop());
+        match Pin::new(&mut self.0).poll_shutdown(&mut context) {
             Poll::Ready(shut) => shut,
             // A TCP shutdown never blocks.
             Poll::Pending => Ok(()),

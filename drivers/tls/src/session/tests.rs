@@ -214,7 +214,7 @@ fn another_station_than_the_one_named_is_refused() {
 }
 
 #[test]
-fn a_public_key_alone_lets_nobody_in() {
+fn a_public_key_alone_is_rejected() {
     let stolen = |part| Odd {
         signs: 4,
         ..Odd::of(part)
@@ -230,7 +230,7 @@ fn a_public_key_alone_lets_nobody_in() {
 }
 
 #[test]
-fn a_key_of_small_order_lets_nobody_in() {
+fn a_key_of_small_order_is_rejected() {
     let mut identity = [0; 32];
     identity[0] = 1;
     let weak = Odd {
