@@ -42,6 +42,10 @@ impl Run for Client {
 }
 
 impl Run for Station {
+    fn refresh_entropy(&mut self) {
+        top_up(|bytes| self.top_up_entropy(bytes));
+    }
+
     fn close(&mut self, now: Now) {
         Self::close(self, now);
     }

@@ -236,7 +236,7 @@ impl Pending {
         self.ticket
     }
 
-    /// Waits for the outcome, which takes seconds at most. Returns `Unknown` if the node closes
+    /// Waits for the outcome, which takes a minute at most. Returns `Unknown` if the node closes
     /// first.
     pub fn wait(self) -> Outcome {
         self.wait_for(Duration::MAX).unwrap_or(Outcome::Unknown)

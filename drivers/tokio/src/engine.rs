@@ -63,7 +63,7 @@ pub(crate) trait Host: Send + Sized + 'static {
         false
     }
 
-    /// Called when a link was read or closed, which may have made room to publish.
+    /// Called after input, a closed link or a timeout. Each may have made room to publish.
     fn moved(&mut self) {}
 
     /// Whether all links must stop reading until [`State::wake_paused`].
@@ -140,6 +140,11 @@ impl<H: Host> State<H> {
         for entry in self.paused.iter().filter_map(|link| self.links.get(link)) {
             entry.wake.notify_one();
         }
+    }
+
+    fn handle_timeout(&mut self, now: Now) -> Turn {
+        self.host.moved();
+        self.host.machine().handle_timeout(now)
     }
 
     fn all_closed(&self) -> bool {
@@ -431,7 +436,7 @@ async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
             if engine.clock.now().mono.saturating_since(deadline) > STALLED {
                 catch_up(&engine).await;
             }
-            while engine.with(|state, now| state.host.machine().handle_timeout(now)) == Turn::More {
+            while engine.with(State::handle_timeout) == Turn::More {
                 tokio::task::yield_now().await;
             }
             tokio::task::consume_budget().await;
@@ -442,7 +447,7 @@ async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
             () = tokio::time::sleep_until(TokioInstant::now() + wait.min(timeouts::LOOK)) => {
                 if wait > timeouts::LOOK {
                     // Nothing is due, but the core compares its clocks to detect a suspend.
-                    let _nothing = engine.with(|state, now| state.host.machine().handle_timeout(now));
+                    let _nothing = engine.with(State::handle_timeout);
                 }
             }
         }

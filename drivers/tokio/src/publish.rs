@@ -122,7 +122,7 @@ impl Node {
     }
 
     async fn until(&self, mut holds: impl FnMut(&mut NodeHost) -> bool) {
-        // Publications and questions time out within seconds, so this limit is only a backstop.
+        // Publications and questions time out within a minute, so this limit is only a backstop.
         let hour = Duration::from_secs(3600);
         let engine = self.engine();
         engine

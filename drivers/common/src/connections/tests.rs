@@ -263,4 +263,5 @@ fn clones_draw_different_nonces_after_a_call_through_the_driver() {
     let repeats = |called| handshake_of_a_clone(called) == handshake_of_a_clone(called);
     assert!(repeats([false, false]));
     assert!(!repeats([true, false]));
+    assert!(!repeats([false, true]));
 }
