@@ -1,10 +1,13 @@
-//! Vectors that another system published, unmodified: the event seal of scheme 1, and the payloads of questions about keys. They are not this
-//! project's to hand on, so they are read where `TIDINGS_PUBLISHED_VECTORS` says; without it these tests say so and pass.
+//! Runs another system's published vectors for seal scheme 1 and for group key requests. This
+//! project may not redistribute them, so they are read from the folder that
+//! `TIDINGS_PUBLISHED_VECTORS` names. Without that variable, the tests print a note and pass.
 
 use serde_json::Value;
 use tidings::code::SealPolicy;
-use tidings::crypto::{OpenError, PeriodKey, Place, SEAL_TAG, Subkey1};
-use tidings::keyring::{KeyPeriod, Which, check_keys, read_question, write_answer, write_question};
+use tidings::crypto::{AesSubkey, OpenError, PeriodKey, SEAL_TAG, SealContext};
+use tidings::keyring::{
+    KeyPeriod, KeySelector, check_keys, read_question, write_answer, write_question,
+};
 use tidings::{KeyPeriods, NodeId, RealmId, WallMs};
 
 fn published(file: &str) -> Option<Value> {
@@ -19,16 +22,17 @@ fn published(file: &str) -> Option<Value> {
 
 fn hex(entry: &Value, name: &str) -> Vec<u8> {
     let text = entry[name].as_str().expect("hex digits");
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex");
-    (0..text.len()).step_by(2).map(byte).collect()
+    base16ct::mixed::decode(text, &mut vec![0; text.len()])
+        .expect("hex")
+        .to_vec()
 }
 
 fn array<const N: usize>(entry: &Value, name: &str) -> [u8; N] {
-    hex(entry, name).try_into().expect("so many bytes")
+    hex(entry, name).try_into().expect("the right length")
 }
 
 #[test]
-fn the_event_seal_of_scheme_1_comes_out_byte_for_byte_and_no_change_of_it_opens() {
+fn seal_scheme_1_matches_and_rejects_every_change() {
     let Some(file) = published("seal_scheme1_events.json") else {
         return;
     };
@@ -36,7 +40,7 @@ fn the_event_seal_of_scheme_1_comes_out_byte_for_byte_and_no_change_of_it_opens(
     assert!(!events.is_empty());
     for entry in events {
         let publisher = NodeId::new(array(entry, "publisher"));
-        let place = Place {
+        let context = SealContext {
             realm: RealmId::new(array(entry, "realm")),
             topic: entry["topic"].as_str().expect("a topic"),
             publisher,
@@ -46,75 +50,80 @@ fn the_event_seal_of_scheme_1_comes_out_byte_for_byte_and_no_change_of_it_opens(
             key_id: [0; 8],
         };
         let secret = array(entry, "k_g");
-        let subkey = Subkey1::derive(&PeriodKey::new([0; 8], secret), &publisher);
+        let subkey = AesSubkey::derive(&PeriodKey::new([0; 8], secret), &publisher);
         let mut aad = Vec::new();
-        Subkey1::encode_aad(&place, &mut aad);
+        AesSubkey::encode_aad(&context, &mut aad);
         assert_eq!(aad, hex(entry, "aad"));
         let (nonce, plain, ct) = (array(entry, "nonce"), hex(entry, "plain"), hex(entry, "ct"));
         let mut text = plain.clone();
-        let tag = subkey.seal(&place, &nonce, &mut text).expect("it seals");
+        let tag = subkey.seal(&context, &nonce, &mut text).expect("it seals");
         text.extend_from_slice(&tag);
         assert_eq!(text, ct);
-        let opens = |subkey: &Subkey1, place: &Place<'_>, nonce: &[u8; 12], ct: &[u8]| {
+        let opens = |subkey: &AesSubkey, context: &SealContext<'_>, nonce: &[u8; 12], ct: &[u8]| {
             let mut ct = ct.to_vec();
-            subkey.open(place, nonce, &mut ct).map(|text| text.to_vec())
+            subkey
+                .open(context, nonce, &mut ct)
+                .map(|text| text.to_vec())
         };
-        assert_eq!(opens(&subkey, &place, &nonce, &ct), Ok(plain));
+        assert_eq!(opens(&subkey, &context, &nonce, &ct), Ok(plain));
         let refused = Err(OpenError::TagInvalid);
         for bit in 0..ct.len() * 8 {
             let mut flipped = ct.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
-                opens(&subkey, &place, &nonce, &flipped),
+                opens(&subkey, &context, &nonce, &flipped),
                 refused,
                 "bit {bit}"
             );
         }
         let other = NodeId::new([7; 32]);
         let moved = [
-            Place {
+            SealContext {
                 realm: RealmId::new([7; 32]),
-                ..place
+                ..context
             },
-            Place {
+            SealContext {
                 topic: "acme/news",
-                ..place
+                ..context
             },
-            Place {
+            SealContext {
                 publisher: other,
-                ..place
+                ..context
             },
-            Place {
-                seq: place.seq + 1,
-                ..place
+            SealContext {
+                seq: context.seq + 1,
+                ..context
             },
-            Place {
-                published_at: place.published_at.saturating_add(1),
-                ..place
+            SealContext {
+                published_at: context.published_at.saturating_add(1),
+                ..context
             },
         ];
         for moved in moved {
             assert_eq!(opens(&subkey, &moved, &nonce, &ct), refused, "{moved:?}");
         }
         for (secret, of) in [(secret, other), ([7; 32], publisher)] {
-            let wrong = Subkey1::derive(&PeriodKey::new([0; 8], secret), &of);
-            assert_eq!(opens(&wrong, &place, &nonce, &ct), refused);
+            let wrong = AesSubkey::derive(&PeriodKey::new([0; 8], secret), &of);
+            assert_eq!(opens(&wrong, &context, &nonce, &ct), refused);
         }
-        assert_eq!(opens(&subkey, &place, &[7; 12], &ct), refused);
-        assert_eq!(opens(&subkey, &place, &nonce, &ct[..SEAL_TAG - 1]), refused);
+        assert_eq!(opens(&subkey, &context, &[7; 12], &ct), refused);
+        assert_eq!(
+            opens(&subkey, &context, &nonce, &ct[..SEAL_TAG - 1]),
+            refused
+        );
     }
 }
 
 #[test]
-fn questions_about_keys_and_their_answers_come_out_byte_for_byte() {
+fn key_requests_and_answers_match() {
     let Some(file) = published("group_key_payloads.json") else {
         return;
     };
     let payloads = &file["payloads"];
     let by_id = &payloads["call_by_id"];
     for (entry, which) in [
-        (&payloads["call_current"], Which::Current),
-        (by_id, Which::One(array(by_id, "epoch_id"))),
+        (&payloads["call_current"], KeySelector::Current),
+        (by_id, KeySelector::One(array(by_id, "epoch_id"))),
     ] {
         let prefix = entry["prefix"].as_str().expect("a prefix");
         let mut written = Vec::new();
@@ -139,8 +148,8 @@ fn questions_about_keys_and_their_answers_come_out_byte_for_byte() {
         assert_eq!(period.accept_until, times("accept_until"));
     }
     let now = read.periods[0].issued_at;
-    assert_eq!(check_keys(Which::Current, &read.periods, now), Ok(()));
-    // Made anew from what it says it is the same bytes.
+    assert_eq!(check_keys(KeySelector::Current, &read.periods, now), Ok(()));
+    // Encoding the listed fields reproduces the bytes.
     let again = epochs.iter().zip(&read.periods).map(|(epoch, period)| {
         let secret = array(epoch, "key");
         let id = *period.key().id();
