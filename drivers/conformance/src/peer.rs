@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use tidings::code::{CloseReason, HandshakeRefusal};
 use tidings::crypto::{Profile, SecretKey, Signer};
-use tidings::link::{Link, LinkSettings, PROBE_EVERY_MAX, Step};
+use tidings::link::{HandshakeStep, Link, LinkSettings, PROBE_EVERY_MAX};
 use tidings::pump::Machine;
 use tidings::wire::{Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
 use tidings::{
@@ -144,8 +144,8 @@ impl Peer {
             }
             for body in self.receive(machine, now)? {
                 match (link.handle_frame(now, &body, key)?, refusal) {
-                    (Step::Verified(_), Some(refusal)) => _ = link.refuse(refusal),
-                    (Step::Verified(_), None) => _ = link.admit(key)?,
+                    (HandshakeStep::Verified(_), Some(refusal)) => _ = link.refuse(refusal),
+                    (HandshakeStep::Verified(_), None) => link.admit(key)?,
                     _ => {}
                 }
             }

@@ -1,7 +1,7 @@
 //! `liveness`: the keepalive probes of one end of a link.
 
 use serde_json::{Value, json};
-use tidings::link::{Link, Step};
+use tidings::link::{HandshakeStep, Link};
 use tidings::wire::{Frame, PREFIX, Role};
 use tidings::{Binding, Duration};
 
@@ -18,7 +18,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         let (now, mut out) = (step.now()?, Vec::new());
         match step.kind(&["queue", "reads", "write", "pong", "slept", "timeout"])? {
             _ if link.error().is_some() => {}
-            "queue" => _ = link.handle_queued(step.size("queue")?),
+            "queue" => link.handle_queued(step.size("queue")?),
             "reads" => link.handle_paused(now.mono, !step.flag("reads")?),
             "write" if step["write"] == "all" => {
                 link.handle_written(now, link.queued().saturating_sub(link.written()) as usize)
@@ -61,7 +61,7 @@ fn established(probe_every_ms: u64) -> Result<Link> {
     let mut station = Link::accept(now.mono, settings, Binding::Local, [2; 32])?;
     while let Some(body) = next_body(&mut node) {
         node.handle_written(now, PREFIX + body.len());
-        if let Step::Verified(_) = station.handle_frame(now, &body, &station_key)? {
+        if let HandshakeStep::Verified(_) = station.handle_frame(now, &body, &station_key)? {
             station.admit(&station_key)?;
         }
         let answer = next_body(&mut station).ok_or("the handshake did not finish")?;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha384};
 use tidings::code::HandshakeRefusal;
 use tidings::crypto::{Profile, PublicKey, SecretKey, Signer};
-use tidings::link::{Binding, Link, LinkSettings, Step};
+use tidings::link::{Binding, HandshakeStep, Link, LinkSettings};
 use tidings::wire::{Challenge, Connect, Frame, Hello, Phase, Role};
 use tidings::{Instant, LinkError, NodeId, Now, WallMs};
 
@@ -58,7 +58,7 @@ fn dialler(entry: &Value, key: &SecretKey, binding: Binding) -> Result<Value> {
         sent.proof = own.proof;
     }
     ensure!(sent == own, "sends a different connect");
-    let Step::Established(peer) = receive(&mut link, "hello")? else {
+    let HandshakeStep::Established(peer) = receive(&mut link, "hello")? else {
         return Err("the link is not up after hello".into());
     };
     Ok(json!({
@@ -110,7 +110,7 @@ fn answerer(entry: &Value, key: &SecretKey, binding: Binding) -> Result<Value> {
     };
     receive(&mut link, "opener")?;
     entry.check("challenge", next_body(&mut link).map(|body| hex(&body)))?;
-    let Step::Verified(peer) = receive(&mut link, "connect")? else {
+    let HandshakeStep::Verified(peer) = receive(&mut link, "connect")? else {
         return Err("the dialler is not verified after connect".into());
     };
     // `Link` leaves the following decisions to its owner.
