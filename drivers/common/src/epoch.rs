@@ -43,7 +43,10 @@ impl fmt::Display for EpochFileError {
         let next =
             "restore it, or write 0 into it if the clock was never set back since the key was used";
         match self {
-            Self::Corrupt => write!(f, "the epoch file holds no epoch: {next}"),
+            Self::Corrupt => write!(
+                f,
+                "the epoch file holds no epoch (one number, then a line ending): {next}"
+            ),
             Self::Exists => f.write_str("the epoch file exists already and is never reset"),
             Self::Io(kind) => write!(
                 f,

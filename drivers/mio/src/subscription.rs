@@ -100,6 +100,14 @@ impl Subscription {
             .take(|client| client.commit(self.id, delivery), |_| true)
     }
 
+    /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
+    ///
+    /// # Errors
+    /// The errors of `commit`.
+    pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
+        self.node.with(|client, _| client.checkpoint(self.id))
+    }
+
     /// Waits until at least `stations` stations have accepted the subscription and returns their
     /// number.
     ///

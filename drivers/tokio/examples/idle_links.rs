@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tidings::crypto::{Profile, SecretKey, Signer};
-use tidings::link::{Binding, Link, LinkSettings, Step};
+use tidings::link::{Binding, HandshakeStep, Link, LinkSettings};
 use tidings::wire::{Frame, FrameSplit, Phase, Role, next_frame};
 use tidings::{Now, WallMs};
 use tidings_tokio::StationServer;
@@ -89,7 +89,10 @@ fn connect(address: &str, number: u64) -> Result<TcpStream, Error> {
         input.extend_from_slice(&bytes[..count]);
         while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&input, 4096) {
             let step = link.handle_frame(now(), body, &key)?;
-            assert!(matches!(step, Step::Continue | Step::Established(_)));
+            assert!(matches!(
+                step,
+                HandshakeStep::Continue | HandshakeStep::Established(_)
+            ));
             input.drain(..taken);
         }
     }

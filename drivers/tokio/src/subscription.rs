@@ -64,6 +64,16 @@ impl Subscription {
         engine.read(|state| state.host.client.commit(id, delivery))
     }
 
+    /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
+    ///
+    /// # Errors
+    /// The errors of `commit`.
+    pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
+        self.node
+            .engine()
+            .read(|state| state.host.client.checkpoint(self.id))
+    }
+
     /// Waits until at least `stations` stations have accepted the subscription and returns their
     /// number. Cancel safe.
     ///

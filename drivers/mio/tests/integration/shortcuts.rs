@@ -106,3 +106,22 @@ fn a_plain_node_recognises_a_tls_station() {
     let error = NodeError::unreachable(&node.status(), node.tls_faults());
     assert!(error.to_string().contains("speaks TLS"), "{error}");
 }
+
+#[test]
+fn a_checkpoint_before_the_first_fact_resumes() {
+    let station = station("tcp", |settings| settings);
+    let first = Node::connect(&station.address()).unwrap();
+    let facts = first
+        .subscribe_and_wait(open("a").committing(), PATIENCE)
+        .unwrap();
+    let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
+    first.publish(numbered("a", 7)).unwrap();
+    let second = Node::connect(&station.address()).unwrap();
+    let mut resumed = second.subscribe_and_wait(request, PATIENCE).unwrap();
+    loop {
+        if let tidings::Item::Fact(fact) = resumed.next(PATIENCE).unwrap() {
+            assert_eq!(number(&fact), 7);
+            break;
+        }
+    }
+}

@@ -11,7 +11,7 @@ use rustls::server::{
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, version};
 use tidings::crypto::{Profile, SecretKey, Signer};
-use tidings::link::{Link, LinkSettings, Step};
+use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::wire::{FrameSplit, Role, next_frame};
 use tidings::{LinkError, Now, WallMs};
 
@@ -401,7 +401,7 @@ fn links(dialler: Binding, answerer: Binding) -> Result<(), LinkError> {
         let mut out = Vec::new();
         while near.poll_transmit(&mut out) {}
         if let Ok(FrameSplit::Frame { body, .. }) = next_frame(&out, 4096)
-            && let Step::Verified(_) = far.handle_frame(now, body, &station)?
+            && let HandshakeStep::Verified(_) = far.handle_frame(now, body, &station)?
         {
             far.admit(&station)?;
         }

@@ -116,3 +116,27 @@ async fn a_plain_node_recognises_a_tls_station() {
     let error = NodeError::unreachable(&node.status(), node.tls_faults());
     assert!(error.to_string().contains("speaks TLS"), "{error}");
 }
+
+#[tokio::test]
+async fn a_checkpoint_before_the_first_fact_resumes() {
+    let station = station("tcp", |settings| settings).await;
+    let first = Node::connect(&station.address()).await.unwrap();
+    let facts = first
+        .subscribe_and_wait(open("a").committing(), PATIENCE)
+        .await
+        .unwrap();
+    let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
+    first.publish(numbered("a", 7)).await.unwrap();
+    let second = Node::connect(&station.address()).await.unwrap();
+    let mut resumed = second.subscribe_and_wait(request, PATIENCE).await.unwrap();
+    loop {
+        if let tidings::Item::Fact(fact) = tokio::time::timeout(PATIENCE, resumed.next())
+            .await
+            .unwrap()
+            .unwrap()
+        {
+            assert_eq!(number(&fact), 7);
+            break;
+        }
+    }
+}
