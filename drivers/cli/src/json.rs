@@ -31,8 +31,13 @@ pub(crate) fn read_all(text: &[u8], first_line: u64) -> Result<Option<Vec<Value>
                 .rsplit_once(" at line ")
                 .map_or(&*message, |(cause, _)| cause);
             let (line, column) = (first_line + error.line() as u64 - 1, error.column());
+            let culprit = text
+                .split(|byte| *byte == b'\n')
+                .nth(error.line().saturating_sub(1));
+            let rest = culprit.and_then(|culprit| culprit.get(column.saturating_sub(1)..));
+            let near = String::from_utf8_lossy(rest.unwrap_or_default());
             Err(format!(
-                "it is not JSON ({cause} at line {line} column {column})"
+                "it is not JSON ({cause} at line {line} column {column}, near `{near:.12}`)"
             ))
         }
     }

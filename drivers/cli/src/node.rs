@@ -124,11 +124,25 @@ pub(crate) fn counter(counters: &[(&str, u64)], name: &str) -> u64 {
 }
 
 /// Explains why publications are out of date, and names the clock to check.
-pub(crate) fn clock_advice(_node: &Node) -> String {
-    format!(
-        "this host's clock shows {}. check it against the station's clock",
-        format::utc(format::now())
-    )
+pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
+    let offsets = node.status().links.into_iter().filter_map(|link| {
+        Some((
+            link.clock_offset_ms?,
+            args.stations.get(usize::from(link.station.0))?,
+        ))
+    });
+    let largest = offsets.max_by_key(|(offset, _)| offset.unsigned_abs());
+    let now = format::utc(format::now());
+    match largest.filter(|(offset, _)| offset.unsigned_abs() >= 30_000) {
+        Some((offset, station)) => format!(
+            "a clock is wrong: this host's clock is about {} min {} that of {station}. if it is not {now} now, set this host's clock; otherwise set the station's",
+            format::count((offset.unsigned_abs() + 30_000) / 60_000),
+            if offset < 0 { "ahead of" } else { "behind" },
+        ),
+        None => format!(
+            "publications were out of date. check this host's clock, which shows {now}, and the publisher's clock and --ttl"
+        ),
+    }
 }
 
 /// Joins the sealed group with this prefix, if there is one.

@@ -79,7 +79,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         ));
     }
     if ledger.was_refused_for_time() {
-        log(node::clock_advice(&node));
+        log(node::clock_advice(&node, &args.node));
     }
     node::close(&node).await;
     log(ledger.line());

@@ -91,7 +91,8 @@ fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, Fa
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(cannot_resume(path, &textfile::describe(&error))),
     };
-    let content = crate::json::read(&text).map_err(|_| malformed(path))?;
+    let content = crate::json::read(&text)
+        .map_err(|error| cannot_resume(path, &format!("it is not JSON ({error}). {START_OVER}")))?;
     let fields = ["form", "realm", "filter", "positions"]
         .map(|name| content.get(name).and_then(Value::as_str));
     let [

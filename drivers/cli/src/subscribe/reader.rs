@@ -45,11 +45,14 @@ pub(super) struct Reader<'a> {
     position_file: Option<PositionFile>,
     checkpoints: Checkpoints,
     next_save: Instant,
+    /// Whether the position before the first fact still has to be saved.
+    needs_start: bool,
     /// The number of carriers that was logged last.
     carriers: usize,
     refused_by_station: bool,
     logged: LoggedOnce,
-    last: Option<tidings::Delivery>,
+    /// Prepared before the node closes, because closed links report no clock offset.
+    clock_advice: Option<String>,
 }
 
 /// Which of the once-per-run messages have been logged.
@@ -74,13 +77,14 @@ impl<'a> Reader<'a> {
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output: Output::start(),
             audit: Audit::default(),
+            needs_start: position_file.is_some(),
             position_file,
             checkpoints: Checkpoints::default(),
             next_save: Instant::now(),
             carriers: 0,
             refused_by_station: false,
             logged: LoggedOnce::default(),
-            last: None,
+            clock_advice: None,
         }
     }
 
@@ -90,6 +94,7 @@ impl<'a> Reader<'a> {
         self.final_checkpoint();
         let status = self.subscription.status();
         let node = self.node.clone();
+        self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
         // Closing comes first: it makes the core report the losses that it was still counting.
         let ((), saved) = tokio::join!(biased; node::close(&node), async {
             self.take_remaining();
@@ -119,6 +124,7 @@ impl<'a> Reader<'a> {
     async fn read(&mut self) -> Result<(), Failure> {
         let mut tick = std::pin::pin!(sleep_until(Instant::now()));
         while !self.count_reached() {
+            let may_read = self.save_start()? && !self.output.is_full();
             tokio::select! {
                 biased;
                 () = &mut tick => {
@@ -131,7 +137,7 @@ impl<'a> Reader<'a> {
                     self.save_if_due()?;
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
-                item = self.subscription.next(), if !self.output.is_full() => {
+                item = self.subscription.next(), if may_read => {
                     let Some(item) = item else { break };
                     if matches!(item, Item::Notice(_)) {
                         self.log_status();
@@ -152,6 +158,22 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    /// Saves the position at which a station accepts the subscription. Without it, the next run
+    /// could not recover an unread first fact. Returns whether the next item may be read.
+    fn save_start(&mut self) -> Result<bool, Failure> {
+        if !self.needs_start {
+            return Ok(true);
+        }
+        let Some(status) = self.subscription.status() else {
+            return Ok(true);
+        };
+        if self.checkpoint() && status.carriers > 0 {
+            self.needs_start = false;
+            self.save()?;
+        }
+        Ok(!self.needs_start || status.queued > 0)
+    }
+
     fn count_reached(&self) -> bool {
         self.args
             .count
@@ -163,7 +185,6 @@ impl<'a> Reader<'a> {
             Item::Fact(fact) => {
                 self.audit.fact(&fact);
                 self.printer.fact(self.output.buffer(), &fact);
-                self.last = Some(fact);
             }
             Item::Notice(notice) => {
                 self.refused_by_station |= matches!(*notice, Notice::SubscriptionRefused { .. });
@@ -177,7 +198,8 @@ impl<'a> Reader<'a> {
                     }
                 ) && first_time(&mut self.logged.clock)
                 {
-                    log(node::clock_advice(&self.node));
+                    let advice = self.clock_advice.take();
+                    log(advice.unwrap_or_else(|| node::clock_advice(&self.node, &self.args.node)));
                 }
             }
             _ => {}
@@ -190,8 +212,7 @@ impl<'a> Reader<'a> {
         if self.position_file.is_none() {
             return true;
         }
-        let Some(last) = &self.last else { return true };
-        let Ok(positions) = self.subscription.commit(last) else {
+        let Ok(positions) = self.subscription.checkpoint() else {
             return false;
         };
         self.checkpoints.push(self.output.produced(), positions);
