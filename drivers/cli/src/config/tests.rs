@@ -175,7 +175,7 @@ fn duplicate_stations_are_refused_and_unresolved_names_are_not() {
     );
     let found = errors(&text);
     assert_eq!(found.len(), 2, "{found:#?}");
-    let twice = "is the station that tls://";
+    let twice = "@nowhere.invalid:1 are the same station";
     assert!(found[0].starts_with("t.toml:5: node.stations[2]: ") && found[0].contains(twice));
     assert!(
         found[1].starts_with("t.toml:6: node.stations[3]: "),
