@@ -114,8 +114,8 @@ impl Client {
         }
     }
 
-    /// Closes the client. Every link gets a `goodbye`, every stream ends and every publication is
-    /// settled.
+    /// Closes the client. Every link gets a `goodbye`, every publication is settled, and every
+    /// stream ends as in [`unsubscribe`](Self::unsubscribe).
     pub fn close(&mut self, now: Now) {
         self.advance_clock(now);
         self.closed = true;
@@ -173,7 +173,12 @@ impl Client {
         self.groups.check_subscribe(request)
     }
 
-    /// Ends a subscription. Its stream yields the remaining items and then `Ended`.
+    /// Ends a subscription. Its stream yields the queued items, the pending notices and `Ended`.
+    ///
+    /// Open gaps are reported as `Skipped` at once, and the facts behind them are delivered. A
+    /// committing subscription leaves its gaps to the next run instead. Publications that still
+    /// wait for a signature check, a lookup, a key or a paused reader are discarded like unread
+    /// input.
     ///
     /// # Errors
     /// [`Misuse::DeadHandle`] if the stream has already yielded `Ended`.
@@ -201,7 +206,8 @@ impl Client {
     ///
     /// Every item taken so far counts as processed. The call examines every lane and every queued
     /// item of the subscription. In `as_arrives` mode, the next run may repeat a fact that overtook
-    /// a missing one. WIRE.md section 11 defines the format.
+    /// a missing one. It may also repeat facts if the lanes exceed the size limit of the format,
+    /// which WIRE.md section 11 defines.
     ///
     /// # Errors
     /// `DeadHandle`, `NotCommitting` or `NotCommittable`. After `NotCommittable`, take more items

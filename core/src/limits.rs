@@ -3,8 +3,8 @@
 mod client;
 mod station;
 
-pub(crate) use self::client::CLEAR_RUNS;
 pub use self::client::ClientLimits;
+pub(crate) use self::client::{CLEAR_RUNS, DISCARDED_RUNS, RECENT_DROPS};
 pub use self::station::StationLimits;
 use crate::inbound::dedup::SHARES;
 

@@ -54,6 +54,16 @@ pub enum Notice {
         count: u64,
     },
     /// This node dropped publications. One notice covers a burst with the same reason.
+    ///
+    /// A publication counts once, however many copies are dropped. It does not count if a copy is
+    /// accepted before the notice. It can still appear twice in a stream in these cases:
+    ///
+    /// - It was dropped before its signature was checked. Its number is then also `Skipped`,
+    ///   because a forgery must not be able to hide a gap.
+    /// - A copy arrives after its `Dropped` or `Skipped` notice.
+    /// - It has no epoch, and its publisher has no lane yet.
+    /// - The subscription no longer remembers it. A subscription remembers 4,096 drops, and 1,024
+    ///   runs of numbers from publishers without a lane.
     Dropped {
         /// The limit or check that caused the drops.
         reason: DropReason,

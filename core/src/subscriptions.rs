@@ -6,6 +6,8 @@
 mod active_lane;
 mod budget;
 mod checkpoint;
+mod discarded;
+mod drops;
 mod lane_map;
 mod lanes;
 mod shared;
@@ -76,7 +78,7 @@ impl Subscriptions {
         id
     }
 
-    /// Runs `change` on one subscriber, and ends the subscription if its queue overflowed.
+    /// Runs `change` on one subscriber.
     fn update<R>(
         &mut self,
         host: &mut dyn Host,
@@ -84,11 +86,7 @@ impl Subscriptions {
         change: impl FnOnce(&mut Subscriber, &mut Context<'_>) -> R,
     ) -> Option<R> {
         let subscriber = self.subscribers.get_mut(id)?;
-        let result = change(subscriber, &mut self.shared.context(host));
-        if subscriber.stream.has_overflowed() {
-            self.end(host, id, EndReason::LaggedOut);
-        }
-        Some(result)
+        Some(change(subscriber, &mut self.shared.context(host)))
     }
 
     /// Ends a subscription. Its reader gets the queued items, the pending notices and `Ended`.
@@ -116,9 +114,13 @@ impl Subscriptions {
 
     /// Returns the next item of a stream. Returning `Ended` removes the subscription.
     pub(crate) fn poll_item(&mut self, host: &mut dyn Host, id: SubscriptionId) -> Option<Item> {
+        // After an overflow, `Lagged` keeps counting until the reader reaches it.
+        let stream = &self.get(id)?.stream;
+        if stream.has_overflowed() && stream.queue().is_empty() {
+            self.end(host, id, EndReason::LaggedOut);
+        }
         let item = self.update(host, id, Subscriber::poll_item)??;
         if matches!(&item, Item::Notice(notice) if matches!(**notice, Notice::Ended { .. })) {
-            self.update(host, id, |subscriber, cx| subscriber.lanes.clear(cx));
             self.subscribers.remove(id);
             self.pausing.retain(|pausing| *pausing != id);
         }
@@ -203,9 +205,6 @@ impl Subscriptions {
 
     /// Offers a fact to one subscription. Returns false if the fact was dropped.
     pub(crate) fn offer(&mut self, host: &mut dyn Host, id: SubscriptionId, fact: &Fact) -> bool {
-        if self.get(id).is_none_or(|s| s.stream.is_closed()) {
-            return false;
-        }
         if !self.make_room_for(host, &fact.delivery) {
             self.discard(host, id, fact, Some(DropReason::BytesFull));
             return false;
@@ -215,29 +214,47 @@ impl Subscriptions {
 
     /// Stops a subscription from waiting for a verified fact. With a `reason`, the fact is a loss
     /// and the reader is notified. Without one, policy has refused the fact.
+    ///
+    /// Returns false if a copy of the fact is already counted as lost.
     pub(crate) fn discard(
         &mut self,
         host: &mut dyn Host,
         id: SubscriptionId,
         fact: &Fact,
         reason: Option<DropReason>,
-    ) {
-        self.update(host, id, |subscriber, cx| {
-            subscriber.discard(cx, fact, reason)
-        });
+    ) -> bool {
+        self.update(host, id, |s, cx| s.discard(cx, fact, reason)) == Some(true)
     }
 
-    /// Reports the drop of an unverified publication. Its claimed number has no effect on any lane.
+    /// Like `discard`, for an unverified publication. Its claimed number has no effect on any lane,
+    /// so that a forgery cannot hide a gap.
     pub(crate) fn report_drop(
         &mut self,
         host: &mut dyn Host,
         id: SubscriptionId,
         reason: DropReason,
         publisher: &NodeId,
-    ) {
+        publication: u64,
+    ) -> bool {
         self.update(host, id, |s, cx| {
-            s.stream.record_drop(cx, reason, publisher)
-        });
+            s.stream.record_drop(cx, reason, publisher, publication)
+        }) == Some(true)
+    }
+
+    /// Accounts for a fact that the owner holds for `readers`: its bytes, its topic, and the
+    /// pending drop of an earlier copy. Reverse it with `refund` and `release_topic`.
+    pub(crate) fn hold<'a>(
+        &mut self,
+        fact: &Fact,
+        readers: impl Iterator<Item = &'a SubscriptionId>,
+    ) {
+        self.shared.topics.retain(fact.key.topic);
+        self.charge(fact.delivery.weight(), Some(fact.key.publisher));
+        for id in readers {
+            if let Some(subscriber) = self.subscribers.get_mut(*id) {
+                subscriber.stream.drops.withdraw(fact.id);
+            }
+        }
     }
 
     pub(crate) fn notify(&mut self, host: &mut dyn Host, id: SubscriptionId, notice: Notice) {
@@ -351,9 +368,9 @@ impl Subscriptions {
     /// Handles the earliest timer if it is due.
     pub(crate) fn handle_timeout(&mut self, host: &mut dyn Host) {
         match self.shared.timers.pop_due(host.now().mono) {
-            Some(Timer::DropReport(id)) => {
-                self.update(host, id, |s, cx| s.stream.handle_timeout(cx))
-            }
+            Some(Timer::DropReport(id)) => self.update(host, id, |s, cx| {
+                s.stream.flush_drops(cx, Some(cx.now.mono))
+            }),
             Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
                 s.handle_timeout(cx, lane.id)
             }),

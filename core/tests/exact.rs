@@ -96,7 +96,7 @@ fn of_one_fact_at_most_sixteen_signatures_are_asked_about_at_once_and_who_has_no
         node.client.answer(at(3), ask, answer).expect("open");
     }
     node.time(at(5000));
-    assert_eq!(node.words(), ["1", "2", "dropped verify_full 1"]);
+    assert_eq!(node.words(), ["1", "2"]);
 }
 
 #[test]

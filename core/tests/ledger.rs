@@ -30,15 +30,17 @@ fn down(client: &mut Client, far: &Far, now: Now) {
 }
 
 #[test]
-fn a_stream_that_disconnects_is_left_at_once_and_counts_what_it_gave_up() {
+fn a_disconnecting_stream_counts_reordered_facts_and_then_unsubscribes() {
     let mut node = Node::new(1, open().on_full(OnFull::Disconnect).queue_capacity(2));
     for seq in [1, 3, 4, 5, 2] {
         node.seq(at(1), 0, seq);
     }
-    let stations = node.links[0].types(&mut node.client, at(1));
-    assert_eq!(stations, ["unsubscribe 1"], "nobody has to read first");
-    assert_eq!(node.client.status().lanes, 0);
     assert_eq!(node.words(), ["1", "2", "lagged 3 0", "ended"]);
+    assert_eq!(
+        node.links[0].types(&mut node.client, at(1)),
+        ["unsubscribe 1"]
+    );
+    assert_eq!(node.client.status().lanes, 0);
 }
 
 #[test]
@@ -72,7 +74,7 @@ fn a_reader_that_disconnects_takes_nothing_from_another_on_its_topic() {
     }
     let other = words(&items(&mut node.client, other));
     assert_eq!(other, ["1", "2", "3", "4", "5"]);
-    assert_eq!(node.words(), ["1", "lagged 1 0", "ended"]);
+    assert_eq!(node.words(), ["1", "lagged 4 0", "ended"]);
 }
 
 #[test]
@@ -336,7 +338,7 @@ fn nothing_is_due_after_close() {
     }
     node.client.close(at(2));
     assert_eq!(node.client.status().lanes, 0);
-    assert_eq!(node.words(), ["1", "ended"]);
+    assert_eq!(node.words(), ["1", "skipped 2..2", "3", "ended"]);
     let refused = node.client.subscribe(at(3), open());
     assert!(refused.is_err());
 }
@@ -468,10 +470,11 @@ fn what_finds_no_room_among_the_questions_is_told() {
     node.seq(at(1), 0, 2);
     answer_all(&mut node, at(2));
     // It was not remembered: a later copy gets another chance.
-    node.seq(at(3), 0, 2);
-    answer_all(&mut node, at(3));
+    node.time(at(2000));
+    node.seq(at(2000), 0, 2);
+    answer_all(&mut node, at(2000));
     node.time(at(5000));
-    assert_eq!(node.words(), ["1", "2", "dropped verify_full 1"]);
+    assert_eq!(node.words(), ["1", "dropped verify_full 1", "2"]);
 }
 
 #[test]

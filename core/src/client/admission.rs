@@ -235,7 +235,10 @@ impl Admission {
             self.rate_limits.get_mut(&policy.realm)?,
         );
         let may_look_up = |known| rate.has(now.mono, &limits, known, link);
+        // A publisher with a running lookup may be about to get a lane. That lane needs verified
+        // numbers, so the publisher's overflow is not rejected here.
         Rejection::of(self.verdicts.stops(now, &key, may_look_up)?)
+            .filter(|rejection| *rejection != Rejection::Dropped(DropReason::HoldFull))
     }
 
     /// Decides on a verified fact, once per source, and starts the necessary lookups. Only the
@@ -296,7 +299,8 @@ impl Admission {
         Some(decision)
     }
 
-    /// Frees the slots that `decide` reserved for a fact, and returns the readers that were to wait.
+    /// Frees the slots that `decide` reserved for a fact, and returns the readers that were to
+    /// wait.
     pub(super) fn cancel(&mut self, waiting: Waiting) -> Vec<SubscriptionId> {
         waiting.keys().for_each(|id| self.verdicts.leave(*id));
         waiting.into_values().flatten().collect()

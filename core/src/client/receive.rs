@@ -82,7 +82,9 @@ impl Client {
         if readers.is_empty() {
             return Err(ObjectFault::SourceRefused);
         }
-        if self.admission.uses_lookups() && self.screen(publication, lane, origin, readers)? {
+        if self.admission.uses_lookups()
+            && self.screen(publication, &fingerprint, lane, origin, readers)?
+        {
             return Ok(());
         }
         let incoming = || Incoming {
@@ -100,7 +102,7 @@ impl Client {
             self.actions
                 .push_back(self.checks.ask(self.now, incoming()));
         } else {
-            self.drop_unverified(&publisher, readers, DropReason::VerifyFull);
+            self.drop_unverified(&publisher, &fingerprint, readers, DropReason::VerifyFull);
         }
         Ok(())
     }
@@ -109,6 +111,7 @@ impl Client {
     fn screen(
         &mut self,
         publication: &Publication<'_>,
+        fingerprint: &Fingerprint,
         lane: Option<LaneKey>,
         origin: Origin,
         readers: &mut Readers,
@@ -135,12 +138,13 @@ impl Client {
             let rejection = self
                 .admission
                 .screen(now, id, publisher, origin.link, stale);
-            if let Some(rejection) = rejection.filter(|_| !stale) {
-                self.admission.count(id, rejection);
-            }
+            let mut counts = !stale;
             if let Some(Rejection::Dropped(reason)) = rejection {
-                self.drop_unverified(&publisher, &[id], reason);
+                counts &= self.drop_unverified(&publisher, fingerprint, &[id], reason);
                 result = Ok(true);
+            }
+            if let Some(rejection) = rejection.filter(|_| counts) {
+                self.admission.count(id, rejection);
             }
         }
         freshness.and(result)
@@ -157,10 +161,13 @@ impl Client {
             .matching(&delivery.realm(), delivery.topic(), &mut readers);
         readers.retain(|id| self.admission.passes_list(*id, &publisher));
         match valid.map(|valid| self.checks.confirm(&incoming, valid)) {
-            None => self.drop_unverified(&publisher, &readers, DropReason::Unanswered),
             Some(Err(fault)) => self.reports.faults.add(fault),
             _ if self.duplicates.contains(&incoming.fingerprint.hash) => {
                 self.reports.faults.add(ObjectFault::Duplicate);
+            }
+            None => {
+                let reason = DropReason::Unanswered;
+                self.drop_unverified(&publisher, &incoming.fingerprint, &readers, reason);
             }
             Some(Ok(())) if readers.is_empty() => {}
             Some(Ok(())) => self.accept(incoming, topic, &mut readers),
@@ -172,7 +179,12 @@ impl Client {
     fn accept(&mut self, incoming: Incoming, topic: Option<TopicId>, readers: &mut Readers) {
         let (now, origin) = (self.now, incoming.origin);
         let topic = self.subscriptions.retain_topic(topic, &incoming.delivery);
-        let fact = Fact::new(incoming.delivery, topic, origin.replayed);
+        let fact = Fact::new(
+            incoming.delivery,
+            incoming.fingerprint.keyed,
+            topic,
+            origin.replayed,
+        );
         let (key, offer) = (fact.key, fact.offer);
         if offer.anycast {
             self.pick_anycast_reader(key.publisher, origin, readers);
@@ -230,10 +242,7 @@ impl Client {
             return self.conclude(&fact, fate);
         }
         let fate = fate.max(self.deliver(&fact, readers));
-        self.subscriptions
-            .retain_topic(Some(fact.key.topic), &fact.delivery);
-        self.subscriptions
-            .charge(fact.delivery.weight(), Some(fact.key.publisher));
+        self.subscriptions.hold(&fact, waiting.values().flatten());
         self.admission
             .deferred
             .insert(self.now, fact, waiting, fate);
@@ -287,9 +296,6 @@ impl Client {
                 None => self.deliver(&fact, &waiter.readers),
             };
             if let Some(fate) = self.admission.deferred.finish(&waiter, fate) {
-                if !is_last {
-                    self.subscriptions.refund(bytes, publisher);
-                }
                 self.conclude(&fact, fate);
                 self.subscriptions.release_topic(fact.key.topic);
             }
@@ -344,9 +350,10 @@ impl Client {
 
     fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
         for id in readers {
-            self.admission.count(*id, rejection);
+            if self.with_subscriptions(|all, host| all.discard(host, *id, fact, rejection.loss())) {
+                self.admission.count(*id, rejection);
+            }
         }
-        self.discard(fact, readers, rejection.loss());
         rejection.loss().map_or(Fate::Refused, |_| Fate::Dropped)
     }
 
@@ -356,9 +363,18 @@ impl Client {
         }
     }
 
-    fn drop_unverified(&mut self, from: &NodeId, readers: &[SubscriptionId], reason: DropReason) {
-        for id in readers {
-            self.with_subscriptions(|all, host| all.report_drop(host, *id, reason, from));
-        }
+    /// Returns false if every reader had already counted a copy of the publication.
+    fn drop_unverified(
+        &mut self,
+        publisher: &NodeId,
+        fingerprint: &Fingerprint,
+        readers: &[SubscriptionId],
+        reason: DropReason,
+    ) -> bool {
+        self.with_subscriptions(|all, host| {
+            readers.iter().fold(false, |counted, id| {
+                counted | all.report_drop(host, *id, reason, publisher, fingerprint.keyed)
+            })
+        })
     }
 }

@@ -100,7 +100,8 @@ pub struct SourceStatus {
     /// Each copy of them counts, and so does each forgery in that publisher's name.
     pub refused: Vec<(SourceRefusal, u64)>,
     /// The publications dropped without a verdict, by reason, counted once per subscription. Those
-    /// that found no free lookup or no room to wait may not have been verified.
+    /// that found no free lookup may not have been verified. These totals never decrease, so they
+    /// include publications of which a later copy was delivered.
     pub dropped: Vec<(DropReason, u64)>,
     /// The number of facts that are waiting for a lookup.
     pub held: usize,

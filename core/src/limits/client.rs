@@ -1,47 +1,55 @@
 //! The limits of a client, and the memory that they allow.
 
 use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
-use crate::inbound::sources::SourceLimits;
+use crate::inbound::verdicts::SourceLimits;
 
 /// The limits of a [`crate::Client`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientLimits {
-    /// Concurrent links. Default 16. Each has a publish window, and buffers in the driver.
+    /// Concurrent links. Default 16. Each has a publish window, and buffers in the driver. A
+    /// configuration with more stations is refused.
     pub links: usize,
-    /// Local subscriptions. Default 1024.
+    /// Local subscriptions. Default 1024. At the limit, subscribing is refused.
     pub subscriptions: usize,
     /// Lanes over all subscriptions. Default 4096. A lane is one publisher on one topic in one
-    /// subscription.
+    /// subscription. At the limit, a fact that needs a new lane is `Dropped { lanes_full }`.
     pub lanes: usize,
     /// Idle lanes, which keep only the state that prevents a second delivery. Default 16,384, at
-    /// most 200 bytes each.
+    /// most 200 bytes each. At the limit, a silent lane is forgotten, and its next fact follows a
+    /// `Resynced`.
     pub resting_lanes: usize,
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
-    /// table grows as needed.
+    /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
+    /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`.
     pub dedup_entries: usize,
     /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream
-    /// instead.
+    /// instead. At the limit, the slowest reader gets `Lagged`. If that frees too little, the fact
+    /// is `Dropped { bytes_full }`.
     pub held_bytes: usize,
     /// Items in one stream before `on_full` applies. Default 1024.
     pub queue_capacity: usize,
     /// Facts that one lane buffers behind a gap before it skips the gap early. Default 1024.
     pub order_max_buffer: usize,
-    /// Unanswered publications per link. Default 256.
+    /// Unanswered publications per link. Default 256. At the limit, publishing is refused with
+    /// `WouldBlock`.
     pub publish_window: usize,
     /// Unsettled publications. Default 1024. At the limit, publishing would block.
     pub tickets: usize,
     /// Open publishers ([`crate::Client::open_publisher`]). Default 256. The same number of
-    /// announcements is allowed in addition to `tickets`.
+    /// announcements is allowed in addition to `tickets`. At the limit, opening a publisher is
+    /// refused.
     pub open_publishers: usize,
     /// Topics with their own sequence numbers. Default 65,536. At the limit, the least recently
-    /// used sequence is dropped and later restarts in a new epoch.
+    /// used sequence is dropped and later restarts in a new epoch. Its subscribers get `Restarted`.
     pub counters: usize,
     /// Signature checks that the driver has not answered. Default 1024. At most 16 are for
-    /// differently signed copies of one publication.
+    /// differently signed copies of one publication. At the limit, a publication is `Dropped {
+    /// verify_full }`.
     pub pending_verifications: usize,
-    /// Cached decoded public keys. Default 4096, at most 400 bytes each.
+    /// Cached decoded public keys. Default 4096, at most 400 bytes each. An evicted key is decoded
+    /// again when needed.
     pub publishers: usize,
     /// Unsent answers per link. Default 64. At the limit, the client stops reading the link.
     pub answers: usize,
@@ -90,6 +98,12 @@ impl Default for ClientLimits {
 /// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
 pub(crate) const CLEAR_RUNS: usize = 64;
 
+/// Dropped publications that one subscription remembers, so that it does not count their copies.
+pub(crate) const RECENT_DROPS: usize = 4096;
+
+/// Runs of discarded numbers that one subscription remembers for publishers without a lane.
+pub(crate) const DISCARDED_RUNS: usize = 1024;
+
 impl ClientLimits {
     /// The number of facts that may wait for lookups. Each is longer than its key and signature.
     pub(crate) fn held_facts(&self) -> usize {
@@ -118,7 +132,11 @@ impl ClientLimits {
         let subscription = sum(&[
             (1, 4096),
             (items, 384 + weight),
-            (self.lanes, 16),
+            // Each subscription has its own lane tables, which may keep empty slots.
+            (self.lanes, 128),
+            (self.resting_lanes, 144),
+            (RECENT_DROPS, 32),
+            (DISCARDED_RUNS, 80 + TOPIC),
             // A carrier, a position and a pending answer.
             (self.links, 1024),
         ]);

@@ -8,7 +8,7 @@ use super::types::{Fact, LaneKey};
 use crate::delivery::Delivery;
 use crate::inbound::lane::{Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
 use crate::notice::{Item, Notice, SequenceId};
-use crate::time::{Instant, Now};
+use crate::time::{Duration, Instant, Now};
 
 /// The ordering machine of a lane, with its bookkeeping.
 #[derive(Debug)]
@@ -51,6 +51,27 @@ impl ActiveLane {
             self.sealed += usize::from(fact.delivery.sealed());
         }
         result
+    }
+
+    /// Whether the lane knows which number comes next.
+    pub(super) fn has_position(&self) -> bool {
+        self.machine.edges() != [None; 2]
+    }
+
+    /// Stops waiting for these numbers, as far as the lane has room to record them.
+    pub(super) fn pass_over(&mut self, now: Now, epoch: u64, numbers: impl Iterator<Item = u64>) {
+        for seq in numbers {
+            if !self.machine.close(now, epoch, seq) {
+                return;
+            }
+        }
+    }
+
+    /// Acts as if all timers had expired, which skips every open gap.
+    pub(super) fn expire_all(&mut self, now: Now) {
+        // No timer of a lane runs for much longer than `order_timeout`, which is at most a minute.
+        let later = now.mono.saturating_add(Duration::from_secs(3600));
+        self.machine.handle_timeout(Now::new(later, now.wall));
     }
 
     /// The next item, if it is a fact that still has to be decrypted.

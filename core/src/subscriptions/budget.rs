@@ -36,7 +36,8 @@ impl ByteBudget {
         waiting.saturating_add(bytes) <= self.limit / 4
     }
 
-    /// Records that a buffer has changed its size. The bytes count towards the share of `publisher`.
+    /// Records that a buffer has changed its size. The bytes count towards the share of
+    /// `publisher`.
     pub(super) fn resize(&mut self, publisher: Option<NodeId>, before: usize, after: usize) {
         self.used = self.used + after - before;
         if let Some(publisher) = publisher.filter(|_| before != after) {

@@ -32,16 +32,13 @@ struct Checkpoint {
 #[derive(Debug)]
 pub(super) struct Checkpoints {
     recent: VecDeque<Checkpoint>,
-    /// Positions from an earlier run for which this run has no lane yet.
+    /// Positions without a lane: those of an earlier run, and all of them after the stream ends.
     saved: BTreeMap<NodeId, Vec<LanePosition>>,
 }
 
 impl Checkpoints {
     pub(super) fn new(now: Now, earlier: &Positions) -> Self {
-        let mut saved: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for lane in earlier.lanes() {
-            saved.entry(lane.publisher).or_default().push(lane.clone());
-        }
+        let saved = by_publisher(earlier.lanes());
         let offsets = earlier.stations().iter().map(|saved| StationOffset {
             station: saved.station,
             mesh: saved.mesh,
@@ -51,6 +48,11 @@ impl Checkpoints {
         let offsets = offsets.take(MAX_RESUMED_STATIONS).collect();
         let recent = VecDeque::from([Checkpoint { end: 0, offsets }]);
         Self { recent, saved }
+    }
+
+    /// Replaces the saved positions.
+    pub(super) fn save(&mut self, lanes: &[LanePosition]) {
+        self.saved = by_publisher(lanes);
     }
 
     /// Removes the saved positions of a new lane and returns those of its two greatest epochs.
@@ -118,6 +120,14 @@ impl Checkpoints {
             + self.recent.capacity() * size_of::<Checkpoint>()
             + size_of::<Self>()
     }
+}
+
+fn by_publisher(lanes: &[LanePosition]) -> BTreeMap<NodeId, Vec<LanePosition>> {
+    let mut map: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for lane in lanes {
+        map.entry(lane.publisher).or_default().push(lane.clone());
+    }
+    map
 }
 
 /// Whether an item concerns numbers that its lane has already passed. A commit cannot exclude it.

@@ -9,9 +9,10 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::active_lane::ActiveLane;
-use super::checkpoint::Checkpoints;
+use super::checkpoint::{Checkpoints, LanePositions};
 use super::lane_map::LaneMap;
 use super::shared::{Context, Shared, Timer};
+use super::topics::Topics;
 use super::types::{Fact, LaneId, LaneKey, LaneRef};
 use crate::inbound::lane::{CompactLane, Coverage, IdleLane, LaneConfig, Mode};
 use crate::request::Subscribe;
@@ -119,13 +120,27 @@ impl Lanes {
     }
 
     /// How far each lane has advanced in each of its epochs.
-    pub(super) fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
+    fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
         let live = self.live.iter().map(|(_, key, state)| match state {
             LaneState::Compact(lane) => (key, [Some(lane.reach()), None]),
             LaneState::Active(lane) => (key, lane.machine.reaches()),
         });
         live.chain(self.idle.iter().map(|(_, key, lane)| (key, lane.reaches())))
             .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
+    }
+
+    /// The positions of all lanes, including those that carry over from an earlier run.
+    pub(super) fn positions<'a>(
+        &self,
+        checkpoints: &'a Checkpoints,
+        topics: &'a Topics,
+    ) -> LanePositions<'a> {
+        let mut positions = checkpoints.saved_positions();
+        for (key, covered) in self.coverage() {
+            let sequence = (key.publisher, topics.name(key.topic), covered.epoch);
+            positions.add(sequence, covered.edge, covered.untold.as_slice());
+        }
+        positions
     }
 
     pub(super) fn active(&self) -> impl Iterator<Item = (LaneId, &ActiveLane)> {
@@ -265,7 +280,7 @@ impl Lanes {
         }
     }
 
-    fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
+    pub(super) fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
         let timer = Timer::Lane(self.reference(id));
         let Some((key, state)) = self.live.remove(id) else {
             return;

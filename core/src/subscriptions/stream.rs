@@ -2,12 +2,10 @@
 
 use alloc::boxed::Box;
 
-use super::shared::{Context, Timer};
+use super::drops::Drops;
+use super::shared::{Context, Shared, Timer};
 use crate::code::{DropReason, EndReason};
-use crate::collections::TableKey;
-use crate::inbound::drop_report::{DropReports, Dropped, OpenReport};
 use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
-use crate::limits::ClientLimits;
 use crate::notice::{Item, Notice, SequenceId};
 use crate::request::Subscribe;
 use crate::time::{Instant, WallMs};
@@ -18,7 +16,7 @@ pub(super) struct Stream {
     id: SubscriptionId,
     queue: HeapQueue<Item>,
     on_full: OnFull,
-    drops: DropReports<DropReason, [Option<OpenReport<DropReason>>; DropReason::ALL.len()]>,
+    pub(super) drops: Drops,
     /// When the next `Dropped` notice is due.
     timer: Option<Instant>,
     closed: bool,
@@ -29,7 +27,8 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(id: SubscriptionId, request: &Subscribe, limits: &ClientLimits) -> Self {
+    pub(super) fn new(id: SubscriptionId, request: &Subscribe, shared: &mut Shared) -> Self {
+        let limits = &shared.limits;
         let items = request.queue_capacity.unwrap_or(limits.queue_capacity);
         let bounds = QueueBounds {
             items,
@@ -40,7 +39,7 @@ impl Stream {
             id,
             queue: HeapQueue::with_bounds(bounds, request.on_full),
             on_full: request.on_full,
-            drops: DropReports::new([None; DropReason::ALL.len()]),
+            drops: Drops::new(&mut shared.rng),
             timer: None,
             closed: false,
             last_read: None,
@@ -82,13 +81,15 @@ impl Stream {
         if self.closed {
             return;
         }
-        if let Item::Fact(delivery) = &item
-            && !self.queue.is_ended()
-        {
-            self.delivered += 1;
-            self.late += u64::from(delivery.late());
-        }
+        let late = match &item {
+            Item::Fact(delivery) => Some(delivery.late()),
+            Item::Notice(_) => None,
+        };
         self.change(cx, |queue| drop(queue.push(item)));
+        if let Some(late) = late.filter(|_| !self.has_overflowed()) {
+            self.delivered += 1;
+            self.late += u64::from(late);
+        }
     }
 
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
@@ -137,26 +138,29 @@ impl Stream {
         self.change(cx, HeapQueue::collapse_oldest)
     }
 
-    /// Counts one dropped publication. Drops in quick succession share one notice.
-    pub(super) fn record_drop(&mut self, cx: &mut Context<'_>, reason: DropReason, from: &NodeId) {
+    /// Counts a dropped publication. Returns false if a copy of it is already counted.
+    pub(super) fn record_drop(
+        &mut self,
+        cx: &mut Context<'_>,
+        reason: DropReason,
+        publisher: &NodeId,
+        publication: u64,
+    ) -> bool {
+        if self.drops.is_counted(publication) {
+            return false;
+        }
         cx.host.count_drop(reason);
-        if let Some(report) = self.drops.record(cx.now, reason, from.prefix()[0], 1) {
-            self.notify(cx, dropped_notice(report));
+        if let Some(notice) = self.drops.count(cx.now, reason, publisher, publication) {
+            self.notify(cx, notice);
         }
         self.update_timer(cx);
+        true
     }
 
-    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        while let Some(report) = self.drops.handle_timeout(cx.now.mono) {
-            self.notify(cx, dropped_notice(report));
-        }
-        self.update_timer(cx);
-    }
-
-    /// Queues all pending `Dropped` notices before they are due.
-    pub(super) fn flush_drops(&mut self, cx: &mut Context<'_>) {
-        while let Some(report) = self.drops.finish() {
-            self.notify(cx, dropped_notice(report));
+    /// Queues the `Dropped` notices that are due at `now`, or all of them for `None`.
+    pub(super) fn flush_drops(&mut self, cx: &mut Context<'_>, now: Option<Instant>) {
+        while let Some(notice) = self.drops.poll(now) {
+            self.notify(cx, notice);
         }
         self.update_timer(cx);
     }
@@ -167,7 +171,7 @@ impl Stream {
     }
 
     pub(super) fn close(&mut self, cx: &mut Context<'_>, reason: EndReason) {
-        self.flush_drops(cx);
+        self.flush_drops(cx, None);
         self.change(cx, |queue| queue.end(reason));
         self.closed = true;
     }
@@ -179,17 +183,7 @@ impl Stream {
                 size_of::<Notice>() + notice.numbering().map_or(0, |of| of.topic.capacity())
             }
         });
-        self.queue.memory() + notices.sum::<usize>()
-    }
-}
-
-fn dropped_notice(report: Dropped<DropReason>) -> Notice {
-    Notice::Dropped {
-        reason: report.reason,
-        count: report.count,
-        publishers: report.publishers,
-        from: report.from,
-        to: report.to,
+        self.queue.memory() + self.drops.memory() + notices.sum::<usize>()
     }
 }
 

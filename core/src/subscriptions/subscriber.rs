@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::checkpoint::{Checkpoints, must_be_read_first};
+use super::discarded::DiscardedNumbers;
 use super::lanes::Lanes;
 use super::shared::{Context, Shared};
 use super::stream::Stream;
@@ -57,6 +58,7 @@ pub(crate) struct Subscriber {
     group: Option<GroupId>,
     pub(super) lanes: Lanes,
     pub(super) stream: Stream,
+    discarded: DiscardedNumbers,
     /// Lanes with output for which a pausing stream has no room.
     blocked: VecDeque<LaneId>,
     /// Present if the application commits positions.
@@ -79,7 +81,8 @@ impl Subscriber {
             filter: request.filter.clone(),
             group: request.group,
             lanes: Lanes::new(id, request, shared),
-            stream: Stream::new(id, request, &shared.limits),
+            stream: Stream::new(id, request, shared),
+            discarded: DiscardedNumbers::default(),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
             refused: None,
@@ -104,13 +107,13 @@ impl Subscriber {
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
         let id = self.lanes.open(cx, fact, self.checkpoints.as_deref_mut());
         let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
-            self.stream
-                .record_drop(cx, DropReason::LanesFull, publisher);
+            self.discard(cx, fact, Some(DropReason::LanesFull));
             return false;
         };
         if cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
+        let was_new = !lane.has_position() && lane.machine.poll_timeout().is_none();
         match lane.offer(cx.now, fact) {
             // The lane reports a conflict itself.
             OfferResult::Taken | OfferResult::Conflict(_) => {}
@@ -123,10 +126,19 @@ impl Subscriber {
             OfferResult::Busy(_) => {
                 if fact.offer.anycast || !lane.machine.give_up(cx.now, epoch, seq) {
                     self.stream
-                        .record_drop(cx, DropReason::BytesFull, publisher);
+                        .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
                 }
                 self.sync(cx, id);
                 return false;
+            }
+        }
+        self.stream.drops.withdraw(fact.id);
+        // Only a lane with an open gap has a timer.
+        if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
+            let discarded = self.discarded.take_before(fact);
+            // A lane that joins its sequence at this fact expects no earlier number.
+            if lane.has_position() || !was_new {
+                lane.pass_over(cx.now, epoch, discarded);
             }
         }
         if let Some(group) = self.group {
@@ -137,26 +149,35 @@ impl Subscriber {
     }
 
     /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.
+    /// Returns false if a copy of the fact is already counted as lost.
     pub(super) fn discard(
         &mut self,
         cx: &mut Context<'_>,
         fact: &Fact,
         reason: Option<DropReason>,
-    ) {
-        let Offer { epoch, seq, .. } = fact.offer;
-        let mut skipped = false;
-        if !fact.offer.anycast
-            && let Some(id) = self.lanes.find(&fact.key)
-            && let Some(lane) = self.lanes.activate(cx, id)
-        {
-            // A blocked lane may have no room to record the number. It reports `Skipped` instead.
-            let lane = &mut lane.machine;
-            skipped = !lane.close(cx.now, epoch, seq) && lane.give_up(cx.now, epoch, seq);
-            self.sync(cx, id);
-        }
-        if let Some(reason) = reason.filter(|_| !skipped) {
-            self.stream.record_drop(cx, reason, &fact.key.publisher);
-        }
+    ) -> bool {
+        let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);
+        let Some(reason) = reason.filter(|_| !skipped) else {
+            self.stream.drops.withdraw(fact.id);
+            return true;
+        };
+        self.stream
+            .record_drop(cx, reason, &fact.key.publisher, fact.id)
+    }
+
+    /// Records that no lane should wait for a fact. A blocked lane may have no room for that
+    /// record. It then reports the number as `Skipped`, and the result is true.
+    fn mark_dropped(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let (Offer { epoch, seq, .. }, id) = (fact.offer, self.lanes.find(&fact.key));
+        let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
+            self.discarded.insert(fact);
+            return false;
+        };
+        lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+        let lane = &mut lane.machine;
+        let skipped = !lane.close(cx.now, epoch, seq) && lane.give_up(cx.now, epoch, seq);
+        self.sync(cx, id);
+        skipped
     }
 
     /// Moves a lane's output to the stream and updates its bookkeeping. Follows every lane change.
@@ -248,20 +269,50 @@ impl Subscriber {
         }
     }
 
+    /// Queues all pending notices and ends the stream.
     pub(super) fn end(&mut self, cx: &mut Context<'_>, reason: EndReason) {
-        if self.stream.has_overflowed() {
+        // The gaps of a committing subscription are not lost, because its next run replays them.
+        if self.checkpoints.is_none() || self.stream.has_overflowed() {
             for id in self.lanes.active_ids() {
-                self.drain(cx, id);
+                if let Some((_, lane)) = self.lanes.get_mut(id) {
+                    lane.expire_all(cx.now);
+                }
+                self.sync(cx, id);
             }
         }
         self.flush_conflicts(cx);
+        if self.checkpoints.is_some() {
+            self.save_positions(cx);
+        }
         self.lanes.clear(cx);
         self.stream.close(cx, reason);
+    }
+
+    /// Keeps the lane positions, so that the reader can still commit while it drains the stream.
+    /// A lane with blocked output has no known position. The next run may repeat its facts.
+    fn save_positions(&mut self, cx: &mut Context<'_>) {
+        for id in self.lanes.active_ids() {
+            if self
+                .lanes
+                .get_mut(id)
+                .is_some_and(|(_, lane)| lane.machine.is_ready())
+            {
+                self.lanes.remove(cx, id);
+            }
+        }
+        if let Some(checkpoints) = &mut self.checkpoints {
+            let positions = self
+                .lanes
+                .positions(checkpoints, &cx.shared.topics)
+                .finish();
+            checkpoints.save(&positions);
+        }
     }
 
     /// Records the station offsets, provided that everything before them has reached the queue.
     fn checkpoint(&mut self, cx: &Context<'_>) {
         if let Some(checkpoints) = &mut self.checkpoints
+            && !self.stream.is_closed()
             && !self.lanes.holds_facts()
             && self.blocked.is_empty()
             && !self.stream.has_unreported_loss()
@@ -282,7 +333,7 @@ impl Subscriber {
         }
         // Lane positions lie beyond dropped and conflicting facts. The next run cannot report
         // those, so this run reports them first.
-        self.stream.flush_drops(cx);
+        self.stream.flush_drops(cx, None);
         self.flush_conflicts(cx);
         let queue = self.stream.queue();
         // The position of a lane with blocked output is unknown.
@@ -305,15 +356,7 @@ impl Subscriber {
                 from: wall_time(offset.read_until)?,
             });
         }
-        let mut lanes = checkpoints.saved_positions();
-        for (key, covered) in self.lanes.coverage() {
-            let sequence = (
-                key.publisher,
-                cx.shared.topics.name(key.topic),
-                covered.epoch,
-            );
-            lanes.add(sequence, covered.edge, covered.untold.as_slice());
-        }
+        let mut lanes = self.lanes.positions(checkpoints, &cx.shared.topics);
         queue.held().for_each(|item| lanes.exclude(item));
         Ok(Positions::new(lanes.finish(), stations).encode())
     }
@@ -337,6 +380,7 @@ impl Subscriber {
     /// The heap memory in bytes, without lanes and publications.
     pub(super) fn memory(&self) -> usize {
         self.stream.memory()
+            + self.discarded.memory()
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
             + self.checkpoints.as_ref().map_or(0, |c| c.memory())

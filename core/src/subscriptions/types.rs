@@ -88,14 +88,17 @@ impl TableKey for LaneKey {
 #[derive(Clone, Debug)]
 pub(crate) struct Fact {
     pub(crate) delivery: Delivery,
+    /// A keyed hash of the content, which all copies share.
+    pub(crate) id: u64,
     pub(crate) key: LaneKey,
     pub(crate) offer: Offer,
 }
 
 impl Fact {
-    pub(crate) fn new(delivery: Delivery, topic: TopicId, replayed: bool) -> Self {
+    pub(crate) fn new(delivery: Delivery, id: u64, topic: TopicId, replayed: bool) -> Self {
         let publisher = delivery.publisher();
         Self {
+            id,
             key: LaneKey { publisher, topic },
             offer: Offer {
                 epoch: delivery.epoch().unwrap_or(0),

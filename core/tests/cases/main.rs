@@ -3,6 +3,8 @@
 mod clocks;
 #[path = "../common/mod.rs"]
 mod common;
+mod endings;
+mod limits;
 mod memory;
 mod order;
 

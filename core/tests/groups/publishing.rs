@@ -61,6 +61,23 @@ fn what_is_published_under_a_group_is_sealed_under_its_current_period() {
 }
 
 #[test]
+fn cloned_clients_seal_differently_after_a_top_up() {
+    let seal = |fresh: &[u8]| {
+        let mut member = Member::new(SealPolicy::Required);
+        member.node.client.top_up_entropy(fresh);
+        let request = request(TOPIC).group(member.group);
+        assert_eq!(publish(&mut member, 5, request), Ok(()));
+        written(&mut member, 5)
+    };
+    assert_eq!(
+        seal(b"original"),
+        seal(b"original"),
+        "the clients are clones"
+    );
+    assert_ne!(seal(b"original"), seal(b"clone"));
+}
+
+#[test]
 fn two_publications_never_share_a_nonce() {
     let mut member = Member::new(SealPolicy::Required);
     let group = member.group;

@@ -4,6 +4,7 @@ mod attack;
 mod cases;
 #[path = "../common/mod.rs"]
 mod common;
+mod fates;
 mod holds;
 mod rig;
 mod rules;

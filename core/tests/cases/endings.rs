@@ -1,0 +1,86 @@
+//! A stream reports everything that is pending before it ends.
+
+use tidings::wire::Positions;
+use tidings::{Mode, OnFull};
+
+use crate::common::{Fact, Node, at, open};
+
+const ENDINGS: [fn(&mut Node); 2] = [
+    |node| node.client.close(at(2)),
+    |node| assert_eq!(node.client.unsubscribe(at(2), node.stream), Ok(())),
+];
+
+#[test]
+fn pending_drops_are_reported() {
+    for end in ENDINGS {
+        let mut node = Node::new(1, open());
+        for seq in 1..=5 {
+            let early = Fact {
+                published_at: at(600_000).wall,
+                ..Fact::numbered(seq)
+            };
+            node.fact(at(1), 0, early);
+        }
+        end(&mut node);
+        assert_eq!(node.words(), ["dropped out_of_date 5", "ended"]);
+    }
+}
+
+#[test]
+fn open_gaps_are_reported() {
+    for (mode, expected) in [
+        (Mode::Ordered, "1, skipped 2..2, 3, skipped 4..5, 6, ended"),
+        (
+            Mode::AsArrives,
+            "1, 3, 6, skipped 2..2, skipped 4..5, ended",
+        ),
+    ] {
+        for end in ENDINGS {
+            let mut node = Node::new(1, open().mode(mode));
+            for seq in [1, 3, 6] {
+                node.seq(at(1), 0, seq);
+            }
+            end(&mut node);
+            assert_eq!(node.words().join(", "), expected);
+        }
+    }
+}
+
+#[test]
+fn a_commit_after_close_leaves_an_open_gap_to_the_next_run() {
+    let mut node = Node::new(1, open().committing());
+    let positions = |node: &mut Node| {
+        let bytes = node.client.checkpoint(node.stream).expect("committable");
+        Positions::decode(&bytes).expect("valid positions")
+    };
+    let start = positions(&mut node);
+    assert_eq!((start.lanes().len(), start.stations().len()), (0, 1));
+    for seq in [1, 2, 4] {
+        node.seq(at(1), 0, seq);
+    }
+    node.client.close(at(2));
+    for seq in [1, 2] {
+        node.client.poll_item(node.stream).expect("a fact");
+        let saved = positions(&mut node);
+        assert_eq!(saved.lanes()[0].seq, seq);
+        assert_eq!(saved.stations()[0].position, start.stations()[0].position);
+    }
+    assert_eq!(node.words(), ["ended"]);
+}
+
+#[test]
+fn a_disconnected_reader_learns_of_everything_that_it_missed() {
+    let mut node = Node::new(2, open().on_full(OnFull::Disconnect).queue_capacity(4));
+    for seq in 1..=10 {
+        node.seq(at(seq), 0, seq);
+        node.seq(at(seq), 1, seq);
+    }
+    assert_eq!(
+        node.client
+            .subscription(node.stream)
+            .expect("open")
+            .delivered,
+        4
+    );
+    assert_eq!(node.words(), ["1", "2", "3", "4", "lagged 6 0", "ended"]);
+}
