@@ -1,7 +1,7 @@
-//! What arriving events allocate, once tables and queues have found their size.
+//! Allocations per event in the steady state.
 //!
-//! At most one allocation for a new fact: its own copy of the publication's bytes, which its readers share, and whoever checks its signature
-//! elsewhere. Nothing for a copy, nothing for a refusal.
+//! A new fact allocates one copy of its bytes, which readers and verifiers share. A duplicate or a
+//! rejected publication allocates nothing.
 
 use allocation_counter::measure;
 use tidings::code::ObjectFault;
@@ -16,7 +16,7 @@ use tidings::{
 };
 
 const TOPIC: &str = "weather/acme/app/days/measured_v1";
-/// More than a life's worth of events, so that as many memories end as begin.
+/// Enough events for entries to expire as fast as they are added.
 const SETTLED: u64 = 700;
 const COUNTED: u64 = 500;
 
@@ -68,7 +68,7 @@ impl World {
         Self::pair(verification, modes, sources).0
     }
 
-    /// The same, with its station.
+    /// Also returns the station.
     fn pair(
         verification: Verification,
         modes: &[Mode],
@@ -112,7 +112,7 @@ impl World {
         (world, station, there)
     }
 
-    /// An event arrives and its readers take what there is. Answers how many allocations that took, and how many facts came.
+    /// Delivers an event and drains the streams. Returns the numbers of allocations and facts.
     fn event(&mut self, now: Now, object: &[u8]) -> (u64, usize) {
         self.offset += 1;
         let mut frame = Vec::new();
@@ -159,7 +159,7 @@ fn carry(now: Now, from: (&mut LinkIo, &mut dyn Machine), to: (&mut LinkIo, &mut
     }
 }
 
-/// Runs a life's worth of events past these readers, then asserts what each further one takes.
+/// Warms up, then checks the allocations of each further event.
 fn new_facts_take(modes: &[Mode], allocations: u64) {
     for verification in [Verification::Here, Verification::Asked] {
         new_facts_verified(verification, modes, allocations);
@@ -171,7 +171,7 @@ fn new_facts_verified(verification: Verification, modes: &[Mode], allocations: u
     for seq in 1..=SETTLED + COUNTED {
         let (taken, facts) = world.event(second(seq), &object(1, seq));
         assert_eq!(facts, modes.len());
-        // Not fewer: then nothing was counted.
+        // A lower count would mean that the counter is broken.
         assert!(seq <= SETTLED || taken == allocations, "{taken} at {seq}");
     }
 }
@@ -197,7 +197,7 @@ fn a_fact_that_waits_for_another_takes_one_allocation() {
         let now = second(first);
         let (later, none) = world.event(now, &object(1, second_));
         let (earlier, both) = world.event(now, &object(1, first));
-        // The very first of a stream that began before is waited for, too.
+        // A lane also waits for the first number of an older sequence.
         assert_eq!((none, both), (0, 2));
         assert!(second_ <= SETTLED || later <= 1 && earlier <= 1);
     }
@@ -269,7 +269,7 @@ fn an_idle_link_with_an_idle_subscription_takes_no_allocation() {
             while world.client.poll_action().is_some() {}
             while station.poll_action().is_some() {}
         });
-        // The first probe finds the room its frame takes.
+        // The first probe allocates its buffer.
         assert!(
             turn <= 6 || info.count_total == 0,
             "{} at {turn}",

@@ -1,4 +1,4 @@
-//! No state lacks a deadline: a station that stops in the middle of anything is left after a while.
+//! The client ends its link to a station that stalls in any state.
 
 mod common;
 
@@ -14,7 +14,7 @@ use tidings::{
     OnFull, RealmId, Seed, Sources, StationRef, Subscribe, Turn,
 };
 
-/// A station made by hand: it does what it is told and nothing more.
+/// A scripted station.
 struct Mute {
     client: Client,
     now: Now,
@@ -125,7 +125,7 @@ impl Mute {
 }
 
 #[test]
-fn a_handshake_that_is_not_over_in_thirty_seconds_ends_the_link() {
+fn a_handshake_times_out_after_thirty_seconds() {
     let mut mute = Mute::new();
     mute.read_client();
     mute.wait(Duration::from_millis(29_999));
@@ -150,7 +150,7 @@ fn a_subscription_that_is_not_answered_in_thirty_seconds_ends_the_link() {
     assert_eq!(mute.closed(), Some(CloseReason::LivenessLost));
 }
 
-/// An answer may wait behind what this node does not read: that time is not the station's, even when it is over at the deadline.
+/// Time in which the client does not read extends the deadline, even if the pause has ended.
 #[test]
 fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read() {
     let (publisher, now) = (common::signer(1), common::at(0));
@@ -190,7 +190,7 @@ fn a_station_that_went_is_dialled_again_with_growing_waits_up_to_thirty_seconds(
     for _ in 0..40 {
         let began = mute.now.mono;
         let mut dials = 0;
-        // Between two dials what was counted of the failures is reported.
+        // The failure count is reported between dials.
         while dials == 0 {
             let at = mute.client.poll_timeout().expect("it will be dialled");
             mute.wait(at.saturating_since(mute.now.mono));

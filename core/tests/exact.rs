@@ -1,4 +1,4 @@
-//! What holds at the last millisecond, the last byte, and for the second copy.
+//! Boundary cases: the last millisecond, the last byte and the second copy.
 
 mod common;
 
@@ -19,7 +19,7 @@ fn a_fact_that_found_no_room_is_delivered_when_another_station_brings_it() {
     limits.held_bytes = 4096;
     let config = ClientConfig::new(signer(1)).max_frame(1024).limits(limits);
     let mut node = Node::with(config, 2, open());
-    // Number 1 is missing, so the others wait, and a quarter of the bytes is less than eight of them.
+    // The facts wait for number 1. A quarter of the bytes holds fewer than eight of them.
     for seq in 2..=9 {
         node.seq(at(1), 0, seq);
     }
@@ -33,7 +33,7 @@ fn a_fact_that_found_no_room_is_delivered_when_another_station_brings_it() {
     assert_eq!(node.words(), ["*9"]);
 }
 
-/// The same publication under another signature, which is no good.
+/// The same publication with a different, invalid signature.
 fn other_signature(object: &[u8], with: u8) -> Vec<u8> {
     let parsed = Publication::parse(object, FAKE_PROFILE).expect("well formed");
     let place = object
@@ -68,7 +68,7 @@ fn of_one_fact_under_two_signatures_that_wait_for_their_answers_one_is_delivered
 }
 
 #[test]
-fn of_one_fact_at_most_sixteen_signatures_are_asked_about_at_once_and_who_has_no_room_is_told() {
+fn at_most_sixteen_signatures_of_one_fact_are_pending() {
     let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
@@ -89,7 +89,7 @@ fn of_one_fact_at_most_sixteen_signatures_are_asked_about_at_once_and_who_has_no
         node.client.answer(at(2), ask, answer).expect("open");
     }
     assert_eq!(node.faults(ObjectFault::SignatureInvalid), 16);
-    // None of them was remembered: a later copy gets another chance.
+    // A later copy gets another chance, and its acceptance withdraws the drop.
     node.object(at(3), 0, &object);
     for (ask, job) in asked(&mut node.client) {
         let answer = Answer::Verified(job.run());
@@ -100,7 +100,7 @@ fn of_one_fact_at_most_sixteen_signatures_are_asked_about_at_once_and_who_has_no
 }
 
 #[test]
-fn nobody_is_asked_about_what_a_stranger_signed_in_the_name_of_somebody_known() {
+fn a_wrong_key_for_a_known_publisher_needs_no_signature_check() {
     let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     node.seq(at(1), 0, 1);
@@ -128,9 +128,9 @@ fn nobody_is_asked_about_what_a_stranger_signed_in_the_name_of_somebody_known() 
     assert_eq!(node.words(), ["1"]);
 }
 
-/// A driver asks no further, and hears of what comes then.
+/// The driver stops polling at `more: false` and relies on the next `Ready`.
 #[test]
-fn what_is_handed_out_says_that_more_follows_only_where_it_does() {
+fn more_is_set_only_if_output_follows() {
     let mut node = Node::new(2, open());
     while node.client.poll_action().is_some() {}
     let link = node.links[0].id;
@@ -187,7 +187,7 @@ fn an_entry_of_a_ring_is_read_through_its_last_millisecond_and_not_beyond() {
 }
 
 #[test]
-fn the_ages_of_what_a_reader_lost_are_whole_milliseconds_of_a_window_that_holds_it() {
+fn skip_ages_round_outwards_to_whole_milliseconds() {
     let mut limits = StationLimits::default();
     limits.ring_items = 1;
     let (mut station, mut from, mut reader) = busy(limits);
@@ -196,12 +196,12 @@ fn the_ages_of_what_a_reader_lost_are_whole_milliseconds_of_a_window_that_holds_
         let taken = from.publish(&mut station, at(seq), seq, &object);
         assert_eq!(taken, Ok(Intake::Open));
     }
-    // Its place began with the topic at 1 ms, when the lost one was admitted.
+    // The topic and the lost publication both date from 1 ms.
     let now = Now::new(
         Instant::from_millis(3).saturating_add(Duration::from_micros(1)),
         at(3).wall,
     );
-    // Handing out takes no time: the station has to be told what time it is.
+    // Output methods take no time argument, so the clock is advanced first.
     common::move_to(&mut station, now);
     let _turn = station.handle_timeout(now);
     let bodies = reader.read(&mut station, now);
@@ -257,13 +257,13 @@ fn the_numbers_of_the_wire_are_those_of_its_document() {
 }
 
 #[test]
-fn a_copy_whose_memory_was_given_up_is_no_conflict_whatever_was_given_up_after_it() {
+fn a_copy_of_an_evicted_entry_is_no_conflict() {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 4;
     limits.dedup_entries = 8;
     let config = ClientConfig::new(signer(1)).limits(limits);
     let mut node = Node::with(config, 2, open());
-    // With number 6 a publisher holds its share, and what is decided goes in the order in which it came.
+    // Number 6 fills the publisher's quota. Entries are evicted in arrival order.
     for seq in [1, 2, 3, 5, 4, 6] {
         node.seq(at(1), 0, seq);
     }
@@ -295,7 +295,7 @@ fn publish(station: &mut Station, from: &mut Far, id: u64, route: wire::Route, o
 }
 
 #[test]
-fn as_many_publications_as_the_window_says_wait_for_their_answers_and_no_more() {
+fn unanswered_publications_fill_the_window_exactly() {
     let mut limits = StationLimits::default();
     limits.ring_items = 2;
     limits.publish_window = 2;
@@ -310,7 +310,7 @@ fn as_many_publications_as_the_window_says_wait_for_their_answers_and_no_more() 
 }
 
 #[test]
-fn what_another_signed_and_what_says_another_route_is_refused() {
+fn a_wrong_signer_or_route_is_refused() {
     let (mut station, mut from, mut reader) = busy(StationLimits::default());
     let one = Fact {
         one: true,
@@ -344,7 +344,7 @@ fn a_copy_under_another_signature_is_answered_as_the_first_was() {
 }
 
 #[test]
-fn a_station_that_makes_room_remembers_what_came_before_a_hole() {
+fn a_station_recognises_evicted_publications_before_a_gap() {
     let mut limits = StationLimits::default();
     limits.dedup_entries = 8;
     let (mut station, mut from, mut reader) = busy(limits);

@@ -1,4 +1,4 @@
-//! The ledger of one node: what is neither delivered nor superseded is told, once, in the window it belongs to.
+//! A publication that is neither delivered nor superseded is reported once, with the right window.
 
 mod common;
 
@@ -44,7 +44,7 @@ fn a_disconnecting_stream_counts_reordered_facts_and_then_unsubscribes() {
 }
 
 #[test]
-fn conflicts_whose_episode_is_open_are_told_when_the_subscription_or_the_client_ends() {
+fn pending_conflicts_are_reported_at_the_end() {
     let other = Fact {
         value: 99,
         ..Fact::numbered(2)
@@ -78,7 +78,7 @@ fn a_reader_that_disconnects_takes_nothing_from_another_on_its_topic() {
 }
 
 #[test]
-fn what_came_too_late_is_told_only_where_its_place_was_open() {
+fn an_expired_fact_is_reported_only_to_readers_that_miss_it() {
     let mut node = Node::new(1, open());
     let old = Fact {
         ttl_ms: Some(0),
@@ -87,7 +87,7 @@ fn what_came_too_late_is_told_only_where_its_place_was_open() {
     node.fact(at(1), 0, old);
     node.seq(at(1), 0, 2);
     assert_eq!(node.words(), ["1", "2"]);
-    // It comes after the first one was decided for one subscription, and is new to the other.
+    // The first subscription has passed this number. The second has not.
     let late = node.client.subscribe(at(2), open()).expect("accepted");
     let twin = Fact { value: 77, ..old };
     node.fact(at(400_000), 0, twin);
@@ -98,7 +98,7 @@ fn what_came_too_late_is_told_only_where_its_place_was_open() {
 }
 
 #[test]
-fn what_came_too_late_below_where_a_numbering_was_joined_is_told() {
+fn an_expired_fact_below_the_join_is_reported() {
     let mut node = Node::new(1, open());
     node.seq(at(1), 0, 3);
     node.time(at(2_000));
@@ -136,7 +136,7 @@ fn a_window_never_begins_later_than_it_ends_when_the_wall_steps_back() {
 }
 
 #[test]
-fn a_wall_that_was_set_back_by_half_an_hour_takes_what_is_new_then() {
+fn new_facts_are_accepted_after_the_wall_clock_is_set_back() {
     let mut node = Node::new(1, open());
     node.seq(at(1), 0, 1);
     node.time(at(2_000_000));
@@ -169,7 +169,7 @@ fn after_the_wall_stepped_back_progress_counts_by_the_new_wall() {
     assert_eq!(from, back(at(8000)).wall);
 }
 
-/// A node that is asked about three facts, and has room for one in its stream and one behind a gap.
+/// A node with three pending signature checks, one queue slot and one reorder slot.
 fn narrow() -> Node {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 1;
@@ -184,7 +184,7 @@ fn narrow() -> Node {
     node
 }
 
-/// All signatures it was asked about are good.
+/// Confirms all pending signatures.
 fn answer_all(node: &mut Node, now: Now) {
     for (ask, job) in asked(&mut node.client) {
         let answer = Answer::Verified(job.run());
@@ -193,7 +193,7 @@ fn answer_all(node: &mut Node, now: Now) {
 }
 
 #[test]
-fn an_anycast_that_finds_no_room_gives_up_no_number_of_the_others() {
+fn a_dropped_anycast_skips_no_number() {
     let mut node = narrow();
     let one = Fact {
         one: true,
@@ -212,9 +212,9 @@ fn an_anycast_that_finds_no_room_gives_up_no_number_of_the_others() {
 }
 
 #[test]
-fn a_fact_that_is_dropped_is_told_once_though_its_lane_has_no_room_for_its_place() {
+fn a_drop_at_a_full_lane_is_reported_once() {
     let mut node = narrow();
-    // It is fresh when it comes and over when its signature is known to be good.
+    // The fact expires during its signature check.
     let short = Fact {
         ttl_ms: Some(1),
         ..Fact::numbered(5)
@@ -234,7 +234,7 @@ fn a_fact_that_is_dropped_is_told_once_though_its_lane_has_no_room_for_its_place
 #[test]
 fn a_lane_that_waited_for_its_reader_rests_like_any_other() {
     let mut node = Node::new(1, open().on_full(OnFull::Pause).queue_capacity(1));
-    // One release brings three facts, for which the stream has one place.
+    // The lane releases three facts into a queue with one slot.
     for seq in [2, 3] {
         node.seq(at(1), 0, seq);
     }
@@ -263,14 +263,14 @@ fn a_new_subscription_asks_a_station_again_that_refused_the_one_before() {
     far.accept(&mut node.client, at(2), 2);
     let status = node.client.subscription(again).expect("it lives");
     assert_eq!(status.carriers, 1);
-    // One that carries is not asked again.
+    // A station that has accepted gets no second request.
     node.client.subscribe(at(3), open()).expect("accepted");
     let far = &mut node.links[0];
     assert_eq!(far.types(&mut node.client, at(3)), Vec::<String>::new());
 }
 
 #[test]
-fn a_slow_reader_pays_for_what_waits_to_be_verified() {
+fn pending_signature_checks_evict_from_a_slow_reader() {
     for held_bytes in (7000..8200).step_by(100) {
         slow_reader_pays(held_bytes);
     }
@@ -400,7 +400,7 @@ fn one_publisher_keeps_at_most_a_quarter_of_the_bytes_waiting_on_all_its_topics_
 }
 
 #[test]
-fn a_sealed_fact_that_nothing_opens_is_told_at_its_place() {
+fn an_unopened_fact_is_reported_in_order() {
     use tidings::crypto::Signer;
     let mut node = Node::new(1, open());
     node.seq(at(1), 0, 1);
@@ -436,9 +436,9 @@ fn a_sealed_fact_that_nothing_opens_is_told_at_its_place() {
 }
 
 #[test]
-fn a_lagged_that_swallowed_only_what_has_no_time_is_dated_when_it_is_read() {
+fn a_lag_of_undated_notices_gets_the_time_of_reading() {
     let mut node = Node::new(1, open().queue_capacity(1));
-    // Two numberings: `restarted` is a notice without a time; then a fact pushes it out.
+    // A second sequence gives `restarted`, which has no time. The next fact evicts it.
     for (epoch, seq) in [(1, 1), (2, 1)] {
         node.fact(
             at(1),
@@ -459,7 +459,7 @@ fn a_lagged_that_swallowed_only_what_has_no_time_is_dated_when_it_is_read() {
 }
 
 #[test]
-fn what_finds_no_room_among_the_questions_is_told() {
+fn an_overflow_of_signature_checks_is_reported() {
     let mut limits = ClientLimits::default();
     limits.pending_verifications = 1;
     let config = ClientConfig::new(signer(1))
@@ -478,7 +478,7 @@ fn what_finds_no_room_among_the_questions_is_told() {
 }
 
 #[test]
-fn a_lagged_counts_what_the_notices_it_swallowed_had_counted() {
+fn a_lag_includes_the_counts_of_evicted_notices() {
     let mut node = Node::new(1, open().queue_capacity(2));
     node.seq(at(1), 0, 1);
     let other = Fact {
@@ -486,7 +486,7 @@ fn a_lagged_counts_what_the_notices_it_swallowed_had_counted() {
         ..Fact::numbered(1)
     };
     node.fact(at(1), 0, other);
-    // The episode of conflicts is over and told.
+    // The conflict notice is queued.
     node.time(at(3000));
     for seq in 2..=6 {
         node.seq(at(3000), 0, seq);

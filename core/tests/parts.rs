@@ -1,4 +1,4 @@
-//! What a thing was given can be read of it, and nothing else.
+//! Accessors return the stored values, and `Debug` hides secrets.
 
 mod common;
 
@@ -13,7 +13,7 @@ use tidings::wire::{Position, Publication, Via};
 use tidings::{Answer, ClientConfig, Item, NodeId, RunId, Verification};
 
 #[test]
-fn a_delivery_is_identified_by_what_was_signed_and_shows_no_payload() {
+fn a_delivery_has_its_signed_hash_and_hides_its_payload() {
     let mut node = Node::new(1, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
     node.object(at(0), 0, &object);
@@ -31,14 +31,14 @@ fn a_delivery_is_identified_by_what_was_signed_and_shows_no_payload() {
 }
 
 #[test]
-fn who_checks_a_signature_elsewhere_has_the_object_as_it_came() {
+fn a_verify_job_has_the_original_object() {
     let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
     node.object(at(0), 0, &object);
     let (ask, job) = asked(&mut node.client).pop().expect("a question");
     assert_eq!(job.object(), object);
-    // What it was for has ended: the answer delivers nothing, and is no fault.
+    // The subscription has ended. The answer delivers nothing and is no fault.
     node.client
         .unsubscribe(at(0), node.stream)
         .expect("it lives");
@@ -49,7 +49,7 @@ fn who_checks_a_signature_elsewhere_has_the_object_as_it_came() {
 }
 
 #[test]
-fn a_carrier_is_what_was_accepted() {
+fn a_carrier_reflects_its_acceptance() {
     let accepted = Accepted {
         link: 3u8,
         station: NodeId::new([4; 32]),
@@ -90,7 +90,7 @@ fn bounds_are_those_given_and_secrets_are_not_shown() {
 }
 
 #[test]
-fn what_is_written_is_read_back_and_another_kind_is_left_where_it_is() {
+fn a_read_of_the_wrong_type_consumes_nothing() {
     let mut written = Vec::new();
     let mut writer = Writer::new(&mut written);
     writer.unsigned(500);

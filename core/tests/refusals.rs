@@ -1,4 +1,4 @@
-//! What is refused to callers and peers: by name, and nothing is changed by it.
+//! A refusal names its reason and changes nothing.
 
 mod common;
 
@@ -31,7 +31,7 @@ fn a_node_takes_no_link_it_did_not_dial() {
     let failed = client.handle_dial_failed(at(0), StationRef(1), "refused");
     assert_eq!(failed, Err(Misuse::NotDialled));
     let far = Far::answer(&mut client, at(0), signer(2), StationRef(0));
-    // It is up: nothing is being dialled any more.
+    // The link is up, so no dial is in progress.
     let failed = client.handle_dial_failed(at(0), StationRef(0), "refused");
     assert_eq!(failed, Err(Misuse::NotDialled));
     assert_eq!(
@@ -75,7 +75,7 @@ fn a_question_is_answered_once_and_a_signature_that_is_not_good_delivers_nothing
     let again = node.client.answer(at(0), ask, answer(true));
     assert_eq!(again, Err(Misuse::DeadHandle));
     assert_eq!(node.faults(ObjectFault::SignatureInvalid), 1);
-    // It was not remembered: the next copy is asked about anew.
+    // The publication was not remembered, so the next copy is checked again.
     node.seq(at(1), 0, 1);
     let (ask, _) = asked(&mut node.client).pop().expect("a question");
     assert_eq!(node.client.answer(at(1), ask, answer(true)), Ok(()));
@@ -140,7 +140,7 @@ fn a_stations_own_facts_keep_its_bounds() {
 }
 
 #[test]
-fn a_station_refuses_by_name_what_a_guest_may_not_ask() {
+fn a_station_names_its_reason_for_each_refusal() {
     let mut limits = StationLimits::default();
     let object = Fact::numbered(1).sign(&signer(7));
     limits.publication_bytes = object.len() - 1;
@@ -213,7 +213,7 @@ fn how_a_link_ended_is_reported_by_its_name() {
 }
 
 #[test]
-fn what_has_ended_may_be_ended_again() {
+fn ending_twice_is_allowed() {
     let mut node = Node::new(1, open());
     assert_eq!(node.client.unsubscribe(at(0), node.stream), Ok(()));
     assert_eq!(node.client.unsubscribe(at(0), node.stream), Ok(()));
@@ -229,7 +229,7 @@ fn what_has_ended_may_be_ended_again() {
 }
 
 #[test]
-fn a_dial_that_ends_after_the_client_was_closed_comes_to_nothing() {
+fn a_dial_that_completes_after_close_is_discarded() {
     let config = ClientConfig::new(signer(1)).station(None).station(None);
     let mut client = client(config);
     client.close(at(0));

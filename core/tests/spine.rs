@@ -1,4 +1,4 @@
-//! Facts reach their readers: the whole way through clients and stations, on a clock moved by hand.
+//! End-to-end delivery through clients and stations, with a simulated clock.
 
 mod common;
 
@@ -218,7 +218,7 @@ fn a_pausing_stream_loses_nothing_however_slow_its_reader_is() {
 }
 
 #[test]
-fn a_slow_reader_that_lags_is_told_exactly_what_it_missed() {
+fn a_slow_reader_gets_an_exact_lag_count() {
     let mut world = World::new();
     let stream = world.subscribe(open().queue_capacity(4));
     for number in 1..=10 {

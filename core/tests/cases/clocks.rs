@@ -11,7 +11,7 @@ const SKEW: u64 = 300_000;
 const LIFE: u64 = 600_000 + SKEW;
 const TOP: u64 = (1 << 53) - 1;
 
-/// When a publication was made, seen from `wall`, and what is wrong with it.
+/// Publication times relative to `wall`, each with its expected fault.
 fn skews(wall: WallMs) -> [(u64, Option<ObjectFault>); 8] {
     let wall = wall.as_millis();
     [
@@ -28,7 +28,7 @@ fn skews(wall: WallMs) -> [(u64, Option<ObjectFault>); 8] {
 
 /// Freshness was checked on one side only, and in unsigned arithmetic.
 #[test]
-fn br_54_skew_is_two_sided_on_a_client_and_what_falls_out_is_told() {
+fn br_54_a_client_reports_skew_in_both_directions() {
     let now = at(2_000_000);
     for (n, (published_at, fault)) in skews(now.wall).into_iter().enumerate() {
         let mut node = Node::new(1, open());
@@ -49,9 +49,9 @@ fn br_54_skew_is_two_sided_on_a_client_and_what_falls_out_is_told() {
     }
 }
 
-/// Whether a copy was still alive depended on whether it was known.
+/// The freshness of a copy depended on whether it had been seen before.
 #[test]
-fn br_54_a_copy_is_judged_by_the_wall_it_comes_at() {
+fn br_54_a_copy_is_checked_against_its_arrival_time() {
     let made = at(2_000_000);
     let mut node = Node::new(1, open());
     node.time(made);
@@ -82,7 +82,7 @@ fn br_54_a_copy_is_judged_by_the_wall_it_comes_at() {
     assert_eq!(node.words(), ["1"]);
 }
 
-/// A time beyond the wire's numbers wrapped around.
+/// A time beyond the wire's range wrapped around.
 #[test]
 fn br_54_a_time_beyond_the_wire_is_malformed() {
     for beyond in [TOP + 1, u64::MAX >> 1] {
@@ -99,7 +99,7 @@ fn br_54_a_time_beyond_the_wire_is_malformed() {
 
 /// The same rule at a station, which answers its publisher.
 #[test]
-fn br_54_skew_is_two_sided_on_a_station_and_the_publisher_is_told() {
+fn br_54_a_station_refuses_skew_in_both_directions() {
     let mut station = station(StationConfig::new(signer(1)));
     let now = at(2_000_000);
     move_to(&mut station, now);
@@ -120,7 +120,7 @@ fn br_54_skew_is_two_sided_on_a_station_and_the_publisher_is_told() {
     assert_eq!(faults.of(ObjectFault::Expired), 2);
 }
 
-/// Calls until all is done, which must not take for ever, and looks that nothing is due any more.
+/// Handles all due timers in a bounded number of calls, and checks that none remains.
 fn work_off(machine: &mut dyn Machine, now: Now) {
     let done = (0..10_000).any(|_| machine.handle_timeout(now) == Turn::Done);
     assert!(done, "a deadline that does not go away");
@@ -142,7 +142,7 @@ fn br_55_a_client_acts_at_exactly_the_deadline_it_reports() {
     assert_eq!(node.words(), ["1"]);
     work_off(&mut node.client, at(260));
     assert_eq!(node.words(), ["skipped 2..2", "3"]);
-    // A clock that went back: taken as the last.
+    // A clock that goes back is clamped.
     assert_eq!(node.client.handle_timeout(at(5)), Turn::Done);
     node.seq(at(3), 0, 5);
     let due = node.client.poll_timeout();
@@ -157,7 +157,7 @@ fn br_55_a_client_acts_at_exactly_the_deadline_it_reports() {
 
 /// A new, earlier deadline was ignored while a later one was armed.
 #[test]
-fn br_55_an_earlier_deadline_takes_the_place_of_a_later_one() {
+fn br_55_an_earlier_deadline_replaces_a_later_one() {
     let mut node = Node::new(1, open());
     node.seq(at(0), 0, 1);
     let resting = node.client.poll_timeout().expect("the memory's sweep");
@@ -166,13 +166,13 @@ fn br_55_an_earlier_deadline_takes_the_place_of_a_later_one() {
     assert!(gap < resting);
     assert_eq!(gap, Instant::from_millis(260));
     node.seq(at(20), 0, 2);
-    // One that is no longer needed may be looked at early: nothing happens, and the next is the right one.
+    // An obsolete timer may still fire. It has no effect on the next deadline.
     work_off(&mut node.client, at(260));
     assert_eq!(node.client.poll_timeout(), Some(resting), "the gap is gone");
     assert_eq!(node.words(), ["1", "2", "3"]);
 }
 
-/// A station's timers: early is nothing, exact is progress, a step back is clamped, late is all of it.
+/// A station handles timer calls that are early, on time, in the past or late.
 #[test]
 fn br_55_a_station_acts_at_exactly_the_deadline_it_reports() {
     let mut station = station(StationConfig::new(signer(1)));
@@ -203,7 +203,7 @@ fn br_55_a_station_acts_at_exactly_the_deadline_it_reports() {
     work_off(&mut station, at(4_000_000));
 }
 
-/// Deadlines beyond the end of time overflowed.
+/// Very distant deadlines overflowed.
 #[test]
 fn br_55_deadlines_near_the_end_of_time_saturate() {
     for left in [1, 1_000_000, 60_000_000] {

@@ -1,4 +1,4 @@
-//! Failures that people met elsewhere, each as a test that it is not met here. The first line of each says what they saw.
+//! Regression tests. A comment in the past tense describes a failure known from another system.
 
 mod clocks;
 #[path = "../common/mod.rs"]

@@ -1,4 +1,4 @@
-//! What is remembered and for how long; what is exactly full.
+//! Retention times and exact capacities.
 
 use tidings::code::ObjectFault;
 use tidings::sim::START;
@@ -9,14 +9,15 @@ use tidings::{
 use super::common::{EPOCH, Fact, Far, at, realm, signer, station};
 use super::{Node, open, publish, subscribe};
 
-/// What is read when `more` than a capacity came: what was lost, then the rest.
+/// The expected output when the capacity is exceeded by `more`: the loss, then the rest.
 fn read(capacity: usize, more: usize, lost: &str, word: &str) -> Vec<String> {
     let lost = (more > 0).then(|| lost.to_string());
     let rest = (1 + more..=capacity + more).map(|n| format!("{word}{n}"));
     lost.into_iter().chain(rest).collect()
 }
 
-/// A stream reported a lag when it was exactly full, because its end took a place; another rounded its capacity up.
+/// A stream lagged when it was exactly full, because its end marker used a slot. Another rounded
+/// its capacity up.
 #[test]
 fn br_15_a_stream_of_exactly_n_loses_nothing_and_one_more_is_counted() {
     for capacity in [1, 2, 3, 5, 8] {
@@ -34,7 +35,7 @@ fn br_15_a_stream_of_exactly_n_loses_nothing_and_one_more_is_counted() {
     }
 }
 
-/// The same at a station's ring: a reader exactly a ring behind is read in full, one more is told.
+/// A reader that is exactly one ring behind loses nothing. One more publication gives a notice.
 #[test]
 fn br_15_a_ring_of_exactly_n_is_read_in_full_and_one_more_is_skipped() {
     for capacity in [1, 2, 3, 5, 8] {
@@ -56,7 +57,8 @@ fn br_15_a_ring_of_exactly_n_is_read_in_full_and_one_more_is_skipped() {
     }
 }
 
-/// Publications were remembered for a shorter time than copies were accepted, and the whole network replayed for hours.
+/// Publications were remembered for a shorter time than copies were accepted, and the whole network
+/// replayed for hours.
 #[test]
 fn br_37_copies_for_six_hours_are_delivered_once() {
     let mut node = Node::new(2, open());
@@ -80,7 +82,7 @@ fn br_37_copies_for_six_hours_are_delivered_once() {
         assert_eq!(node.faults(fault), before + 1, "at {time}");
     }
     node.time(at(22_000_000));
-    // After six hours nothing is known of it any more: it is told as what it is, a publication that is out of date.
+    // After six hours the entry is gone, and the copy is reported as out of date.
     assert_eq!(node.words(), ["dropped out_of_date 1"]);
     let memory = node.client.memory();
     assert_eq!(memory.line("dedup").expect("a line").used, 0);
@@ -88,7 +90,7 @@ fn br_37_copies_for_six_hours_are_delivered_once() {
 
 /// The id was remembered before the signature was checked, so a forged copy kept the real one out.
 #[test]
-fn br_39_a_forged_copy_keeps_nothing_out_and_takes_no_place() {
+fn br_39_a_forged_copy_blocks_nothing_and_uses_no_memory() {
     let mut node = Node::new(2, open());
     let forged = |seq: u64| {
         let mut object = Fact::numbered(seq).sign(&signer(7));
@@ -133,7 +135,7 @@ fn br_40_the_same_text_twice_is_two_facts() {
     assert_eq!(node.faults(ObjectFault::Duplicate), 2);
 }
 
-/// Memory was counted by numbering, so one publisher on many topics took all of it, and everybody else was refused.
+/// Quotas were per sequence, so one publisher with many topics filled the table.
 #[test]
 fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_stations_memory() {
     let mut limits = StationLimits::default();
@@ -142,7 +144,7 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_stations_memory() 
     let mut told = |publisher: u64, topics: core::ops::Range<u64>| -> Vec<String> {
         let mut far = Far::dial(&mut station, at(0), signer(publisher));
         for n in topics {
-            // Without an epoch, so that nothing else remembers it.
+            // Without an epoch, the entry cannot be evicted early.
             let topic = format!("weather/acme/app/n{n}/measured_v1");
             let fact = Fact {
                 topic: &topic,
@@ -155,10 +157,10 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_stations_memory() 
         far.types(&mut station, at(1))
     };
     let full = |told: &[String]| told.iter().filter(|t| t.ends_with("dedup_full")).count();
-    // One more than half, and nothing more from here on.
+    // The publisher is refused once the table is over half full.
     let first = told(7, 1..41);
     assert_eq!((first.len(), full(&first)), (40, 31));
-    // Others get in, each with its quarter.
+    // Other publishers still get a quarter each.
     for publisher in [8, 9] {
         let others = told(publisher, 1..4);
         assert_eq!((others.len(), full(&others)), (3, 0), "{publisher}");
@@ -180,7 +182,7 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_clients_memory() {
     let mut heard = |publisher: u64, topics: core::ops::Range<u64>| -> usize {
         for n in topics {
             let topic = format!("weather/acme/app/n{n}/measured_v1");
-            // The first of an epoch that began later than the subscription waits for its predecessors, so that no edge covers it.
+            // The facts wait for a missing predecessor, so their entries cannot be evicted early.
             let fact = Fact {
                 topic: &topic,
                 epoch: Some(START.saturating_add(400_000).as_millis() * 1000 + n),
@@ -192,16 +194,16 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_clients_memory() {
         let memory = node.client.memory();
         memory.line("dedup").expect("a line").used
     };
-    // One more than half, and nothing more from here on.
+    // The publisher is refused once the table is over half full.
     assert_eq!(heard(7, 1..41), 9);
-    // Others get in, each with its quarter.
+    // Other publishers still get a quarter each.
     assert_eq!(heard(8, 1..4), 12);
     assert_eq!(heard(9, 1..4), 15);
     assert_eq!(heard(7, 50..60), 15);
     assert_eq!(heard(8, 10..13), 16);
 }
 
-/// An anycast has no place in the order of what it is numbered beside, which said all the same that its memory was not needed.
+/// An anycast entry was evicted because an unrelated sequence had passed its number.
 #[test]
 fn an_anycast_whose_number_is_long_decided_is_delivered_once_when_memory_is_scarce() {
     for epoch in [None, Some(EPOCH)] {

@@ -7,7 +7,8 @@ use tidings::{ClientConfig, Instant, Item, Mode, Notice, Outcome, Publish, Stati
 use super::common::{EPOCH, Fact, TOPIC, at, id_of, ms, realm, secs, signer};
 use super::{Node, open};
 
-/// One publisher came out scrambled, because the first copy to arrive on any link decided the order.
+/// One publisher came out scrambled, because the first copy to arrive on any link decided the
+/// order.
 #[test]
 fn br_25_copies_race_on_two_links_and_the_faster_one_does_not_order() {
     let modes: [(Mode, &[&str], &[&str]); 3] = [
@@ -29,7 +30,7 @@ fn br_25_copies_race_on_two_links_and_the_faster_one_does_not_order() {
     }
 }
 
-/// A fact that was given up counted as delivered, so that the fact itself was thrown away when it came.
+/// A skipped fact counted as delivered, and was discarded when it arrived.
 #[test]
 fn br_26_a_fact_that_was_skipped_is_delivered_late_and_once() {
     let mut node = Node::new(2, open());
@@ -53,7 +54,7 @@ fn br_26_a_fact_that_was_skipped_is_delivered_late_and_once() {
     assert_eq!(node.faults(ObjectFault::Duplicate), 1);
 }
 
-/// The same the whole way: a slow station brings what was given up, each fact comes once, each given-up number late.
+/// End to end: a slow station supplies the skipped facts, and each is delivered once, late.
 #[test]
 fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
     let mut net = Net::new(26);
@@ -69,7 +70,7 @@ fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
     let stream = net.at(reader).subscribe(now, open()).expect("accepted");
     net.run_for(secs(1));
     net.delay(reader, 0, ms(900));
-    // One at a time goes to the station with the most room: three at once use both.
+    // Each publication goes to the least loaded station, so three at once use both.
     for number in 1..=60u64 {
         let now = net.now();
         let request = Publish::new(realm(), TOPIC, &number).expect("a number");
@@ -85,7 +86,7 @@ fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
         match item {
             Item::Fact(fact) => {
                 seen.push(fact.seq());
-                // What lies below the first one delivered was never waited for.
+                // Numbers below the join point are not awaited.
                 late += u64::from(fact.late() && fact.seq() > seen[0]);
             }
             Item::Notice(notice) => match **notice {
@@ -104,7 +105,7 @@ fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
     assert!(settled.iter().all(routed));
 }
 
-/// Two implementations numbered differently: nothing was lost, and every fact waited behind a gap that was none.
+/// Two implementations numbered differently, so every fact waited for a gap that did not exist.
 #[test]
 fn br_27_numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() {
     let mut node = Node::new(1, open());
@@ -124,9 +125,10 @@ fn br_27_numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() 
     assert_eq!(node.words(), ["1000", "6000", "21000"]);
 }
 
-/// A publisher restarted at 1 and its readers heard nothing for hours, until it had passed its old number.
+/// A publisher restarted at 1 and its readers heard nothing for hours, until it had passed its old
+/// number.
 #[test]
-fn br_28_a_restart_is_heard_at_once_in_every_mode() {
+fn br_28_a_restart_is_detected_at_once_in_every_mode() {
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         let mut node = Node::new(1, open().mode(mode));
         node.seq(at(0), 0, 5_000_000);
@@ -143,9 +145,10 @@ fn br_28_a_restart_is_heard_at_once_in_every_mode() {
     }
 }
 
-/// What the old numbering still held was lost with it: here it leaves in its order, late, behind its own gap.
+/// A restart lost the held facts of the old sequence. They must follow their gap, in order and
+/// marked late.
 #[test]
-fn br_28_the_held_tail_of_the_old_numbering_runs_out() {
+fn br_28_held_facts_survive_a_restart() {
     let mut node = Node::new(1, open());
     node.seq(at(0), 0, 1);
     node.seq(at(10), 0, 3);
@@ -158,7 +161,8 @@ fn br_28_the_held_tail_of_the_old_numbering_runs_out() {
     assert_eq!(node.words(), ["1", "restarted", "1", "skipped 2..2", "*3"]);
 }
 
-/// The gap between two numbers a peer chose was built as a list, until memory ran out; another subtraction went below zero.
+/// The gap between two numbers a peer chose was built as a list, until memory ran out; another
+/// subtraction went below zero.
 #[test]
 fn br_34_hostile_numbers_are_ranges_and_cost_nothing() {
     const TOP: u64 = (1 << 53) - 1;
@@ -197,7 +201,7 @@ fn br_34_hostile_numbers_are_ranges_and_cost_nothing() {
     }
 }
 
-/// Numbers that no counter can have written are malformed, and nothing else happens.
+/// Numbers outside the valid range are malformed and have no other effect.
 #[test]
 fn br_34_numbers_beyond_the_wire_are_malformed() {
     let mut node = Node::new(1, open());

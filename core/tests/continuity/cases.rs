@@ -1,4 +1,4 @@
-//! Failures that people met elsewhere. The first line of each says what they saw.
+//! Failures known from other systems. Each test's comment describes the failure.
 
 use tidings::code::{CloseReason, SubscribeRefusal};
 use tidings::wire::{Frame, Phase, Progress};
@@ -7,9 +7,9 @@ use tidings::{Instant, LinkEvent, Now};
 use super::common::at;
 use super::{NONE, World};
 
-/// A reconnect went so smoothly that nobody learned of the hole.
+/// A transparent reconnect hid a gap.
 #[test]
-fn br_02_a_silent_reconnect_is_told_whatever_its_length() {
+fn br_02_an_outage_of_any_length_is_reported() {
     for outage in [6, 21_600_000] {
         let mut world = World::new(1);
         let stream = world.subscribed();
@@ -25,7 +25,7 @@ fn br_02_a_silent_reconnect_is_told_whatever_its_length() {
         world.time(to + 1000);
         let words = world.words(stream);
         let gap = format!("gap 0..{to} expired");
-        // After six hours nobody knows any more which numbers that publisher had.
+        // After six hours, the publisher's lane has been forgotten.
         let after: &[&str] = match outage {
             6 => &["skipped 2..2", "3"],
             _ => &["resynced", "3"],
@@ -35,7 +35,7 @@ fn br_02_a_silent_reconnect_is_told_whatever_its_length() {
     }
 }
 
-/// The same, and the station replays what was missed.
+/// The same outage, with a replay.
 #[test]
 fn br_02_a_replay_leaves_no_gap() {
     let mut world = World::new(1);
@@ -50,9 +50,9 @@ fn br_02_a_replay_leaves_no_gap() {
     assert_eq!(words, ["1", "interrupted 0 io", "resumed 1", "2", "3"]);
 }
 
-/// Only the listener that had registered a hook was told.
+/// Only a listener with a registered hook was notified.
 #[test]
-fn br_03_every_listener_is_told_of_what_concerns_it() {
+fn br_03_every_affected_reader_is_notified() {
     let mut world = World::new(1);
     let s1 = world.subscribed();
     let s2 = world.subscribe();
@@ -75,7 +75,7 @@ fn br_03_every_listener_is_told_of_what_concerns_it() {
 /// A redundant link masked an outage, or failed to.
 #[test]
 fn br_04_carrying_is_a_property_of_all_links() {
-    // (a) Another carries.
+    // (a) Another link still serves the subscription.
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.down(0, CloseReason::Io);
@@ -101,7 +101,7 @@ fn br_04_carrying_is_a_property_of_all_links() {
         "gap 10100..20000 expired",
     ];
     assert_eq!(words, wanted);
-    // (c) One that never carried.
+    // (c) A link ends that never served it.
     let mut world = World::new(2);
     let stream = world.subscribe();
     world.accept(0);
@@ -125,9 +125,9 @@ fn br_06_unsubscribe_and_subscribe_at_once_ends_subscribed() {
     assert_eq!(world.words(first), ["ended unsubscribed"]);
 }
 
-/// What was unsubscribed without a link came back with it.
+/// A subscription that was ended offline returned after the reconnect.
 #[test]
-fn br_06_what_was_unsubscribed_offline_stays_so() {
+fn br_06_an_offline_unsubscribe_is_permanent() {
     let mut world = World::new(1);
     let first = world.subscribed();
     assert_eq!(world.read(0), ["subscribe 1"]);
@@ -146,7 +146,7 @@ fn br_06_what_was_unsubscribed_offline_stays_so() {
     assert_eq!(world.words(third), NONE);
 }
 
-/// What a session recovered was delivered by the next one again.
+/// Recovered messages were delivered again after the next reconnect.
 #[test]
 fn br_48_each_once_whatever_sessions_bring() {
     let mut world = World::new(1);
@@ -168,7 +168,7 @@ fn br_48_each_once_whatever_sessions_bring() {
     world.up(0);
     assert_eq!(world.resumes_from(0).map(|from| from.offset), Some(6));
     world.resumed(0, 1);
-    // What the old link still brings belongs to nothing.
+    // Late events from the old link are ignored.
     let mut late = old;
     let object = super::Fact::numbered(9).sign(&super::signer(7));
     let taken = late.event(&mut world.client, at(world.now), 1, 9, &object);
@@ -193,7 +193,7 @@ fn br_48_each_once_whatever_sessions_bring() {
     assert_eq!(world.client.subscription(stream).unwrap().delivered, 7);
 }
 
-/// A lid was closed: the timer's clock stood still, or ran on.
+/// A laptop was suspended, and its monotonic clock either stopped or kept running.
 #[test]
 fn br_52_a_sleep_is_noticed_by_either_clock() {
     const SLEEP: u64 = 3 * 3600 * 1000;
@@ -209,7 +209,7 @@ fn br_52_a_sleep_is_noticed_by_either_clock() {
             Now::new(Instant::from_millis(11_000 + after + mono), moment.wall)
         };
         while world.client.handle_timeout(awake(1)) == tidings::Turn::More {}
-        // It asks at once; what lay in a buffer meanwhile may have been said right after it fell asleep.
+        // The client probes at once. Buffered data may date from the start of the suspend.
         let far = world.stations[0].far.as_mut().expect("a link");
         let mut wrote = Vec::new();
         let transmit = world.client.poll_transmit(far.id, &mut wrote);

@@ -1,4 +1,4 @@
-//! What a run commits and the next one goes on from.
+//! Committing positions and resuming from them.
 
 use tidings::code::CloseReason;
 use tidings::wire::Positions;
@@ -10,7 +10,7 @@ use tidings::{
 use super::common::{at, open, signer};
 use super::{MESH, NONE, World};
 
-/// The next fact of a stream; notices before it are passed over.
+/// Returns the next fact, skipping notices.
 fn take(world: &mut World, stream: SubscriptionId) -> Delivery {
     loop {
         match world.client.poll_item(stream).expect("an item") {
@@ -27,7 +27,7 @@ fn committing(world: &mut World) -> SubscriptionId {
     stream.expect("a subscription")
 }
 
-/// Another run of the same node, its station as it was.
+/// Restarts the node and leaves its station unchanged.
 fn again(world: &World, bytes: &[u8]) -> (World, SubscriptionId) {
     let mut next = World::new(1);
     next.time(10);
@@ -40,7 +40,7 @@ fn again(world: &World, bytes: &[u8]) -> (World, SubscriptionId) {
 }
 
 #[test]
-fn the_next_run_goes_on_behind_what_was_committed() {
+fn the_next_run_continues_after_the_commit() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     for seq in 1..=3 {
@@ -66,7 +66,7 @@ fn the_next_run_goes_on_behind_what_was_committed() {
 }
 
 #[test]
-fn what_an_earlier_run_delivered_is_committed_on_by_one_that_did_not_hear_of_it() {
+fn positions_of_silent_publishers_carry_over() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.event(0, 1);
@@ -86,7 +86,7 @@ fn what_an_earlier_run_delivered_is_committed_on_by_one_that_did_not_hear_of_it(
 }
 
 #[test]
-fn what_is_newest_only_is_delivered_once_across_runs_too() {
+fn latest_only_delivers_once_across_runs() {
     let latest = || open().mode(Mode::LatestOnly);
     let mut world = World::new(1);
     let now = world.now();
@@ -108,7 +108,7 @@ fn what_is_newest_only_is_delivered_once_across_runs_too() {
 }
 
 #[test]
-fn what_waits_in_the_stream_is_not_committed() {
+fn queued_facts_are_not_committed() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     for seq in 1..=5 {
@@ -123,7 +123,7 @@ fn what_waits_in_the_stream_is_not_committed() {
         0,
         "the last moment at which nothing waited"
     );
-    // The replay brings all five; the one that was done is not given again.
+    // The replay contains all five facts. The committed one is not repeated.
     let (mut next, stream) = again(&world, &bytes);
     next.resumed(0, 5);
     for seq in 1..=5 {
@@ -133,7 +133,7 @@ fn what_waits_in_the_stream_is_not_committed() {
 }
 
 #[test]
-fn what_a_lane_holds_is_not_committed() {
+fn facts_behind_a_gap_are_not_committed() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.event(0, 1);
@@ -146,7 +146,7 @@ fn what_a_lane_holds_is_not_committed() {
 }
 
 #[test]
-fn a_run_that_cannot_be_resumed_is_a_gap_from_what_was_committed() {
+fn a_failed_resume_reports_a_gap_since_the_commit() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.time(5);
@@ -161,14 +161,14 @@ fn a_run_that_cannot_be_resumed_is_a_gap_from_what_was_committed() {
     assert_eq!(next.words(stream).len(), 1);
 }
 
-/// Where a gap would begin that the committed positions cannot close.
+/// The start of the gap that a failed resume would report.
 fn committed_from(bytes: &[u8]) -> i64 {
     let kept = Positions::decode(bytes).expect("its own bytes");
     kept.stations()[0].from.since(at(0).wall)
 }
 
 #[test]
-fn what_is_committed_after_the_wall_was_set_back_begins_by_that_wall() {
+fn a_commit_follows_a_wall_clock_that_was_set_back() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.time(5000);
@@ -177,10 +177,10 @@ fn what_is_committed_after_the_wall_was_set_back_begins_by_that_wall() {
     let fact = take(&mut world, stream);
     let bytes = world.client.commit(stream, &fact).expect("the last one");
     assert_eq!(committed_from(&bytes), 5000);
-    // With two more in the stream no later place can be committed.
+    // Two queued facts prevent a later checkpoint.
     (2..=3).for_each(|seq| world.event(0, seq));
     let fact = take(&mut world, stream);
-    // It is 6,000, and the wall shows 2,000.
+    // The true time is 6,000, and the wall clock shows 2,000.
     for (wall, from) in [(2000, 1000), (9000, 5000)] {
         let stepped = Now::new(at(6000).mono, at(wall).wall);
         assert_eq!(world.client.handle_timeout(stepped), Turn::Done);
@@ -190,7 +190,7 @@ fn what_is_committed_after_the_wall_was_set_back_begins_by_that_wall() {
 }
 
 #[test]
-fn a_run_whose_wall_is_behind_what_was_committed_knows_of_no_beginning() {
+fn a_commit_from_the_future_gives_a_gap_without_a_start() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.time(5000);
@@ -205,7 +205,7 @@ fn a_run_whose_wall_is_behind_what_was_committed_knows_of_no_beginning() {
 }
 
 #[test]
-fn what_an_earlier_run_had_read_is_an_interruption_that_only_its_end_tells_of() {
+fn a_resumed_run_reports_only_the_end_of_its_interruption() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.time(5);
@@ -215,7 +215,7 @@ fn what_an_earlier_run_had_read_is_an_interruption_that_only_its_end_tells_of() 
     let bytes = world.client.commit(stream, &fact).expect("the last one");
     let (mut next, stream) = again(&world, &bytes);
     let since = |next: &World| next.client.subscription(stream).expect("it is there");
-    // Nobody carries it, its link ends, and still nobody is told: it can be read.
+    // The link ends before acceptance. Only the status shows the interruption.
     assert_eq!(since(&next).interrupted_since, Some(at(5).wall));
     next.down(0, CloseReason::Io);
     next.up(0);
@@ -223,7 +223,7 @@ fn what_an_earlier_run_had_read_is_an_interruption_that_only_its_end_tells_of() 
     assert_eq!(since(&next).interrupted_since, Some(at(5).wall));
     next.resumed(0, 1);
     assert_eq!(next.words(stream), ["resumed 1"]);
-    // What the replay does not bring before its link ends is told from there.
+    // An unfinished replay gives a gap from the committed time.
     assert_eq!(since(&next).interrupted_since, None);
     next.down(0, CloseReason::Io);
     assert_eq!(next.words(stream), ["interrupted 5 io"]);
@@ -253,7 +253,7 @@ fn only_the_last_fact_of_a_committing_stream_can_be_committed() {
 }
 
 #[test]
-fn what_was_skipped_and_not_read_yet_is_not_committed() {
+fn an_unread_skip_is_not_committed() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.event(0, 1);
@@ -284,7 +284,7 @@ fn a_lane_that_rests_is_committed_as_it_was_left() {
 }
 
 #[test]
-fn a_stream_that_is_never_read_to_its_end_is_committed_from_a_place_not_far_behind() {
+fn a_stream_that_never_drains_still_has_recent_checkpoints() {
     let mut world = World::new(1);
     let now = world.now();
     let request = open().committing().queue_capacity(10_000);
@@ -295,7 +295,7 @@ fn a_stream_that_is_never_read_to_its_end_is_committed_from_a_place_not_far_behi
         memory.line("subscriptions").expect("a line").bytes
     };
     let before = bytes(&world);
-    // More marks than are kept.
+    // This exceeds the number of retained checkpoints.
     for seq in 1..=6_000 {
         world.event(0, seq);
     }
@@ -335,7 +335,7 @@ fn a_full_stream_with_more_behind_it_is_committed_when_that_is_in_it() {
 }
 
 #[test]
-fn what_was_dropped_and_not_told_of_yet_is_not_committed() {
+fn an_unreported_drop_blocks_a_commit() {
     let mut limits = ClientLimits::default();
     limits.lanes = 1;
     let config = ClientConfig::new(signer(1)).limits(limits);
@@ -354,7 +354,7 @@ fn what_was_dropped_and_not_told_of_yet_is_not_committed() {
 }
 
 #[test]
-fn a_conflict_that_is_not_told_of_yet_is_not_committed() {
+fn an_unreported_conflict_blocks_a_commit() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.event(0, 1);
@@ -370,7 +370,7 @@ fn a_conflict_that_is_not_told_of_yet_is_not_committed() {
 }
 
 #[test]
-fn what_is_late_and_waits_in_the_stream_is_not_committed() {
+fn a_queued_late_fact_blocks_a_commit() {
     let mut world = World::new(1);
     let stream = committing(&mut world);
     world.event(0, 1);
@@ -393,7 +393,7 @@ fn what_is_late_and_waits_in_the_stream_is_not_committed() {
     assert_eq!(kept.lanes()[0].seq, 3);
 }
 
-/// A run that heard a stream from 5 on, and 2 late; what it committed.
+/// Returns the commit of a run that joined at 5 and received 2 late.
 fn joined_at_5() -> (World, Vec<u8>) {
     let mut world = World::new(1);
     let stream = committing(&mut world);
@@ -408,7 +408,7 @@ fn joined_at_5() -> (World, Vec<u8>) {
 }
 
 #[test]
-fn what_is_below_a_committed_join_is_late_in_the_next_run_and_what_came_late_is_a_copy() {
+fn the_next_run_delivers_only_unseen_facts_below_the_join() {
     let (world, bytes) = joined_at_5();
     let kept = Positions::decode(&bytes).expect("its own bytes");
     assert_eq!(kept.lanes()[0].seq, 5);
@@ -419,7 +419,7 @@ fn what_is_below_a_committed_join_is_late_in_the_next_run_and_what_came_late_is_
         next.event_at(0, offset, seq);
     }
     assert_eq!(next.words(stream), ["resumed 5", "*1", "*4", "6"]);
-    // It is committed on by a run that takes what is left of it.
+    // A run that receives the rest commits it too.
     next.event_at(0, 8, 7);
     let last = take(&mut next, stream);
     let bytes = next.client.commit(stream, &last).expect("the last one");
@@ -431,7 +431,7 @@ fn what_is_below_a_committed_join_is_late_in_the_next_run_and_what_came_late_is_
 }
 
 #[test]
-fn what_is_below_a_committed_join_is_committed_on_by_a_run_that_did_not_hear_of_it() {
+fn unseen_ranges_below_the_join_carry_over() {
     let (world, bytes) = joined_at_5();
     let (mut next, stream) = again(&world, &bytes);
     next.resumed(0, 1);
@@ -444,7 +444,7 @@ fn what_is_below_a_committed_join_is_committed_on_by_a_run_that_did_not_hear_of_
 }
 
 #[test]
-fn what_is_below_a_committed_join_and_out_of_date_is_told_once_in_the_next_run() {
+fn the_next_run_reports_an_expired_fact_below_the_join_once() {
     let (world, bytes) = joined_at_5();
     let (mut next, stream) = again(&world, &bytes);
     next.resumed(0, 2);

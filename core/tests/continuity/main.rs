@@ -1,4 +1,4 @@
-//! Interruptions, replays and gaps as a subscription's readers are told of them: a rule at a time by hand, and whole nodes and stations.
+//! The notices for interruptions, replays and gaps, with scripted and with real stations.
 
 mod cases;
 mod commits;
@@ -17,19 +17,19 @@ use tidings::{
     SubscriptionId,
 };
 
-/// The station n, its mesh unless it is a lone one, and what it knows of one node.
+/// A scripted station and its view of the node.
 struct There {
     mesh: [u8; 32],
     far: Option<Far>,
     run: u8,
     offset: u64,
-    /// The id of the node's last `subscribe`, and what it was to resume from.
+    /// The id and resume position of the node's last `subscribe`.
     asked: Option<(u64, Option<Position>)>,
-    /// What it was told and a test has not looked at.
+    /// Received frames that the test has not inspected.
     told: Vec<String>,
 }
 
-/// A node among stations that say what a test wants.
+/// A node with scripted stations.
 struct World {
     client: Client,
     stations: Vec<There>,
@@ -41,7 +41,7 @@ struct World {
 const MESH: [u8; 32] = [77; 32];
 
 impl World {
-    /// So many stations of one mesh. Their links are up.
+    /// Connects this many stations of one mesh.
     fn new(stations: usize) -> Self {
         Self::of_meshes(&vec![MESH; stations])
     }
@@ -74,7 +74,7 @@ impl World {
         world
     }
 
-    /// Takes what the node wants of its driver.
+    /// Drains the node's actions.
     fn act(&mut self) {
         while let Some(action) = self.client.poll_action() {
             match action {
@@ -89,7 +89,7 @@ impl World {
         at(self.now)
     }
 
-    /// Lets time pass; every probe on the way is answered.
+    /// Advances time and answers every probe.
     fn time(&mut self, to: u64) {
         while self.now < to {
             self.now = to.min(self.now + 500);
@@ -124,7 +124,7 @@ impl World {
         self.stations[n].far = Some(Far::answer_in(&mut self.client, now, key, station, mesh));
     }
 
-    /// The node dials a station it has lost, and comes through.
+    /// Completes the redial of a lost station.
     fn up(&mut self, n: usize) {
         for _ in 0..1000 {
             self.act();
@@ -145,7 +145,7 @@ impl World {
         self.client.handle_link(self.now(), down).expect("a link");
     }
 
-    /// Takes what the node wrote to a station: probes are answered, the last `subscribe` is kept.
+    /// Reads the node's output, answers probes and records the last `subscribe`.
     fn listen(&mut self, n: usize) {
         let now = self.now();
         let there = &mut self.stations[n];
@@ -169,13 +169,13 @@ impl World {
         }
     }
 
-    /// What the node wrote to a station since the last look.
+    /// The frames sent to a station since the last call.
     fn read(&mut self, n: usize) -> Vec<String> {
         self.listen(n);
         core::mem::take(&mut self.stations[n].told)
     }
 
-    /// What the node asks a station to resume from.
+    /// The position from which the node asks to resume.
     fn resumes_from(&mut self, n: usize) -> Option<Position> {
         self.listen(n);
         self.stations[n].asked.expect("it was asked").1
@@ -215,13 +215,13 @@ impl World {
         self.answer(n, ResumeOutcome::None);
     }
 
-    /// The station has another run, or has forgotten.
+    /// Accepts the subscription without a replay, as after a restart.
     fn expired(&mut self, n: usize) {
         self.stations[n].run += 1;
         self.answer(n, ResumeOutcome::Expired { oldest: 1 });
     }
 
-    /// It replays so many; its stream goes on behind them.
+    /// Accepts the subscription and promises a replay.
     fn resumed(&mut self, n: usize, count: u64) {
         let from = self.resumes_from(n).expect("a position");
         self.stations[n].offset = from.offset + count;
@@ -242,9 +242,9 @@ impl World {
         self.event_by(n, offset, seq, 7);
     }
 
-    /// One of the publisher with this key.
+    /// Sends a publication signed with this key.
     fn event_by(&mut self, n: usize, offset: u64, seq: u64, key: u64) {
-        // Made at the last full hour, so that copies are copies.
+        // The date is the last full hour, so that copies are identical.
         self.event_made(n, offset, seq, key, at(self.now - self.now % 3_600_000));
     }
 
@@ -260,12 +260,12 @@ impl World {
         assert_eq!(taken, Ok(Intake::Open));
     }
 
-    /// Another one under the number of one that there is.
+    /// Sends a conflicting publication with the same number.
     fn other_event(&mut self, n: usize, offset: u64, seq: u64) {
         self.event_made(n, offset, seq, 7, at(1));
     }
 
-    /// One publication more at a station, with this number.
+    /// Appends a publication with this number at a station.
     fn event(&mut self, n: usize, seq: u64) {
         self.stations[n].offset += 1;
         self.event_at(n, self.stations[n].offset, seq);
@@ -293,7 +293,7 @@ impl World {
     }
 }
 
-/// An item in a few words, its times in ms since the start.
+/// Summarises an item. Times are in milliseconds since the start.
 fn word(item: &Item) -> String {
     let since = |wall: tidings::WallMs| wall.since(at(0).wall);
     let Item::Notice(notice) = item else {

@@ -1,4 +1,4 @@
-//! Whole nodes and stations: nothing is lost without a word.
+//! With real stations, every loss is reported.
 
 use tidings::sim::{Net, START};
 use tidings::{
@@ -113,7 +113,7 @@ fn br_44_too_old_a_position_is_a_gap_once_and_the_next_resumes() {
             assert!(words[1].ends_with("expired"), "{missed}: {words:?}");
             assert_eq!(words.len(), 2);
         }
-        // The position that came with it is no reason for another one.
+        // The position that came with the gap causes no second gap.
         town.cut();
         town.net.run_for(secs(40));
         let words = town.words();
@@ -140,7 +140,7 @@ fn br_44_a_station_that_has_restarted_has_another_run() {
 }
 
 #[test]
-fn br_46_a_quiet_topic_is_resumed_though_others_turned_the_rings_over() {
+fn br_46_a_quiet_topic_resumes_after_other_rings_have_wrapped() {
     let mut town = Town::new(4, 3);
     town.publish(1);
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! Replays: what waits for them, several meshes, and losses on the way.
+//! Replays: gap timers, several meshes and losses at a station.
 
 use tidings::code::{CloseReason, SkipReason};
 use tidings::wire::{self, Frame};
@@ -18,7 +18,7 @@ fn a_missing_number_is_waited_for_while_a_replay_brings_something() {
     world.up(0);
     world.resumed(0, 5);
     let began = world.now;
-    // 3 comes before 2 by eight seconds, and once there is nothing for nearly ten.
+    // Fact 3 arrives eight seconds before 2, and the replay stalls once for nearly ten.
     world.event_at(0, 2, 3);
     world.time(began + 8000);
     world.event_at(0, 3, 4);
@@ -26,7 +26,7 @@ fn a_missing_number_is_waited_for_while_a_replay_brings_something() {
     assert_eq!(world.words(stream), ["1", "interrupted 0 io", "resumed 5"]);
     world.event_at(0, 4, 2);
     assert_eq!(world.words(stream), ["2", "3", "4"]);
-    // Its end starts the clock of what is still missing.
+    // The end of the replay restarts the gap timer.
     world.event_at(0, 5, 7);
     world.event_at(0, 6, 8);
     assert!(!world.client.subscription(stream).unwrap().replaying);
@@ -144,7 +144,7 @@ fn resumed_needs_every_mesh_that_carried() {
     assert_eq!(world.words(stream), ["resumed 7"]);
 }
 
-/// A subscription that two meshes carried; both were lost after a second, and the first is up again.
+/// Two meshes served the subscription and failed after a second. The first is back.
 fn first_of_two_meshes() -> (World, SubscriptionId) {
     let mut world = World::of_meshes(&[MESH, OTHER]);
     let stream = world.subscribed();
@@ -184,7 +184,7 @@ fn a_promised_replay_that_broke_off_while_another_mesh_carries_is_a_gap_after_tw
 }
 
 #[test]
-fn a_mesh_that_cannot_replay_is_told_though_another_carried() {
+fn a_mesh_without_a_replay_gives_a_gap_despite_another_mesh() {
     let mut world = World::of_meshes(&[MESH, OTHER]);
     let stream = world.subscribed();
     world.time(500);
@@ -194,7 +194,7 @@ fn a_mesh_that_cannot_replay_is_told_though_another_carried() {
     world.time(4000);
     world.expired(1);
     assert_eq!(world.words(stream), ["gap 0..4000 expired"]);
-    // A station of a mesh that never carried has nothing to answer for.
+    // A mesh that never served the subscription causes no gap.
     world.down(1, CloseReason::Io);
     world.up(1);
     world.resumed(1, 0);
@@ -229,7 +229,7 @@ fn skipped_of(
 }
 
 #[test]
-fn a_live_station_that_gave_up_is_told_unless_a_mate_carried_throughout() {
+fn a_skip_is_reported_unless_another_station_of_the_mesh_covered_it() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.time(9000);
@@ -247,7 +247,7 @@ fn a_live_station_that_gave_up_is_told_unless_a_mate_carried_throughout() {
 }
 
 #[test]
-fn a_peer_that_was_cut_off_is_told_unless_it_carried_itself() {
+fn a_peer_outage_is_reported_unless_the_peer_served_the_client() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     let peer = super::common::id_of(&super::signer(101));
@@ -261,7 +261,7 @@ fn a_peer_that_was_cut_off_is_told_unless_it_carried_itself() {
 }
 
 #[test]
-fn a_loss_whose_number_nobody_knows_is_told_without_one() {
+fn a_loss_of_unknown_size_has_no_count() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.time(9000);

@@ -1,4 +1,4 @@
-//! A test per rule of what readers are told.
+//! One test for each rule about outage notices.
 
 use tidings::ClientConfig;
 use tidings::code::{CloseReason, SubscribeRefusal};
@@ -18,7 +18,7 @@ fn g_01_a_carrier_is_a_link_whose_station_accepted() {
         Some(1)
     );
     assert_eq!(world.words(stream), ["refused too_many_realms"]);
-    // Neither who refused nor who has not answered carries.
+    // A station that refused or has not answered is no carrier.
     world.down(1, CloseReason::Io);
     world.down(2, CloseReason::Io);
     assert_eq!(world.words(stream), NONE);
@@ -61,7 +61,7 @@ fn a_position_does_not_go_back_and_an_anycast_has_none() {
 }
 
 #[test]
-fn g_03_the_end_of_the_last_carrier_is_told_to_every_stream() {
+fn g_03_every_stream_learns_of_the_loss_of_the_last_carrier() {
     let mut world = World::new(2);
     let first = world.subscribed();
     let second = world.subscribe();
@@ -111,7 +111,7 @@ fn g_05_the_reason_is_why_the_last_link_ended() {
 }
 
 #[test]
-fn g_06_the_first_acceptance_after_it_is_told_once() {
+fn g_06_recovery_is_reported_once() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.time(100);
@@ -127,7 +127,7 @@ fn g_06_the_first_acceptance_after_it_is_told_once() {
 }
 
 #[test]
-fn g_07_a_link_is_not_enough_and_who_refuses_is_asked_again() {
+fn g_07_recovery_needs_acceptance_and_refusals_are_retried() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.down(0, CloseReason::Io);
@@ -137,7 +137,7 @@ fn g_07_a_link_is_not_enough_and_who_refuses_is_asked_again() {
     assert_eq!(words, ["interrupted 0 io", "refused too_many_realms"]);
     let status = world.client.subscription(stream).unwrap();
     assert_eq!(status.refused, Some(SubscribeRefusal::TooManyRealms));
-    // Asked again by a timer, the link staying as it is; the same answer is no news.
+    // A timer retries on the same link. A repeated refusal gives no notice.
     let began = world.now;
     for _ in 0..3 {
         while !world
@@ -204,7 +204,7 @@ fn g_09_a_link_that_dies_before_its_station_answered_carried_nothing() {
     assert_eq!(world.words(stream), NONE);
     world.down(0, CloseReason::LivenessLost);
     assert_eq!(world.words(stream), ["interrupted 0 liveness_lost"]);
-    // Nor does it change an interruption.
+    // A running interruption is unaffected too.
     world.up(1);
     world.down(1, CloseReason::Draining);
     world.up(1);
@@ -214,7 +214,7 @@ fn g_09_a_link_that_dies_before_its_station_answered_carried_nothing() {
 }
 
 #[test]
-fn g_10_who_joins_meanwhile_is_told_of_the_window_that_began_before() {
+fn g_10_a_reader_that_joins_during_an_outage_gets_the_whole_gap() {
     let mut world = World::new(1);
     let first = world.subscribed();
     world.time(1000);
@@ -260,7 +260,7 @@ fn g_11_the_last_one_that_leaves_forgets_the_interruption() {
 }
 
 #[test]
-fn g_12_a_node_that_is_closed_says_only_that() {
+fn g_12_closing_reports_no_interruption() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.down(0, CloseReason::Io);
@@ -284,7 +284,7 @@ fn g_13_a_station_that_withdraws_has_ended_its_part() {
     let words = world.words(stream);
     assert_eq!(words, ["interrupted 0 refused", "refused draining"]);
     assert_eq!(world.client.subscription(stream).unwrap().carriers, 0);
-    // It is asked again with its position.
+    // The retry includes the station's position.
     world.asked_again();
     assert!(world.resumes_from(0).is_some());
     world.resumed(0, 2);
@@ -292,7 +292,7 @@ fn g_13_a_station_that_withdraws_has_ended_its_part() {
 }
 
 #[test]
-fn g_14_notices_precede_what_comes_later_and_what_is_held_may_follow() {
+fn g_14_notices_precede_later_facts_and_may_precede_held_ones() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.event(0, 1);
@@ -368,7 +368,7 @@ fn g_17_the_end_of_a_link_ends_no_stream() {
         "{words:?}"
     );
     assert!(world.client.subscription(stream).is_some());
-    // Its own goodbye as little.
+    // The same holds for the node's own goodbye.
     let goodbye = tidings::wire::Goodbye {
         reason: CloseReason::Draining,
         detail: "",

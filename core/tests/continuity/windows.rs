@@ -1,7 +1,7 @@
-//! Where windows begin and end: by when something was said, and by who comes back.
+//! The start and end times of gap windows.
 
 use tidings::code::CloseReason;
-use tidings::inbound::stream::OnFull;
+use tidings::inbound::queue::OnFull;
 use tidings::wire::{Frame, Phase, Progress};
 use tidings::{Intake, LinkEvent, Now, SubscriptionId, Turn};
 
@@ -11,7 +11,7 @@ use super::{MESH, World};
 const OTHER: [u8; 32] = [78; 32];
 
 #[test]
-fn a_window_begins_when_a_progress_was_said_which_is_a_round_trip_before_it_came() {
+fn a_window_starts_one_round_trip_before_the_last_progress() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     for tens in 1..=2 {
@@ -38,12 +38,12 @@ fn a_window_begins_when_a_progress_was_said_which_is_a_round_trip_before_it_came
     assert_eq!(world.words(stream), ["interrupted 39960 io"]);
 }
 
-/// A subscription whose station is at 30,000, when the first probe is due, and answers none from then on.
+/// A subscription at time 30,000, when the first probe is due. Probes are answered only on request.
 struct Slow {
     world: World,
     stream: SubscriptionId,
     id: u64,
-    /// The last probe that was handed out, and its bytes that were not taken.
+    /// The last probe and the number of its unwritten bytes.
     nonce: [u8; 16],
     left: usize,
 }
@@ -74,7 +74,7 @@ impl Slow {
         self.world.now = to;
     }
 
-    /// A probe is due and is handed to the transport, which takes nothing of it.
+    /// Passes a due probe to a transport that writes nothing.
     fn probe(&mut self, at: u64) {
         self.time(at);
         let link = self.far().id;
@@ -86,7 +86,7 @@ impl Slow {
         }
     }
 
-    /// The transport took it.
+    /// Reports the probe as written.
     fn takes(&mut self, now: u64) {
         let link = self.far().id;
         let left = core::mem::take(&mut self.left);
@@ -118,7 +118,7 @@ impl Slow {
         self.hears(now, &Frame::Pong(&nonce));
     }
 
-    /// Where the window of a link that ends now begins.
+    /// Ends the link and returns the start of the window.
     fn begins(mut self) -> String {
         self.world.down(0, CloseReason::Io);
         let words = self.world.words(self.stream);
@@ -127,7 +127,7 @@ impl Slow {
     }
 }
 
-/// What the station says comes ever later, and so does its answer.
+/// The delay of the station's frames keeps growing.
 #[test]
 fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
     let slow = || {
@@ -147,7 +147,7 @@ fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
         slow.progress(61_000);
         assert_eq!(slow.begins(), "interrupted 30000 io");
     }
-    // The answer to the second proves what was asked with it, and nothing of the first.
+    // The second answer gives a bound for the second probe only.
     let mut slow = slow();
     slow.takes(60_000);
     slow.pong(61_500);
@@ -155,7 +155,7 @@ fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
     assert_eq!(slow.begins(), "interrupted 60500 io");
 }
 
-/// A transport takes its bytes piece by piece, or its driver tells of them late.
+/// The transport writes in pieces, or the driver reports the writes late.
 #[test]
 fn a_probes_time_counts_from_when_it_was_handed_out() {
     let mut slow = Slow::new();
@@ -176,7 +176,7 @@ fn a_probes_time_counts_from_when_it_was_handed_out() {
     assert_eq!(slow.begins(), "interrupted 30010 io");
 }
 
-/// A subscription that heard nothing for 15 s, and then a progress.
+/// A subscription that gets a `progress` after 15 seconds of silence.
 fn after_a_silence() -> (World, SubscriptionId) {
     let mut world = World::new(1);
     let stream = world.subscribed();
@@ -187,9 +187,9 @@ fn after_a_silence() -> (World, SubscriptionId) {
     (world, stream)
 }
 
-/// A reader gets something every 10 s. What comes after more than that was held up, who knows where and since when.
+/// A station sends a frame every 10 seconds. A longer silence means a delay of unknown length.
 #[test]
-fn what_comes_after_a_silence_may_have_been_said_at_its_beginning() {
+fn a_frame_after_a_silence_may_date_from_its_start() {
     let (mut world, stream) = after_a_silence();
     world.time(26_000);
     world.down(0, CloseReason::Io);
@@ -197,9 +197,9 @@ fn what_comes_after_a_silence_may_have_been_said_at_its_beginning() {
 }
 
 #[test]
-fn an_answered_probe_bounds_what_may_have_been_said_before_a_silence() {
+fn an_answered_probe_bounds_the_age_of_later_frames() {
     let (mut world, stream) = after_a_silence();
-    // It asks at 30,000 and is answered at once.
+    // The probe at 30,000 is answered at once.
     world.time(33_000);
     world.progress(0, 0);
     world.down(0, CloseReason::Io);
@@ -207,7 +207,7 @@ fn an_answered_probe_bounds_what_may_have_been_said_before_a_silence() {
 }
 
 #[test]
-fn what_waited_while_a_full_stream_paused_its_link_may_have_been_said_since() {
+fn a_frame_after_a_pause_may_date_from_its_start() {
     let mut world = World::new(1);
     let request = open().on_full(OnFull::Pause).queue_capacity(1);
     let stream = world.client.subscribe(at(0), request).expect("a stream");
@@ -235,10 +235,11 @@ fn what_waited_while_a_full_stream_paused_its_link_may_have_been_said_since() {
     assert_eq!(world.words(stream), ["interrupted 0 io"]);
 }
 
-/// It slept for 3 s, too short to ask who is still there: its mono stood still, or ran on past what was due at 30,000.
+/// A suspend of 3 seconds triggers no probe. The monotonic clock stops, or runs past the timer at
+/// 30,000.
 #[test]
-fn what_is_read_after_a_short_sleep_may_have_been_said_so_much_earlier() {
-    // Past what was due it has asked a second ago as well, and has no answer yet.
+fn a_short_suspend_widens_the_window() {
+    // In the second case, a probe has also been unanswered for a second.
     for (stood, last) in [(3000, 29_000), (0, 28_000)] {
         let awake = |ms: u64| Now::new(at(ms - stood).mono, at(ms).wall);
         for (read, said) in [(31_000, 28_000), (32_000, last)] {
@@ -269,7 +270,7 @@ fn what_is_read_after_a_short_sleep_may_have_been_said_so_much_earlier() {
     }
 }
 
-/// One of two meshes stays away while the other carries: no interruption says so.
+/// One of two meshes stays down. There is no interruption, because the other still serves.
 #[test]
 fn a_mesh_that_stays_away_for_two_minutes_is_a_gap_though_another_carries() {
     let mut world = World::of_meshes(&[MESH, OTHER]);
@@ -282,7 +283,7 @@ fn a_mesh_that_stays_away_for_two_minutes_is_a_gap_though_another_carries() {
     assert!(world.words(stream).is_empty());
     world.time(132_000);
     assert_eq!(world.words(stream), ["gap 10000..132000 lost"]);
-    // It comes back and cannot replay: the rest is a second window.
+    // The mesh returns without a replay, which gives a second gap.
     world.up(1);
     let back = world.now;
     world.expired(1);

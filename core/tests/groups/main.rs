@@ -1,4 +1,4 @@
-//! Sealed groups at a node: what is opened, what is told instead, and that nothing is sent in the clear.
+//! Sealed groups in the client: decryption, its notices, and sealing.
 
 #[path = "../common/mod.rs"]
 mod common;

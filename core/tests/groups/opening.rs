@@ -1,14 +1,14 @@
-//! Facts that are opened, in their order and at their place, or told.
+//! Each sealed fact is decrypted or reported, in sequence order.
 
 use tidings::code::{ObjectFault, SealPolicy, UnopenedReason};
-use tidings::keyring::Which;
+use tidings::keyring::KeySelector;
 use tidings::{ClientConfig, ClientLimits, Item, Misuse, Now};
 
 use super::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, signer};
 use super::rig::{Member, OPENS, PAST, R, join, key_id, keys, refusal, sealed, told};
 
 #[test]
-fn a_sealed_fact_is_opened_and_says_under_which_key_it_came() {
+fn a_decrypted_fact_names_its_key() {
     let mut member = Member::new(SealPolicy::Preferred);
     let value = 77;
     let fact = Fact {
@@ -41,9 +41,9 @@ fn a_fact_in_the_clear_is_delivered_as_such_unless_seals_are_required() {
 }
 
 #[test]
-fn a_subscription_without_a_group_is_told_no_group_once() {
+fn a_subscription_without_a_group_gets_one_no_group_notice() {
     let mut member = Member::joining(|_| open());
-    let told = member.answer(at(0), Which::Current, keys(SealPolicy::Off, &[0]));
+    let told = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(told, Ok(()));
     for _copy in 0..2 {
         member.seq(at(1), 1, 0);
@@ -63,14 +63,14 @@ fn weak_point_4_a_late_key_costs_waiting_and_never_order_and_no_other_lane_waits
     let theirs = sealed(&other, Fact::numbered(1), 0);
     member.node.object(at(4), 0, &theirs);
     assert_eq!(member.words(), ["1", "1"], "its own, and the other's");
-    assert_eq!(member.asks(), [Which::One(key_id(PAST))]);
+    assert_eq!(member.asks(), [KeySelector::One(key_id(PAST))]);
     member.node.time(at(5_000));
     assert_eq!(
         member.words(),
         [""; 0],
         "no timeout of the order lets it pass"
     );
-    let one = Which::One(key_id(PAST));
+    let one = KeySelector::One(key_id(PAST));
     assert_eq!(
         member.answer(at(5_001), one, keys(SealPolicy::Preferred, &[PAST])),
         Ok(())
@@ -79,14 +79,17 @@ fn weak_point_4_a_late_key_costs_waiting_and_never_order_and_no_other_lane_waits
 }
 
 #[test]
-fn one_question_for_all_that_wait_and_its_failure_answers_each_of_them_at_its_place() {
+fn waiting_facts_share_one_request_and_its_failure() {
     let mut member = Member::new(SealPolicy::Preferred);
     for (seq, n) in [(1, 9), (2, 0), (3, 9), (4, 0)] {
         member.seq(at(seq), seq, n);
     }
-    assert_eq!(member.asks(), [Which::One(key_id(9))]);
+    assert_eq!(member.asks(), [KeySelector::One(key_id(9))]);
     let failed = refusal(UnopenedReason::NotAMember);
-    assert_eq!(member.answer(at(9), Which::One(key_id(9)), failed), Ok(()));
+    assert_eq!(
+        member.answer(at(9), KeySelector::One(key_id(9)), failed),
+        Ok(())
+    );
     let wanted = [
         "unopened 1 not_a_member",
         "2",
@@ -98,10 +101,10 @@ fn one_question_for_all_that_wait_and_its_failure_answers_each_of_them_at_its_pl
 }
 
 #[test]
-fn a_question_that_nobody_answers_is_over_at_its_deadline() {
+fn an_unanswered_request_times_out() {
     let mut member = Member::new(SealPolicy::Preferred);
     member.seq(at(1), 1, 9);
-    let ask = member.open_ask(Which::One(key_id(9)));
+    let ask = member.open_ask(KeySelector::One(key_id(9)));
     member.node.time(at(15_000));
     assert_eq!(member.words(), [""; 0]);
     member.node.time(at(15_001));
@@ -118,11 +121,11 @@ fn the_key_is_asked_for_on_arrival_though_a_number_before_it_is_missing() {
     let mut member = Member::new(SealPolicy::Preferred);
     member.seq(at(1), 1, 0);
     member.seq(at(2), 3, PAST);
-    assert_eq!(member.asks(), [Which::One(key_id(PAST))]);
+    assert_eq!(member.asks(), [KeySelector::One(key_id(PAST))]);
     assert_eq!(
         member.answer(
             at(3),
-            Which::One(key_id(PAST)),
+            KeySelector::One(key_id(PAST)),
             keys(SealPolicy::Off, &[PAST])
         ),
         Ok(())
@@ -133,31 +136,31 @@ fn the_key_is_asked_for_on_arrival_though_a_number_before_it_is_missing() {
 }
 
 #[test]
-fn what_comes_before_the_first_keys_waits_for_them() {
+fn early_facts_wait_for_the_first_keys() {
     let mut member = Member::joining(|group| open().group(group));
     member.seq(at(1), 1, 0);
     member.seq(at(2), 2, 0);
     assert_eq!(member.words(), [""; 0]);
-    assert_eq!(member.asks(), [Which::Current]);
+    assert_eq!(member.asks(), [KeySelector::Current]);
     assert_eq!(
-        member.answer(at(3), Which::Current, keys(SealPolicy::Off, &[0])),
+        member.answer(at(3), KeySelector::Current, keys(SealPolicy::Off, &[0])),
         Ok(())
     );
     assert_eq!(member.words(), ["1", "2"]);
     let mut member = Member::joining(|group| open().group(group));
     member.seq(at(1), 1, 0);
     let refused = refusal(UnopenedReason::NotAuthorized);
-    assert_eq!(member.answer(at(3), Which::Current, refused), Ok(()));
+    assert_eq!(member.answer(at(3), KeySelector::Current, refused), Ok(()));
     assert_eq!(member.words(), ["unopened 1 not_authorized"]);
 }
 
 #[test]
-fn a_fact_that_finds_the_waiting_lane_full_is_skipped_at_its_place() {
+fn a_fact_is_skipped_if_its_waiting_lane_is_full() {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 2;
     let config = ClientConfig::new(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
-    let first = member.answer(at(0), Which::Current, keys(SealPolicy::Off, &[0]));
+    let first = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(first, Ok(()));
     for seq in 1..=9 {
         let n = if seq == 1 { PAST } else { 0 };
@@ -167,7 +170,7 @@ fn a_fact_that_finds_the_waiting_lane_full_is_skipped_at_its_place() {
     assert_eq!(
         member.answer(
             at(20),
-            Which::One(key_id(PAST)),
+            KeySelector::One(key_id(PAST)),
             keys(SealPolicy::Off, &[PAST])
         ),
         Ok(())
@@ -180,11 +183,11 @@ fn a_fact_that_finds_the_waiting_lane_full_is_skipped_at_its_place() {
     assert_eq!(words[skipped], format!("skipped {}..9", skipped + 1));
 }
 
-/// The key of a period was dropped at the moment of rotation, so that what was published before and came after was lost.
+/// The old key was discarded at rotation, so messages in transit were lost.
 #[test]
-fn br_56_a_fact_of_the_period_before_opens_until_its_acceptance_is_over_and_no_key_is_left_then() {
+fn br_56_the_previous_key_works_until_it_expires_and_is_then_wiped() {
     let mut member = Member::new(SealPolicy::Preferred);
-    // Silent in between, it begins a numbering of its own again.
+    // The publisher starts a new sequence after its silence.
     let published = |ms: u64, epoch: u64, seq| Fact {
         published_at: at(ms).wall,
         epoch: Some(at(epoch).wall.as_millis() * 1000),
@@ -239,7 +242,7 @@ fn br_58_a_second_copy_is_a_duplicate_and_a_ciphertext_moved_elsewhere_does_not_
 }
 
 #[test]
-fn what_is_sealed_under_scheme_1_is_opened_by_a_build_that_knows_it() {
+fn scheme_1_is_decrypted_if_the_build_supports_it() {
     use tidings::crypto::{PeriodKey, Place, SEAL_SCHEME_1, Subkey1};
     use tidings::wire::{self, Body, Draft, Sealed};
     let mut member = Member::new(SealPolicy::Preferred);
@@ -300,10 +303,10 @@ fn a_node_that_is_closed_holds_no_key() {
 }
 
 #[test]
-fn leaving_tells_what_waits_and_what_comes() {
+fn leaving_reports_waiting_and_later_facts() {
     let mut member = Member::new(SealPolicy::Required);
     member.seq(at(1), 1, 9);
-    let ask = member.open_ask(Which::One(key_id(9)));
+    let ask = member.open_ask(KeySelector::One(key_id(9)));
     let group = member.group;
     assert_eq!(member.node.client.leave_group(at(2), group), Ok(()));
     member.seq(at(3), 2, 0);
@@ -334,11 +337,11 @@ fn two_subscriptions_of_one_group_open_each_for_itself() {
         .subscribe(at(0), request)
         .expect("accepted");
     member.seq(at(1), 1, PAST);
-    assert_eq!(member.asks(), [Which::One(key_id(PAST))]);
+    assert_eq!(member.asks(), [KeySelector::One(key_id(PAST))]);
     assert_eq!(
         member.answer(
             at(2),
-            Which::One(key_id(PAST)),
+            KeySelector::One(key_id(PAST)),
             keys(SealPolicy::Off, &[PAST])
         ),
         Ok(())
@@ -350,7 +353,7 @@ fn two_subscriptions_of_one_group_open_each_for_itself() {
 #[test]
 fn nothing_is_committed_past_a_fact_that_waits_for_its_key() {
     let mut member = Member::joining(|group| open().group(group).committing());
-    let first = member.answer(at(0), Which::Current, keys(SealPolicy::Off, &[0]));
+    let first = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(first, Ok(()));
     member.seq(at(1), 1, 0);
     member.seq(at(2), 2, PAST);
@@ -365,7 +368,7 @@ fn nothing_is_committed_past_a_fact_that_waits_for_its_key() {
     assert_eq!(
         member.answer(
             at(4),
-            Which::One(key_id(PAST)),
+            KeySelector::One(key_id(PAST)),
             keys(SealPolicy::Off, &[PAST])
         ),
         Ok(())
@@ -381,7 +384,7 @@ fn nothing_is_committed_past_a_fact_that_waits_for_its_key() {
 #[test]
 fn a_node_that_slept_opens_nothing_past_its_bound() {
     let mut member = Member::new(SealPolicy::Preferred);
-    // The wall says that it is over, mono that no time has passed.
+    // The key has expired by the wall clock, but no monotonic time has passed.
     let woken = Now::new(at(1).mono, at(OPENS + 1).wall);
     let fact = Fact {
         published_at: woken.wall,
@@ -393,14 +396,14 @@ fn a_node_that_slept_opens_nothing_past_its_bound() {
     assert_eq!(group.periods, 0);
 }
 
-/// Fact, key and timer in one tick: each order delivers it once or tells it once.
+/// A fact, its key and the timer coincide. Every order delivers or reports the fact once.
 #[test]
 fn fact_key_and_timer_of_one_tick_settle_the_fact_once_in_every_order() {
     for tick in [15_000, 15_001] {
         for order in ORDERS {
             let mut member = Member::new(SealPolicy::Preferred);
             member.seq(at(1), 1, PAST);
-            let ask = member.open_ask(Which::One(key_id(PAST)));
+            let ask = member.open_ask(KeySelector::One(key_id(PAST)));
             for step in order {
                 match step {
                     0 => member.seq(at(tick), 2, PAST),
@@ -414,11 +417,11 @@ fn fact_key_and_timer_of_one_tick_settle_the_fact_once_in_every_order() {
                 }
             }
             let mut words = member.words();
-            // What came after the deadline is asked for again, on its own.
-            if member.asks() == [Which::One(key_id(PAST))] {
+            // A fact after the deadline starts a new request.
+            if member.asks() == [KeySelector::One(key_id(PAST))] {
                 let again = keys(SealPolicy::Preferred, &[PAST]);
                 assert_eq!(
-                    member.answer(at(tick + 1), Which::One(key_id(PAST)), again),
+                    member.answer(at(tick + 1), KeySelector::One(key_id(PAST)), again),
                     Ok(())
                 );
                 words.extend(member.words());
@@ -441,17 +444,17 @@ fn fact_key_and_timer_of_one_tick_settle_the_fact_once_in_every_order() {
     }
 }
 
-/// What comes at the deadline moves the keyring on before its timer does.
+/// An input at the deadline expires the request before the timer fires.
 #[test]
-fn what_waits_is_told_at_the_deadline_though_something_else_came_first() {
-    let one = Which::One(key_id(9));
+fn a_waiting_fact_is_reported_if_another_input_expires_its_request() {
+    let one = KeySelector::One(key_id(9));
     let waiting = || {
         let mut member = Member::new(SealPolicy::Preferred);
         member.seq(at(1), 1, 9);
         assert_eq!(member.asks(), [one]);
         member
     };
-    // A fact of another lane: its key is here, or has to be asked for.
+    // A fact arrives on another lane, with a known or an unknown key.
     for period in [0, PAST] {
         let mut member = waiting();
         let theirs = sealed(&signer(8), Fact::numbered(1), period);
@@ -461,7 +464,7 @@ fn what_waits_is_told_at_the_deadline_though_something_else_came_first() {
         let told = "unopened 1 no_distributor".to_owned();
         assert!(words.contains(&told), "{period} {words:?}");
     }
-    // Another token: it is asked for again.
+    // A new token repeats the request.
     let mut member = waiting();
     join(&mut member.node.client, at(15_001));
     member.node.time(at(15_002));

@@ -1,8 +1,8 @@
-//! Publications under a group: sealed, or refused with its reason; never in the clear.
+//! A publication in a group is sealed or refused. It is never sent unsealed.
 
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{PeriodKey, Subkey};
-use tidings::keyring::Which;
+use tidings::keyring::KeySelector;
 use tidings::wire::{self, Body, Frame, Phase, Publication};
 use tidings::{
     Action, Group, Publish, Question, RealmId, Refusal, Sources, Subscribe, SubscriptionId, Token,
@@ -20,7 +20,7 @@ fn request(topic: &str) -> Publish {
     Publish::new(realm(), topic, "the secret plan").expect("a text")
 }
 
-/// What it wrote as publications.
+/// The publications that the member has sent.
 fn written(member: &mut Member, ms: u64) -> Vec<Vec<u8>> {
     let bodies = member.node.links[0].read(&mut member.node.client, at(ms));
     let publications =
@@ -39,7 +39,7 @@ fn subscribe(member: &mut Member, request: Subscribe) -> Result<SubscriptionId, 
 }
 
 #[test]
-fn what_is_published_under_a_group_is_sealed_under_its_current_period() {
+fn a_publication_is_sealed_with_the_current_key() {
     let mut member = Member::new(SealPolicy::Required);
     let group = member.group;
     assert_eq!(publish(&mut member, 5, request(TOPIC).group(group)), Ok(()));
@@ -101,7 +101,7 @@ fn two_publications_never_share_a_nonce() {
 }
 
 #[test]
-fn br_60_without_a_key_it_fails_closed_says_why_and_burns_no_number() {
+fn br_60_a_missing_key_gives_a_refusal_and_uses_no_number() {
     let mut member = Member::joining(|group| open().group(group));
     let group = member.group;
     let under = || request(TOPIC).group(group);
@@ -110,7 +110,7 @@ fn br_60_without_a_key_it_fails_closed_says_why_and_burns_no_number() {
     let reason = UnopenedReason::MembershipUnknown;
     let mut now = 2;
     for wait in [1_000, 2_000, 4_000, 8_000, 16_000] {
-        let failed = member.answer(at(now), Which::Current, refusal(reason));
+        let failed = member.answer(at(now), KeySelector::Current, refusal(reason));
         assert_eq!(failed, Ok(()));
         let closed = Err(Refusal::Group { group, reason });
         assert_eq!(publish(&mut member, now, under()), closed);
@@ -119,7 +119,7 @@ fn br_60_without_a_key_it_fails_closed_says_why_and_burns_no_number() {
         now += wait;
         member.node.time(at(now));
     }
-    let given = member.answer(at(now), Which::Current, keys(SealPolicy::Off, &[0]));
+    let given = member.answer(at(now), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(given, Ok(()));
     assert_eq!(publish(&mut member, now, under()), Ok(()));
     let written = written(&mut member, now);
@@ -129,7 +129,7 @@ fn br_60_without_a_key_it_fails_closed_says_why_and_burns_no_number() {
 }
 
 #[test]
-fn when_its_period_is_over_nothing_is_published_before_the_next_is_there() {
+fn publishing_stops_between_an_expired_key_and_the_next() {
     let mut member = Member::new(SealPolicy::Required);
     let group = member.group;
     member.node.time(at(R));
@@ -146,14 +146,14 @@ fn when_its_period_is_over_nothing_is_published_before_the_next_is_there() {
 }
 
 #[test]
-fn nothing_goes_in_the_clear_under_the_prefix_of_a_group_that_was_joined() {
+fn unsealed_publications_are_refused_under_a_joined_prefix() {
     for policy in [SealPolicy::Off, SealPolicy::Required] {
         let mut member = Member::new(policy);
         let group = member.group;
         let held = Err(Refusal::GroupHeld { group });
         assert_eq!(publish(&mut member, 1, request(TOPIC)), held);
         assert_eq!(publish(&mut member, 1, request(PREFIX)), held);
-        // On a boundary of segments, and in that realm only.
+        // The prefix matches whole segments, and only in its realm.
         assert_eq!(
             publish(&mut member, 1, request("weather/acme/apples/x")),
             Ok(())
@@ -166,7 +166,7 @@ fn nothing_goes_in_the_clear_under_the_prefix_of_a_group_that_was_joined() {
         let left = publish(&mut member, 2, request(TOPIC).group(group));
         assert_eq!(left, Err(Refusal::Group { group, reason }));
     }
-    // Before its first keys are there as well.
+    // The rule also applies before the first keys arrive.
     let mut member = Member::joining(|group| open().group(group));
     let group = member.group;
     assert_eq!(
@@ -176,7 +176,7 @@ fn nothing_goes_in_the_clear_under_the_prefix_of_a_group_that_was_joined() {
 }
 
 #[test]
-fn a_group_that_does_not_cover_what_is_asked_is_refused_and_nothing_is_sent() {
+fn a_request_outside_the_group_is_refused() {
     let mut member = Member::new(SealPolicy::Off);
     let group = member.group;
     for topic in [
@@ -228,7 +228,7 @@ fn a_subscription_under_a_group_that_never_had_keys_is_refused_with_the_reason()
     );
     let reason = UnopenedReason::NotAMember;
     assert_eq!(
-        member.answer(at(1), Which::Current, refusal(reason)),
+        member.answer(at(1), KeySelector::Current, refusal(reason)),
         Ok(())
     );
     let told = subscribe(&mut member, open().group(group));
@@ -238,7 +238,7 @@ fn a_subscription_under_a_group_that_never_had_keys_is_refused_with_the_reason()
 #[test]
 fn joining_asks_once_with_the_token_and_joining_again_renews_it() {
     let mut member = Member::joining(|group| open().group(group));
-    assert_eq!(member.asks(), [Which::Current]);
+    assert_eq!(member.asks(), [KeySelector::Current]);
     let (_, asked) = &member.asked[0];
     assert_eq!((asked.realm, asked.prefix.as_str()), (realm(), PREFIX));
     let token = asked.token.as_ref().map(Token::as_bytes);
@@ -246,19 +246,19 @@ fn joining_asks_once_with_the_token_and_joining_again_renews_it() {
     assert!(!format!("{asked:?}").contains("let me in"));
     let reason = UnopenedReason::NotAuthorized;
     assert_eq!(
-        member.answer(at(1), Which::Current, refusal(reason)),
+        member.answer(at(1), KeySelector::Current, refusal(reason)),
         Ok(())
     );
     let renewed = Group::new(realm(), PREFIX).token(Token::new(b"another".to_vec()));
     let again = member.node.client.join_group(at(2), renewed);
     assert_eq!(again.map_err(|refused| refused.reason), Ok(member.group));
-    assert_eq!(member.asks(), [Which::Current], "at once");
+    assert_eq!(member.asks(), [KeySelector::Current], "at once");
     let token = member.asked[0].1.token.as_ref().map(Token::as_bytes);
     assert_eq!(token, Some(&b"another"[..]));
 }
 
 #[test]
-fn how_joining_went_is_said_once_and_when_it_changes() {
+fn the_key_status_is_reported_once_per_change() {
     let mut member = Member::joining(|group| open().group(group));
     let mut said = Vec::new();
     let mut look = |member: &mut Member| {
@@ -277,20 +277,20 @@ fn how_joining_went_is_said_once_and_when_it_changes() {
     look(&mut member);
     let reason = UnopenedReason::NotAMember;
     assert_eq!(
-        member.answer(at(1), Which::Current, refusal(reason)),
+        member.answer(at(1), KeySelector::Current, refusal(reason)),
         Ok(())
     );
     look(&mut member);
     member.node.time(at(1001));
     look(&mut member);
     assert_eq!(
-        member.answer(at(1001), Which::Current, refusal(reason)),
+        member.answer(at(1001), KeySelector::Current, refusal(reason)),
         Ok(())
     );
     member.node.time(at(4000));
     look(&mut member);
     assert_eq!(
-        member.answer(at(4000), Which::Current, keys(SealPolicy::Off, &[0])),
+        member.answer(at(4000), KeySelector::Current, keys(SealPolicy::Off, &[0])),
         Ok(())
     );
     look(&mut member);

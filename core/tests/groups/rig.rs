@@ -1,8 +1,8 @@
-//! A node in a sealed group, its publishers, and whoever gives the keys out, by hand.
+//! A group member with scripted publishers and a scripted key distributor.
 
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{PeriodKey, Seal, Signer, Subkey};
-use tidings::keyring::{KeyPeriod, Which};
+use tidings::keyring::{KeyPeriod, KeySelector};
 use tidings::sim::START;
 use tidings::wire::{self, Body, Draft};
 use tidings::{
@@ -13,9 +13,9 @@ use tidings::{
 use super::common::{Fact, Node, at, id_of, open, realm, signer};
 
 pub(crate) const PREFIX: &str = "weather/acme/app";
-/// A rotation, in ms.
+/// The rotation interval in milliseconds.
 pub(crate) const R: u64 = 900_000;
-/// How long after a period's beginning it opens.
+/// How long a key can decrypt, from the start of its period.
 pub(crate) const OPENS: u64 = R + 3_900_000 + 300_000;
 
 pub(crate) fn key_id(n: u64) -> [u8; 8] {
@@ -43,7 +43,7 @@ pub(crate) fn period(n: u64) -> KeyPeriod {
     )
 }
 
-/// What is given out.
+/// The distributor's answer.
 pub(crate) fn keys(policy: SealPolicy, periods: &[u64]) -> Answer {
     let periods = periods.iter().map(|n| period(*n)).collect();
     Answer::KeyPeriods(Ok(KeyPeriods { policy, periods }))
@@ -91,7 +91,7 @@ pub(crate) fn join(client: &mut Client, now: Now) -> GroupId {
 }
 
 impl Member {
-    /// It waits for its first keys.
+    /// Creates a member that waits for its first keys.
     pub(crate) fn joining(request: impl Fn(GroupId) -> Subscribe) -> Self {
         Self::with(ClientConfig::new(signer(1)), request)
     }
@@ -106,16 +106,16 @@ impl Member {
         }
     }
 
-    /// It holds period 0, under this policy.
+    /// Creates a member that holds period 0.
     pub(crate) fn new(policy: SealPolicy) -> Self {
         let mut member = Self::joining(|group| open().group(group));
-        let told = member.answer(at(0), Which::Current, keys(policy, &[0]));
+        let told = member.answer(at(0), KeySelector::Current, keys(policy, &[0]));
         assert_eq!(told, Ok(()));
         member
     }
 
-    /// The questions it asks now, beside those that are open.
-    pub(crate) fn asks(&mut self) -> Vec<Which> {
+    /// Collects the member's new key requests.
+    pub(crate) fn asks(&mut self) -> Vec<KeySelector> {
         let before = self.asked.len();
         while let Some(action) = self.node.client.poll_action() {
             if let Action::Ask {
@@ -131,7 +131,7 @@ impl Member {
         new.map(|(_, question)| question.which).collect()
     }
 
-    pub(crate) fn open_ask(&mut self, which: Which) -> AskId {
+    pub(crate) fn open_ask(&mut self, which: KeySelector) -> AskId {
         self.asks();
         let found = self
             .asked
@@ -140,8 +140,13 @@ impl Member {
         self.asked.remove(found.expect("it was asked")).0
     }
 
-    /// Answers the oldest question about that.
-    pub(crate) fn answer(&mut self, now: Now, which: Which, answer: Answer) -> Result<(), Misuse> {
+    /// Answers the oldest matching request.
+    pub(crate) fn answer(
+        &mut self,
+        now: Now,
+        which: KeySelector,
+        answer: Answer,
+    ) -> Result<(), Misuse> {
         let ask = self.open_ask(which);
         self.node.client.answer(now, ask, answer)
     }
@@ -156,7 +161,7 @@ impl Member {
         self.node.object(now, 0, &object);
     }
 
-    /// What its reader is told, with the reason of what was not opened.
+    /// Summarises the stream, including the reasons of `Unopened` notices.
     pub(crate) fn words(&mut self) -> Vec<String> {
         let items = super::common::items(&mut self.node.client, self.node.stream);
         told(&items)

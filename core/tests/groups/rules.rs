@@ -1,8 +1,8 @@
-//! What a group requires, what an answer may be, and what all of it may cost.
+//! Seal policies, the validation of answers, and resource limits.
 
 use tidings::code::{DiagnosticCode, ObjectFault, SealPolicy, UnopenedReason};
-use tidings::inbound::sources::SourceAnswer;
-use tidings::keyring::{KeyPeriod, Which};
+use tidings::inbound::verdicts::SourceAnswer;
+use tidings::keyring::{KeyPeriod, KeySelector};
 use tidings::sim::START;
 use tidings::{
     Action, Answer, ClientConfig, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources,
@@ -13,7 +13,7 @@ use super::common::{Fact, at, counter, items, open, realm, signer};
 use super::rig::{Member, R, key_id, keys, sealed, told};
 
 #[test]
-fn where_seals_are_required_a_clear_fact_is_refused_on_every_subscription_and_its_place_closed() {
+fn an_unsealed_fact_is_refused_everywhere_and_leaves_no_gap() {
     let mut member = Member::new(SealPolicy::Required);
     let plain = Subscribe::new(realm(), "weather/**", Sources::Open);
     let plain = member
@@ -40,7 +40,7 @@ fn where_seals_are_required_a_clear_fact_is_refused_on_every_subscription_and_it
 }
 
 #[test]
-fn runs_of_refused_facts_are_told_by_their_numbers_and_the_oldest_of_too_many_is_forgotten() {
+fn the_status_lists_the_latest_runs_of_unsealed_facts() {
     let mut member = Member::new(SealPolicy::Required);
     for seq in [1, 2, 3, 5] {
         member.node.seq(at(1), 0, seq);
@@ -59,7 +59,7 @@ fn runs_of_refused_facts_are_told_by_their_numbers_and_the_oldest_of_too_many_is
 }
 
 #[test]
-fn a_clear_fact_is_one_refusal_whoever_was_looked_up_for_it_and_its_number_is_told_once() {
+fn an_unsealed_fact_counts_once_with_any_number_of_lookups() {
     let mut member = Member::new(SealPolicy::Required);
     for sources in [Sources::Members, Sources::Org("acme".into())] {
         let looked_up = Subscribe::new(realm(), "weather/**", sources);
@@ -95,7 +95,7 @@ fn a_clear_fact_that_waited_for_its_publisher_is_refused_as_that_and_as_nothing_
         }
     }
     let required = keys(SealPolicy::Required, &[0]);
-    assert_eq!(member.answer(at(2), Which::Current, required), Ok(()));
+    assert_eq!(member.answer(at(2), KeySelector::Current, required), Ok(()));
     let until = at(60_000).wall;
     let admitted = Answer::Source(SourceAnswer::Admit { until });
     let lookup = lookup.expect("its publisher is looked up");
@@ -115,7 +115,7 @@ fn the_longest_prefix_that_was_joined_decides() {
         .join_group(at(0), inner)
         .expect("a good prefix");
     assert_eq!(
-        member.answer(at(0), Which::Current, keys(SealPolicy::Off, &[0])),
+        member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0])),
         Ok(())
     );
     member.node.seq(at(1), 0, 1);
@@ -126,7 +126,7 @@ fn the_longest_prefix_that_was_joined_decides() {
 fn an_answer_of_another_kind_late_or_twice_is_a_misuse_and_changes_nothing() {
     let mut member = Member::new(SealPolicy::Preferred);
     member.seq(at(1), 1, 9);
-    let ask = member.open_ask(Which::One(key_id(9)));
+    let ask = member.open_ask(KeySelector::One(key_id(9)));
     let client = &mut member.node.client;
     let wrong = client.answer(at(1), ask, Answer::Verified(true));
     assert_eq!(wrong, Err(Misuse::WrongAnswer));
@@ -139,12 +139,15 @@ fn an_answer_of_another_kind_late_or_twice_is_a_misuse_and_changes_nothing() {
 }
 
 #[test]
-fn an_answer_that_breaks_a_rule_answers_what_waits_and_is_reported() {
+fn an_invalid_answer_fails_the_waiting_facts_and_is_reported() {
     let mut member = Member::new(SealPolicy::Preferred);
     member.seq(at(1), 1, 9);
-    // Nothing by that id, and a period that was not asked for.
+    // The answers lack the requested period or contain another one.
     let other = keys(SealPolicy::Preferred, &[0]);
-    assert_eq!(member.answer(at(2), Which::One(key_id(9)), other), Ok(()));
+    assert_eq!(
+        member.answer(at(2), KeySelector::One(key_id(9)), other),
+        Ok(())
+    );
     assert_eq!(member.words(), ["unopened 1 no_distributor"]);
     assert_eq!(member.node.client.reported(DiagnosticCode::KeysFailed), 1);
     let status = member.node.client.group(member.group).expect("joined");
@@ -155,7 +158,7 @@ fn an_answer_that_breaks_a_rule_answers_what_waits_and_is_reported() {
 fn a_reader_that_missed_a_rotation_asks_for_each_period_it_missed_once() {
     let mut member = Member::new(SealPolicy::Preferred);
     let now = 4 * R + 1000;
-    // Its distributor was away: it holds nothing newer than period 0.
+    // The distributor was unreachable, so the member has only period 0.
     member.node.time(at(now));
     member.asks();
     member.asked.clear();
@@ -168,11 +171,11 @@ fn a_reader_that_missed_a_rotation_asks_for_each_period_it_missed_once() {
     }
     let mut asked = member.asks();
     asked.sort_unstable();
-    assert_eq!(asked, [2, 3, 4].map(|n| Which::One(key_id(n))));
+    assert_eq!(asked, [2, 3, 4].map(|n| KeySelector::One(key_id(n))));
     for n in [4, 3, 2] {
         let given = keys(SealPolicy::Preferred, &[n]);
         assert_eq!(
-            member.answer(at(now + 1), Which::One(key_id(n)), given),
+            member.answer(at(now + 1), KeySelector::One(key_id(n)), given),
             Ok(())
         );
     }
@@ -185,7 +188,11 @@ fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() 
     limits.group_pulls = 32;
     let config = ClientConfig::new(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
-    let first = member.answer(at(0), Which::Current, keys(SealPolicy::Preferred, &[0]));
+    let first = member.answer(
+        at(0),
+        KeySelector::Current,
+        keys(SealPolicy::Preferred, &[0]),
+    );
     assert_eq!(first, Ok(()));
     let line = |member: &Member| {
         let report = member.node.client.memory();
@@ -209,10 +216,10 @@ fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() 
     );
     let limits = ClientLimits::default().worst_case_bytes();
     assert!(member.node.client.memory().bytes() <= limits);
-    // A member that seals under what is held is not affected.
+    // A publisher that uses a known key is unaffected.
     member.seq(at(2), 1, 0);
     assert_eq!(member.words().last().map(String::as_str), Some("1"));
-    // All that waited is told once the questions are over.
+    // All waiting facts are reported when the requests time out.
     member.asked.clear();
     member.node.time(at(15_001));
     let words = member.words();
@@ -231,14 +238,18 @@ fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() 
     );
 }
 
-/// Publishers of a group that come and go, and ids that somebody made up, leave its tables where they were.
+/// Transient publishers and invented key ids leak no memory.
 #[test]
 fn br_66_ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
     let mut limits = ClientLimits::default();
     (limits.lanes, limits.group_publishers, limits.group_pulls) = (16_384, 64, 32);
     let config = ClientConfig::new(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
-    let first = member.answer(at(0), Which::Current, keys(SealPolicy::Preferred, &[0]));
+    let first = member.answer(
+        at(0),
+        KeySelector::Current,
+        keys(SealPolicy::Preferred, &[0]),
+    );
     assert_eq!(first, Ok(()));
     let line = |member: &Member, name: &str| {
         let report = member.node.client.memory();
@@ -248,7 +259,7 @@ fn br_66_ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
     let (mut opened, mut told) = (0, 0);
     for n in 0..10_000u64 {
         let by = signer(1000 + n);
-        // Every tenth invents the id of a key.
+        // Every tenth publisher invents a key id.
         let period = if n % 10 == 9 { 20 + n % 200 } else { 0 };
         let fact = Fact {
             published_at: at(n * 20).wall,
@@ -276,7 +287,7 @@ fn br_66_ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
     let status = member.node.client.group(member.group).expect("joined");
     assert_eq!((status.waiting, status.periods), (0, 1));
     assert!(line(&member, "groups") <= groups + 4096);
-    // Nothing of them is left when all they published is over.
+    // No state remains after their publications expire.
     for hour in 1..=3 {
         member.node.time(at(hour * 3_600_000));
     }
@@ -290,14 +301,14 @@ fn br_66_ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
 fn weak_point_2_a_distributor_whose_clock_trails_is_not_asked_without_end() {
     let mut member = Member::new(SealPolicy::Preferred);
     let mut asked = 0;
-    // Five minutes behind, it makes the next period only then.
+    // A clock that is five minutes behind starts the next period that much later.
     let mut ms = R - R / 3;
     while ms < R + 290_000 {
         member.node.time(at(ms));
-        if member.asks().contains(&Which::Current) {
+        if member.asks().contains(&KeySelector::Current) {
             asked += 1;
             let same = keys(SealPolicy::Preferred, &[0]);
-            assert_eq!(member.answer(at(ms), Which::Current, same), Ok(()));
+            assert_eq!(member.answer(at(ms), KeySelector::Current, same), Ok(()));
         }
         ms += 500;
     }
@@ -321,7 +332,10 @@ fn weak_point_5_an_answer_by_id_cannot_bring_other_periods() {
         policy: SealPolicy::Off,
         periods: vec![period(1), period(2)],
     }));
-    assert_eq!(member.answer(at(2), Which::One(key_id(1)), two), Ok(()));
+    assert_eq!(
+        member.answer(at(2), KeySelector::One(key_id(1)), two),
+        Ok(())
+    );
     assert_eq!(member.words(), ["unopened 1 no_distributor"]);
     assert_eq!(
         member
@@ -335,7 +349,7 @@ fn weak_point_5_an_answer_by_id_cannot_bring_other_periods() {
 }
 
 #[test]
-fn every_reason_of_the_table_is_told_in_its_own_words() {
+fn every_unopened_reason_reaches_the_reader() {
     for reason in [
         UnopenedReason::UnknownPeriod,
         UnopenedReason::PeriodExpired,
@@ -347,7 +361,10 @@ fn every_reason_of_the_table_is_told_in_its_own_words() {
         let mut member = Member::new(SealPolicy::Preferred);
         member.seq(at(1), 1, 9);
         let refused = super::rig::refusal(reason);
-        assert_eq!(member.answer(at(2), Which::One(key_id(9)), refused), Ok(()));
+        assert_eq!(
+            member.answer(at(2), KeySelector::One(key_id(9)), refused),
+            Ok(())
+        );
         assert_eq!(member.words(), [format!("unopened 1 {reason}")]);
     }
 }

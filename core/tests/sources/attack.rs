@@ -1,4 +1,4 @@
-//! A flood of publishers nobody has heard of.
+//! A flood of unknown publishers.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::rig::{Rig, admitted};
 
 const STRANGERS: u64 = 100_000;
 
-/// Keys cost nothing: each brings one fact, in its own name, with a signature that verifies.
+/// Keys are free. Each new key sends one correctly signed fact.
 #[test]
 fn a_hundred_thousand_fresh_keys_cost_the_realms_window_and_nothing_else() {
     let mut rig = Rig::new();
@@ -36,7 +36,7 @@ fn a_hundred_thousand_fresh_keys_cost_the_realms_window_and_nothing_else() {
         seconds.insert(stranger / 10_000);
         if stranger % 1000 == 0 {
             lookups += rig.asked().len();
-            // Members are served as ever, in between.
+            // Members are still served.
             rig.publisher(2 + stranger / 1000 % 8);
             rig.fact(millis, 2 + stranger / 8000);
             let told = rig.words();
@@ -50,14 +50,14 @@ fn a_hundred_thousand_fresh_keys_cost_the_realms_window_and_nothing_else() {
         }
     }
     lookups += rig.asked().len();
-    // One link's strangers: a quarter of each window of 64.
+    // Unknown publishers on one link get a quarter of the 64 lookups per window.
     assert_eq!(lookups, 16 * seconds.len());
     let dropped = rig.dropped(DropReason::LookupsFull) + rig.dropped(DropReason::Unanswered);
     assert_eq!(dropped + rig.counts().0 as u64, STRANGERS);
     assert!(most < 256 << 10, "{most} bytes");
-    // Nothing is remembered of them either.
+    // They leave no entries in the duplicate table.
     assert!(bytes(&rig, "dedup") < 64 << 10);
-    // And a member whose verdict is over still has the half that is kept.
+    // A member with an expired verdict can still use the reserved half.
     rig.publisher(2);
     rig.fact(400_000, 1000);
     for stranger in 0..100 {

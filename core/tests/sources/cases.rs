@@ -1,13 +1,13 @@
-//! Failures that people met, where they concern who may speak.
+//! Failures of publisher admission known from other systems.
 
 use tidings::code::ObjectFault;
-use tidings::inbound::sources::SourceAnswer;
+use tidings::inbound::verdicts::SourceAnswer;
 
 use crate::common::{Fact, at, id_of, signer};
 use crate::rig::{Rig, admitted, refused, until};
 
-/// What was good when it was published came after the rotation, and was lost. A verdict is the same here as a key: over by its own time, and asked
-/// for again. What it said before counts no more, in either direction.
+/// A valid message arrived after a rotation and was lost. Like a key, a verdict expires and is
+/// requested again. The old verdict then has no effect.
 #[test]
 fn br_56_a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and_not_lost() {
     for (answer, words) in [(admitted(), ["1", "2"].as_slice()), (refused(), &["1"])] {
@@ -26,9 +26,9 @@ fn br_56_a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and
     }
 }
 
-/// A second copy is a copy.
+/// A second copy is a duplicate.
 #[test]
-fn br_58_a_second_copy_of_what_waits_is_no_other_fact() {
+fn br_58_a_copy_of_a_deferred_fact_is_a_duplicate() {
     let mut rig = Rig::with(2, |_| {});
     rig.node.seq(at(0), 0, 1);
     rig.node.seq(at(0), 1, 1);
@@ -39,7 +39,7 @@ fn br_58_a_second_copy_of_what_waits_is_no_other_fact() {
     assert_eq!(rig.node.faults(ObjectFault::Duplicate), 1);
 }
 
-/// Having asked once does not end the asking, and who asks costs a bounded number of lookups.
+/// Lookups are retried, and their number per publisher is bounded.
 #[test]
 fn br_60_a_lookup_that_failed_is_tried_again_by_the_next_fact() {
     let mut rig = Rig::new();
@@ -80,7 +80,7 @@ fn br_61_a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
         delivered += words.len();
     }
     assert_eq!(delivered, 28, "refreshed at 270 s, with the fact of then");
-    // Where every refresh fails it is out at 300 s all the same.
+    // If every refresh fails, the verdict still expires at 300 seconds.
     let mut rig = Rig::new();
     let mut last = 0;
     for tick in 0..60 {
@@ -102,7 +102,7 @@ fn br_61_a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
     assert_eq!(last, 290_000);
 }
 
-/// Who published is what the signature says.
+/// The signature determines the publisher.
 #[test]
 fn br_63_a_claimed_publisher_is_asked_for_only_when_the_signature_is_its_own() {
     let mut rig = Rig::new();
@@ -122,7 +122,7 @@ fn br_63_a_claimed_publisher_is_asked_for_only_when_the_signature_is_its_own() {
     assert_eq!(asked[0].publisher, own);
 }
 
-/// Strangers that come and go leave memory where it was.
+/// Transient unknown publishers leak no memory.
 #[test]
 fn br_66_ten_thousand_publishers_leave_nothing_behind() {
     let mut rig = Rig::with(1, |limits| limits.sources.lookups_per_window = 1 << 20);

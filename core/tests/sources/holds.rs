@@ -1,7 +1,7 @@
-//! Facts that wait: their copies, their places, and what ends the wait.
+//! Facts that wait for a lookup: their copies, their numbers and the end of the wait.
 
 use tidings::code::{DropReason, ObjectFault};
-use tidings::inbound::sources::SourceAnswer;
+use tidings::inbound::verdicts::SourceAnswer;
 use tidings::wire::{self, Body, Draft};
 use tidings::{
     Answer, ClientConfig, Instant, Item, Misuse, Now, OnFull, Source, Sources, Subscribe,
@@ -36,7 +36,7 @@ fn where_all_dropped_it_for_a_budget_a_later_copy_gets_another_chance() {
     let ask = rig.one();
     rig.told(3, ask, admitted());
     assert_eq!(rig.words(), ["1"]);
-    // A copy of what the window had no place for, too.
+    // The same holds after a drop by the rate limit.
     let mut rig = Rig::with(1, |limits| limits.sources.lookups_per_window = 1);
     rig.fact(0, 1);
     rig.publisher(8);
@@ -48,7 +48,7 @@ fn where_all_dropped_it_for_a_budget_a_later_copy_gets_another_chance() {
 }
 
 #[test]
-fn where_one_took_it_the_drop_is_final_for_the_others_and_told() {
+fn a_drop_is_final_once_another_reader_has_the_fact() {
     let mut rig = Rig::new();
     let open = rig.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
     rig.fact(0, 1);
@@ -58,7 +58,7 @@ fn where_one_took_it_the_drop_is_final_for_the_others_and_told() {
     rig.node.seq(at(2), 0, 1);
     assert_eq!(rig.node.faults(ObjectFault::Duplicate), 1);
     assert_eq!(rig.later(2000), ["dropped undecided_source 1"]);
-    // The same where the one who took it had waited as well.
+    // The same holds if the other reader also waited.
     let mut rig = Rig::new();
     let acme = rig.subscribe(org("acme"));
     rig.fact(0, 1);
@@ -74,7 +74,7 @@ fn where_one_took_it_the_drop_is_final_for_the_others_and_told() {
 }
 
 #[test]
-fn a_fact_that_was_refused_to_all_who_waited_stays_known() {
+fn a_fact_refused_after_its_lookup_is_remembered() {
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -85,25 +85,25 @@ fn a_fact_that_was_refused_to_all_who_waited_stays_known() {
 }
 
 #[test]
-fn the_place_of_what_is_refused_or_dropped_is_closed_at_once() {
+fn a_lane_does_not_wait_for_a_refused_or_dropped_fact() {
     for answer in [refused(), SourceAnswer::Unknown] {
         let mut rig = Rig::new();
         rig.fact(0, 1);
         let ask = rig.one();
         rig.told(0, ask, until(6050));
-        // 3 waits behind 2, and begins a refresh; 2 comes when the verdict is over.
+        // Fact 3 waits for 2 and starts a refresh. Fact 2 arrives after the verdict has expired.
         rig.fact(6010, 3);
         let refresh = rig.one();
         rig.fact(6051, 2);
         assert_eq!((rig.words(), rig.asked()), (vec!["1".into()], vec![]));
         rig.told(6060, refresh, answer);
-        // It is not waited for any longer, nor told as skipped.
+        // The lane neither waits for 2 nor reports it as skipped.
         assert_eq!(rig.words(), ["3"], "{answer:?}");
     }
 }
 
 #[test]
-fn what_a_lane_was_missing_before_may_be_given_up_while_a_fact_waits() {
+fn an_earlier_gap_may_time_out_during_a_lookup() {
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -143,7 +143,7 @@ fn a_subscription_that_ends_leaves_nothing_waiting() {
     rig.told(2, asked[0].ask, admitted());
     assert_eq!(rig.words_of(other), ["1"]);
     assert_eq!(rig.words(), ["ended"]);
-    // Alone: the fact goes, its lookup ends in peace, and a copy gets another chance.
+    // Without another reader, the fact is forgotten and a copy gets another chance.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -174,15 +174,15 @@ fn closing_leaves_nothing_waiting() {
 }
 
 #[test]
-fn a_suspend_ends_what_it_outlasts_by_whichever_clock_ran() {
-    // Mono stood still: the fact's life is over, whatever the verdict.
+fn a_suspend_expires_facts_and_lookups_by_either_clock() {
+    // The monotonic clock stopped. The fact expires, whatever the verdict.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
     let woke = Now::new(Instant::from_millis(10), at(3_600_000).wall);
     assert_eq!(rig.answer(woke, ask, admitted()), Ok(()));
     assert_eq!(rig.dropped(DropReason::HoldExpired), 1);
-    // Mono ran on: the lookup was given up.
+    // The monotonic clock ran on. The lookup times out.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -192,7 +192,7 @@ fn a_suspend_ends_what_it_outlasts_by_whichever_clock_ran() {
         Err(Misuse::DeadHandle)
     );
     assert_eq!(rig.dropped(DropReason::Unanswered), 1);
-    // The wall was set back: nothing ends early, and nothing lives longer than mono allows.
+    // The wall clock was set back. The monotonic deadlines still apply.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -253,7 +253,7 @@ fn an_anycast_waits_for_the_one_reader_it_is_for() {
 }
 
 #[test]
-fn what_waits_takes_a_quarter_of_the_bytes_at_most() {
+fn deferred_facts_use_at_most_a_quarter_of_the_bytes() {
     let mut rig = Rig::with(1, |limits| {
         limits.held_bytes = 4 << 20;
         limits.sources.held_per_key = 1 << 20;
@@ -322,7 +322,7 @@ fn nothing_is_committed_past_a_fact_that_waits_for_its_lookup() {
     assert!(commit(&mut node) > before, "all is here");
 }
 
-/// A publication with so many bytes of payload.
+/// A publication with a payload of the given size.
 fn large(by: u64, seq: u64, bytes: usize) -> Vec<u8> {
     let signer = signer(by);
     let payload = wire::to_payload(&"x".repeat(bytes)).expect("a text");
@@ -343,15 +343,15 @@ fn large(by: u64, seq: u64, bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn what_one_took_stays_known_where_room_for_it_ended_the_stream_of_another() {
+fn a_fact_stays_remembered_when_it_evicts_another_stream() {
     const MOST: usize = 4 << 20;
     let mut rig = Rig::with(1, |limits| limits.held_bytes = MOST);
     let acme = rig.subscribe(org("acme").on_full(OnFull::Disconnect));
-    // Both wait for it.
+    // Both subscriptions wait for this fact.
     let waits = large(7, 1, 40_000);
     rig.node.object(at(0), 0, &waits);
     let lookups = rig.asked();
-    // Who speaks to acme alone fills its stream, until there is room for no more than half of that.
+    // A publisher that only acme admits fills acme's stream until the first fact no longer fits.
     rig.node.object(at(0), 0, &large(8, 1, 20_000));
     for lookup in rig.asked() {
         let answer = match lookup.source {

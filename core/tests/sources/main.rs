@@ -1,4 +1,4 @@
-//! Who may speak: facts whose publishers are looked up, at the subscriber.
+//! Publisher admission by lookup.
 
 mod attack;
 mod cases;

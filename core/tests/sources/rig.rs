@@ -1,7 +1,7 @@
-//! A node whose sources are looked up, and the answers it is given.
+//! A node that looks up publishers, with scripted answers.
 
 use tidings::code::{DropReason, SourceRefusal};
-use tidings::inbound::sources::SourceAnswer;
+use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{
     Action, Answer, AskId, Client, ClientConfig, ClientLimits, Instant, Misuse, NodeId, Now,
     Question, RealmId, Source, Sources, Subscribe, SubscriptionId, WallMs,
@@ -19,7 +19,7 @@ pub(crate) struct Asked {
     pub(crate) deadline: Instant,
 }
 
-/// The questions that came since the last look.
+/// The lookups since the last call.
 pub(crate) fn asked(client: &mut Client) -> Vec<Asked> {
     let mut asked = Vec::new();
     while let Some(action) = client.poll_action() {
@@ -54,7 +54,7 @@ pub(crate) fn until(millis: u64) -> SourceAnswer {
     SourceAnswer::Admit { until }
 }
 
-/// For longer than any verdict is kept.
+/// An admission that outlasts the verdict cache.
 pub(crate) fn admitted() -> SourceAnswer {
     let until = WallMs::new(u64::MAX);
     SourceAnswer::Admit { until }
@@ -64,7 +64,7 @@ pub(crate) fn refused() -> SourceAnswer {
     SourceAnswer::Refuse(SourceRefusal::NotFound)
 }
 
-/// A node with one subscription to members, one link, and limits to be changed.
+/// A node with one subscription to members.
 pub(crate) struct Rig {
     pub(crate) node: Node,
 }
@@ -83,7 +83,7 @@ impl Rig {
         }
     }
 
-    /// Whose facts come from now on.
+    /// Sets the publisher of the following facts.
     pub(crate) fn publisher(&mut self, seed: u64) -> NodeId {
         let publisher = signer(seed);
         let id = id_of(&publisher);
@@ -95,7 +95,7 @@ impl Rig {
         self.fact_at(at(millis), seq);
     }
 
-    /// A fact published then, with a short life or the usual one.
+    /// Sends a fact published at `now`.
     pub(crate) fn fact_at(&mut self, now: Now, seq: u64) {
         let fact = common::Fact {
             published_at: now.wall,
@@ -108,7 +108,7 @@ impl Rig {
         asked(&mut self.node.client)
     }
 
-    /// The only question since the last look.
+    /// The only lookup since the last call.
     pub(crate) fn one(&mut self) -> AskId {
         let asked = self.asked();
         assert_eq!(asked.len(), 1, "{asked:?}");
@@ -129,7 +129,7 @@ impl Rig {
         assert_eq!(told, Ok(()));
     }
 
-    /// One fact of a publisher that is admitted for as long as verdicts are kept.
+    /// Sends a fact and admits its publisher.
     pub(crate) fn admit(&mut self, millis: u64, seq: u64) {
         self.fact(millis, seq);
         let ask = self.one();
@@ -144,7 +144,7 @@ impl Rig {
         words(&items(&mut self.node.client, stream))
     }
 
-    /// Moves on and lets what was dropped be told.
+    /// Advances time and reads the stream.
     pub(crate) fn later(&mut self, millis: u64) -> Vec<String> {
         self.node.time(at(millis));
         self.words()
@@ -173,7 +173,7 @@ impl Rig {
             .map_or(0, |(_, count)| count)
     }
 
-    /// Facts that wait, verdicts, lookups.
+    /// The numbers of deferred facts, verdicts and lookups.
     pub(crate) fn counts(&self) -> (usize, usize, usize) {
         let sources = self.node.client.status().sources;
         (sources.held, sources.verdicts, sources.lookups)

@@ -1,7 +1,7 @@
-//! The rules S-1 to S-15, one test each.
+//! One test for each admission rule.
 
 use tidings::code::{DropReason, ObjectFault, SourceRefusal};
-use tidings::inbound::sources::{SourceAnswer, SourceLimits};
+use tidings::inbound::verdicts::{SourceAnswer, SourceLimits};
 use tidings::{ClientConfig, ClientLimits, Now, Refusal, Source, Sources, Subscribe};
 
 use crate::common::{Fact, TOPIC, at, client, id_of, realm, signer};
@@ -9,7 +9,7 @@ use crate::rig::{Rig, admitted, members, org, refused, until};
 
 #[test]
 fn s_01_sources_are_required_and_name_somebody() {
-    // `Subscribe::new` takes them, so that none can be forgotten.
+    // `Subscribe::new` requires the sources, so they cannot be omitted.
     let mut client = client(ClientConfig::new(signer(1)));
     let mut refusal = |sources| {
         let request = Subscribe::new(realm(), TOPIC, sources);
@@ -70,7 +70,7 @@ fn s_03_the_verified_publisher_is_judged_before_order_and_delivery() {
     rig.node.object(at(0), 0, &forged);
     assert_eq!(rig.asked(), [], "nobody is asked for who is not verified");
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 1);
-    // Nothing of a refused publisher is in any lane.
+    // A refused publisher gets no lane.
     rig.fact(0, 5);
     let ask = rig.one();
     rig.told(1, ask, refused());
@@ -96,13 +96,13 @@ fn s_04_a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
     rig.told(1, asked[2].ask, refused());
     assert_eq!(rig.words_of(acme), ["1"]);
     assert!(rig.words_of(other).is_empty());
-    // A subscription made later finds the verdict there.
+    // A later subscription reuses the verdict.
     let late = rig.subscribe(members());
     rig.fact(2, 2);
     assert_eq!(rig.asked(), []);
     rig.node.time(at(300));
     assert_eq!(rig.words_of(late), ["2"]);
-    // Another realm has its own.
+    // Another realm needs its own verdict.
     let elsewhere = Subscribe::new(
         tidings::RealmId::of_name("elsewhere"),
         TOPIC,
@@ -113,7 +113,7 @@ fn s_04_a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
 }
 
 #[test]
-fn s_05_one_lookup_is_in_flight_and_facts_wait_behind_it_in_the_order_they_came() {
+fn s_05_facts_share_one_lookup_and_keep_their_order() {
     let mut rig = Rig::new();
     for seq in [1, 2, 4, 3] {
         rig.fact(seq, seq);
@@ -122,10 +122,10 @@ fn s_05_one_lookup_is_in_flight_and_facts_wait_behind_it_in_the_order_they_came(
     assert_eq!(rig.counts(), (4, 0, 1));
     assert!(rig.words().is_empty());
     rig.told(400, ask, admitted());
-    // None was overtaken, though the order timeout is shorter than the wait.
+    // The order holds, although the wait exceeds the order timeout.
     assert_eq!(rig.words(), ["1", "2", "3", "4"]);
     assert_eq!(rig.counts(), (0, 1, 0));
-    // The same in the order of arrival.
+    // The same holds in `as_arrives` mode.
     let mut rig = Rig::new();
     let request = members().mode(tidings::Mode::AsArrives);
     let stream = rig.subscribe(request);
@@ -139,7 +139,7 @@ fn s_05_one_lookup_is_in_flight_and_facts_wait_behind_it_in_the_order_they_came(
 
 #[test]
 fn s_06_a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
-    // The record.
+    // The record expires.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -151,7 +151,7 @@ fn s_06_a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
     assert_eq!(rig.words(), [""; 0], "it waits");
     rig.told(7001, refresh, refused());
     assert_eq!(rig.later(9000), [""; 0]);
-    // The time, by either clock.
+    // The cache entry expires by either clock.
     let ends = [
         at(300_000),
         Now::new(at(300_000).mono, at(0).wall),
@@ -178,19 +178,19 @@ fn s_07_a_verdict_near_its_end_is_refreshed_behind_the_fact() {
     let ask = rig.one();
     rig.fact(270_001, 4);
     assert_eq!(rig.asked(), []);
-    // One that fails leaves the verdict.
+    // A failed refresh keeps the verdict.
     rig.told(270_002, ask, SourceAnswer::Unknown);
     rig.fact(270_003, 5);
     assert_eq!(rig.words(), ["4", "5"]);
     assert_eq!(rig.asked(), [], "nor is it tried again at once");
     rig.fact(276_000, 6);
     let ask = rig.one();
-    // One that refuses replaces it at once.
+    // A refusal replaces the verdict at once.
     rig.told(276_001, ask, refused());
     rig.fact(276_002, 7);
     assert_eq!(rig.words(), ["6"]);
     assert_eq!(rig.refusals(SourceRefusal::NotFound), 1);
-    // About one lookup for each life of a verdict.
+    // There is about one lookup per verdict lifetime.
     let mut rig = Rig::new();
     let mut lookups = 0;
     for (seq, second) in (0..3000).step_by(10).enumerate() {
@@ -220,30 +220,30 @@ fn s_08_a_refusal_is_kept_for_its_time_and_each_fact_it_refuses_counts() {
     assert_eq!(rig.refusals(SourceRefusal::Withdrawn), 11);
     let status = rig.node.client.subscription(rig.node.stream);
     assert_eq!(status.map(|status| status.source_refused), Some(11));
-    // They did not refresh it.
+    // Refused facts do not extend the refusal.
     rig.fact(10_000, 12);
     let ask = rig.one();
     rig.told(10_001, ask, admitted());
     assert_eq!(rig.later(10_300), ["12"]);
-    // Refusals are counted and not told.
+    // Refusals are counted but give no notice.
     assert_eq!(rig.later(20_000), [""; 0]);
 }
 
 #[test]
-fn s_09_what_is_dropped_without_a_verdict_is_told_and_nothing_is_remembered() {
-    // Could not find out.
+fn s_09_a_drop_without_a_verdict_is_reported() {
+    // The lookup fails.
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
     rig.told(1, ask, SourceAnswer::Unknown);
     assert_eq!(rig.later(1002), ["dropped undecided_source 1"]);
-    // Not in time.
+    // The lookup times out.
     rig.fact(2000, 2);
     let asked = rig.asked();
     assert_eq!(asked[0].deadline, at(7000).mono);
     assert_eq!(rig.later(8000), ["dropped unanswered 1"]);
     assert!(rig.answer(at(8000), asked[0].ask, admitted()).is_err());
-    // Held past its life.
+    // The fact expires while it waits.
     let short = Fact {
         published_at: at(0).wall,
         ttl_ms: Some(1),
@@ -257,7 +257,7 @@ fn s_09_what_is_dropped_without_a_verdict_is_told_and_nothing_is_remembered() {
     assert_eq!(rig.counts(), (0, 0, 1), "the lookup goes on");
     rig.told(life + 2, ask, admitted());
     assert_eq!(rig.later(life + 2000), ["dropped hold_expired 1"]);
-    // Too many.
+    // Too many facts wait.
     let mut rig = Rig::new();
     for seq in 1..=66 {
         rig.fact(0, seq);
@@ -267,7 +267,7 @@ fn s_09_what_is_dropped_without_a_verdict_is_told_and_nothing_is_remembered() {
     let told = rig.later(2000);
     assert_eq!(told.len(), 65);
     assert_eq!(told[64], "dropped hold_full 2");
-    // The window is spent: sixteen strangers of one link are looked up.
+    // The rate limit allows 16 unknown publishers per link.
     let mut rig = Rig::new();
     for stranger in 100..120 {
         rig.publisher(stranger);
@@ -284,7 +284,7 @@ fn s_10_lookups_are_bounded_for_each_realm_and_a_refresh_that_finds_none_costs_n
     rig.admit(0, 1);
     rig.publisher(8);
     rig.admit(1000, 1);
-    // One stranger may be looked up, so this one's refresh has a place left, and the other's has none.
+    // The rate limit leaves room for this refresh but not for the other.
     rig.publisher(9);
     rig.fact(275_000, 1);
     assert_eq!(rig.asked().len(), 1);
@@ -316,7 +316,7 @@ fn s_11_settings_that_make_no_sense_are_refused_at_construction() {
     assert_eq!(fault(|limits| limits.window_ms = 0), Some("window_ms"));
     let margin = fault(|limits| limits.refresh_margin_ms = limits.cache_ttl_ms);
     assert_eq!(margin, Some("refresh_margin_ms"));
-    // At the bound nobody who is admitted makes room.
+    // Admitted publishers are not evicted at the limit.
     let mut rig = Rig::with(1, |limits| limits.sources.max_publishers = 2);
     rig.admit(0, 1);
     rig.publisher(8);
@@ -328,7 +328,7 @@ fn s_11_settings_that_make_no_sense_are_refused_at_construction() {
 }
 
 #[test]
-fn s_12_status_tells_what_was_refused_and_dropped_and_what_waits() {
+fn s_12_the_status_counts_refused_dropped_and_deferred_facts() {
     let mut rig = Rig::new();
     rig.admit(0, 1);
     rig.publisher(8);
@@ -349,7 +349,7 @@ fn s_12_status_tells_what_was_refused_and_dropped_and_what_waits() {
 }
 
 #[test]
-fn s_13_what_a_subscription_says_of_its_sources_names_the_organisation_and_no_nodes() {
+fn s_13_display_names_the_organisation_but_no_nodes() {
     let node = id_of(&signer(7));
     let said = |sources: Sources| sources.to_string();
     assert_eq!(said(Sources::Members), "members");
@@ -370,7 +370,7 @@ fn s_14_each_reason_to_refuse_is_a_verdict_of_its_own() {
         assert_eq!(rig.refusals(*reason), 2);
     }
     assert_eq!(rig.asked(), []);
-    // A record that is over when it is read says so.
+    // An expired record is refused as expired.
     rig.publisher(7);
     rig.fact(2, 1);
     let ask = rig.one();
@@ -387,7 +387,7 @@ fn s_15_a_tombstone_that_is_withheld_helps_nobody_beyond_the_end_of_the_record()
     let mut delivered = rig.words().len();
     for second in 1..120 {
         rig.fact(second * 1000, second + 1);
-        // Nobody says anything of it any more.
+        // The record has been removed.
         for one in rig.asked() {
             rig.told(second * 1000, one.ask, SourceAnswer::Unknown);
         }

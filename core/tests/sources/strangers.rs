@@ -1,4 +1,4 @@
-//! Whoever would not be heard anyway costs no verification.
+//! A publication that no reader would accept is not verified.
 
 use tidings::code::{DropReason, ObjectFault, SourceRefusal};
 use tidings::{ClientConfig, Sources, Subscribe, Verification};
@@ -6,14 +6,14 @@ use tidings::{ClientConfig, Sources, Subscribe, Verification};
 use crate::common::{Fact, Node, TOPIC, asked as signatures, at, realm, signer};
 use crate::rig::{Rig, admitted, members, refused, until};
 
-/// A fact in this publisher's name that nobody signed.
+/// A fact in this publisher's name with an invalid signature.
 fn forged(by: u64, fact: Fact<'_>) -> Vec<u8> {
     let mut object = fact.sign(&signer(by));
     *object.last_mut().expect("its signature") ^= 1;
     object
 }
 
-/// A node whose window has nothing left for strangers.
+/// A node that has used up its lookups for unknown publishers.
 fn spent() -> Rig {
     let mut rig = Rig::new();
     for stranger in 100..116 {
@@ -33,13 +33,13 @@ fn a_stranger_is_not_verified_while_no_lookup_is_left_for_it() {
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 0);
     assert_eq!(rig.dropped(DropReason::LookupsFull), 100);
     assert_eq!(rig.asked(), []);
-    // Nothing is remembered of it: when it is its turn, the true one is as new.
+    // The forgery does not block the authentic fact.
     rig.publisher(200);
     rig.fact(1000, 1);
     let asked = rig.asked();
     rig.told(1001, asked[0].ask, admitted());
     assert_eq!(rig.later(1001), ["1", "dropped lookups_full 100"]);
-    // And a false one does not begin the window that is taken from next.
+    // A forgery starts no lookup.
     rig.node
         .object(at(1002), 0, &forged(201, Fact::numbered(1)));
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 1);
@@ -77,14 +77,14 @@ fn a_publisher_that_is_known_to_be_refused_is_not_verified() {
     }
     assert_eq!(rig.refusals(SourceRefusal::NotFound), before + 8);
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 0);
-    // Until its refusal is over.
+    // Verification resumes when the refusal expires.
     rig.node
         .object(at(10_001), 0, &forged(7, Fact::numbered(9)));
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 1);
 }
 
 #[test]
-fn what_is_over_is_reported_unverified_where_its_publisher_would_have_to_be_looked_up() {
+fn an_expired_fact_of_an_unknown_publisher_is_reported_unverified() {
     let mut rig = Rig::new();
     let old = |seq| Fact {
         published_at: at(0).wall,
@@ -95,14 +95,14 @@ fn what_is_over_is_reported_unverified_where_its_publisher_would_have_to_be_look
     assert_eq!(rig.asked(), []);
     assert_eq!(rig.node.faults(ObjectFault::Expired), 1);
     assert_eq!(rig.later(402_000), ["dropped out_of_date 1"]);
-    // Of a member's it is believed only when it is the member's.
+    // A member's expired fact is verified first.
     rig.admit(402_000, 5);
     rig.node.object(at(402_001), 0, &forged(7, old(1)));
     assert_eq!(rig.node.faults(ObjectFault::SignatureInvalid), 1);
 }
 
 #[test]
-fn where_somebody_may_get_it_it_is_verified_and_all_are_told() {
+fn a_fact_is_verified_if_any_reader_may_accept_it() {
     let mut rig = spent();
     let open = rig.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
     rig.node.object(at(1), 0, &forged(200, Fact::numbered(1)));
@@ -114,7 +114,7 @@ fn where_somebody_may_get_it_it_is_verified_and_all_are_told() {
 }
 
 #[test]
-fn where_a_lane_may_wait_for_its_place_it_is_verified_and_the_place_closed() {
+fn a_fact_is_verified_if_a_lane_may_wait_for_it() {
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -129,7 +129,7 @@ fn where_a_lane_may_wait_for_its_place_it_is_verified_and_the_place_closed() {
     assert_eq!(rig.words(), ["3"], "admitted when it came");
 }
 
-/// Facts for one reader are stopped by the same rule, for one reader each.
+/// The same rule applies to anycast, and only one reader counts each drop.
 #[test]
 fn an_anycast_is_dropped_for_one_reader() {
     let mut rig = spent();

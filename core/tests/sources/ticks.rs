@@ -1,4 +1,4 @@
-//! Fact, answer and timer of one tick, in every order.
+//! A fact, an answer and a timer at the same instant, in every order.
 
 use tidings::Misuse;
 use tidings::code::DropReason;
@@ -6,7 +6,8 @@ use tidings::code::DropReason;
 use crate::common::{ORDERS, at};
 use crate::rig::{Rig, admitted, refused};
 
-/// A fact waits, and at `tick` come another, the answer and the timer; answers what became of the answer.
+/// Defers one fact, then runs a second fact, the answer and the timer at `tick`. Returns the result
+/// of the answer.
 fn play(rig: &mut Rig, order: [u8; 3], tick: u64, admits: bool) -> Result<(), Misuse> {
     rig.fact(0, 1);
     let ask = rig.one();
@@ -48,7 +49,8 @@ fn an_answer_just_in_time_refuses_both_in_every_order() {
     }
 }
 
-/// It is too late whether the timer was there or not: what waited is dropped, and what comes at that instant is asked for anew.
+/// The answer is late even if the timer has not fired. The first fact is dropped, and the second
+/// starts a new lookup.
 #[test]
 fn an_answer_at_the_deadline_settles_nothing_in_any_order() {
     for order in ORDERS {
@@ -67,9 +69,9 @@ fn an_answer_at_the_deadline_settles_nothing_in_any_order() {
     }
 }
 
-/// Whoever slept past the deadline reads before its timers are looked at: what comes then does not join what is over.
+/// After a suspend, input may precede the timers. A new fact must not join an overdue lookup.
 #[test]
-fn after_a_sleep_the_first_fact_is_looked_up_anew() {
+fn the_first_fact_after_a_suspend_starts_a_new_lookup() {
     let mut rig = Rig::new();
     for seq in 1..=64 {
         rig.fact(0, seq);
