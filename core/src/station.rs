@@ -1,6 +1,6 @@
 //! The relay between publishers and subscribers.
 //!
-//! [`Station`] coordinates five parts. Each part owns its state and its timers, and knows neither
+//! [`Station`] coordinates six parts. Each part owns its state and its timers, and knows neither
 //! the station nor another part.
 //!
 //! | Part | Owns |
@@ -10,6 +10,7 @@
 //! | [`TopicLogs`] | retained publications, and each subscription's cursor in them |
 //! | [`Duplicates`] | the publications that were already admitted |
 //! | [`Backpressure`] | publishers that wait for slow subscribers |
+//! | [`Reports`] | diagnostics for the operator |
 //!
 //! `input` dispatches incoming frames to `subscribe` and `publish`, which call the parts in order.
 
@@ -21,7 +22,9 @@ mod links;
 mod logs;
 mod publish;
 mod realms;
+mod reports;
 mod round_robin;
+mod shares;
 mod status;
 mod subscribe;
 mod types;
@@ -34,10 +37,11 @@ use self::duplicates::Duplicates;
 use self::links::Links;
 use self::logs::TopicLogs;
 use self::realms::Realms;
+use self::reports::Reports;
 pub use self::status::{StationLink, StationStatus};
 pub use self::types::RingWarning;
 use crate::action::{Action, LinkEvent, Transmit, Turn};
-use crate::code::CloseReason;
+use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::diagnostic::FaultCounts;
 use crate::error::Misuse;
 use crate::link::Binding;
@@ -69,6 +73,7 @@ struct Counts {
     resumed: u64,
     resumes_expired: u64,
     subscriptions_refused: u64,
+    topics_evicted: u64,
     topics_refused: u64,
 }
 
@@ -93,6 +98,7 @@ pub struct Station {
     logs: TopicLogs,
     duplicates: Duplicates,
     backpressure: Backpressure,
+    reports: Reports,
     verifier: Verifier<()>,
     /// The sequence numbers of the station's own publications.
     sequences: Sequences,
@@ -117,7 +123,8 @@ impl Station {
             realms: Realms::new(limits, &config.pinned, &mut entropy),
             logs: TopicLogs::new(limits),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
-            backpressure: Backpressure::default(),
+            backpressure: Backpressure::new(limits.ring_items),
+            reports: Reports::default(),
             verifier: Verifier::new(signer.profile(), limits.publishers, &mut rng),
             sequences: Sequences::new(0, None, limits.topics),
             faults: FaultCounts::default(),
@@ -150,6 +157,8 @@ impl Station {
             self.now = now.after(before);
             if slept(before, self.now, || self.poll_timeout()) {
                 self.links.probe_all(self.now);
+                self.reports
+                    .record(self.now, DiagnosticCode::ClockJumped, "");
             }
         }
         self.now
@@ -179,6 +188,9 @@ impl Station {
         }
         if self.links.connections.len() >= self.config.limits.links {
             self.counts.links_refused += 1;
+            let reason = HandshakeRefusal::Full.text();
+            self.reports
+                .record(now, DiagnosticCode::HandshakeFailed, reason);
             return Err(Misuse::TooManyLinks);
         }
         self.links.accept(now, binding, self.entropy.draw())
@@ -211,7 +223,14 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
-        self.links.stop(link, ending)
+        let Some((code, reason)) = self.links.stop(link, ending) else {
+            return false;
+        };
+        // An ordinary disconnect is not reported.
+        if code != DiagnosticCode::LinkDown || matches!(ending, Ending::Error(_)) {
+            self.reports.record(now, code, reason);
+        }
+        true
     }
 
     /// Starts a graceful shutdown, which is complete when [`is_drained`](Self::is_drained) holds.
@@ -252,7 +271,9 @@ impl Station {
 
     /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
-        self.links.poll_action()
+        self.links
+            .poll_action()
+            .or_else(|| self.reports.poll_action())
     }
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
@@ -276,7 +297,7 @@ impl Station {
     pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
         let now = self.advance_clock(now);
         for topic in self.links.handle_written(now, link, bytes) {
-            self.release_answers(now, topic);
+            self.release_publishers(topic);
         }
         if self.draining {
             self.close_if_flushed(now, link);
@@ -310,6 +331,7 @@ impl Station {
             (self.realms.poll_timeout(), Self::realms_timeout),
             (self.logs.poll_timeout(), Self::logs_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),
+            (self.reports.poll_timeout(), Self::reports_timeout),
             (self.sweep_deadline, Self::sweep),
         ];
         let set = timers
@@ -341,9 +363,12 @@ impl Station {
     }
 
     fn backpressure_timeout(&mut self, now: Now) {
-        if let Some(topic) = self.backpressure.handle_timeout(now.mono) {
-            self.release_answers(now, topic);
-        }
+        let released = self.backpressure.handle_timeout(now.mono, &mut self.logs);
+        self.resume_publishers(released);
+    }
+
+    fn reports_timeout(&mut self, now: Now) {
+        self.reports.handle_timeout(now);
     }
 
     fn sweep(&mut self, now: Now) {

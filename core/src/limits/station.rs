@@ -6,34 +6,46 @@ use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StationLimits {
-    /// Concurrent links. Default 16,384.
+    /// Concurrent links. Default 16,384. A further connection is closed and reported.
     pub links: usize,
     /// Realms with subscriptions, not counting pinned realms. Default 1000. One node may open a
-    /// quarter of them.
+    /// quarter of them. A further subscription is refused with `too_many_realms`.
     pub subscribed_realms: usize,
-    /// Topics with a ring, over all realms. Default 10,000. This also limits the filters that
-    /// linger after their last subscription.
+    /// Topics with a ring, over all realms. Default 10,000.
+    ///
+    /// At the limit, a ring may be evicted if it has no subscriber, or if it is fully sent and its
+    /// publisher has opened over a quarter of the rings. Otherwise a publication on a new topic is
+    /// refused with `topics_full`.
+    ///
+    /// The same limit applies to filters that linger after their last subscription. A node with
+    /// many of them loses its oldest first. A resume across either eviction is `expired`.
     pub topics: usize,
-    /// Subscriptions per topic or filter. Default 10,000.
+    /// Subscriptions per topic or filter. Default 10,000. A further one is refused with
+    /// `too_many_subscriptions`.
     pub subscribers_per_topic: usize,
-    /// Subscriptions per link. Default 1024.
+    /// Subscriptions per link. Default 1024. A further one is refused with
+    /// `too_many_subscriptions`.
     pub subscriptions_per_link: usize,
-    /// Filters with wildcards per link. Default 64.
+    /// Wildcard filters per link. Default 64. A further one is refused with `too_many_filters`.
     pub filters_per_link: usize,
-    /// Publications per ring. Default 10,000.
+    /// Publications per ring. Default 10,000. Publishers wait for a subscriber that keeps reading.
+    /// A subscriber that stalls receives `skipped`.
     pub ring_items: usize,
-    /// Bytes in all rings. Default 256 MiB. The largest ring evicts its oldest publication first.
+    /// Bytes in all rings. Default 256 MiB. The largest ring evicts its oldest publication first,
+    /// and a subscriber that misses it receives `skipped`.
     pub ring_bytes: usize,
-    /// Publications remembered for deduplication. Default 4,194,304, at most 80 bytes each.
+    /// Publications remembered for deduplication. Default 4,194,304, at most 80 bytes each. If no
+    /// entry can be evicted, a publication is refused with `dedup_full`.
     pub dedup_entries: usize,
-    /// Unanswered publications per link. Default 1024.
+    /// Unanswered publications per link. Default 1024. A further one is refused with `window_full`.
     pub publish_window: usize,
-    /// Cached decoded public keys. Default 65,536, at most 400 bytes each.
+    /// Cached decoded public keys. Default 65,536, at most 400 bytes each. An evicted key is
+    /// decoded again when needed.
     pub publishers: usize,
     /// Unsent answers per link. Default 4096. At the limit, the station stops reading the link.
     pub answers: usize,
-    /// Anycast publications queued per link. Default 64. A link with a full queue is passed over.
-    /// All queues together may use an additional eighth of `ring_bytes`.
+    /// Anycast publications queued per link. Default 64. All queues together may use an additional
+    /// eighth of `ring_bytes`. If no subscriber has room, the refusal is `queue_full`.
     pub ones_per_link: usize,
     /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
     /// Default 64 MiB.
@@ -41,7 +53,8 @@ pub struct StationLimits {
     /// A frame is counted as soon as its length is known. If it does not fit, its link waits
     /// ([`crate::Intake::Later`]). The driver buffers these bytes, and may allocate twice as much.
     pub read_bytes: usize,
-    /// The longest accepted publication object, in bytes. Default 1,048,000.
+    /// The longest publication object, in bytes. Default 1,048,000. A longer one is refused with
+    /// `too_large`.
     pub publication_bytes: usize,
 }
 
@@ -73,6 +86,11 @@ impl StationLimits {
         self.subscribed_realms.div_ceil(4)
     }
 
+    /// The rings, or the lingering filters, above which a node gives way to others.
+    pub(crate) fn topics_per_node(&self) -> usize {
+        self.topics.div_ceil(4)
+    }
+
     /// The limit on the bytes in all anycast queues.
     pub(crate) fn ones_bytes(&self) -> usize {
         self.ring_bytes / 8
@@ -96,7 +114,7 @@ impl StationLimits {
             .saturating_mul(self.topics);
         // Answers that back-pressure delays.
         let waiting = self.links.saturating_mul(self.publish_window);
-        let topic = sum(&[(1, 1024 + 2 * TOPIC), (self.ring_items, 160)]);
+        let topic = sum(&[(1, 2048 + 2 * TOPIC), (self.ring_items, 160)]);
         let realms = self.subscribed_realms.saturating_add(pinned);
         sum(&[
             (1, 12 * FLOOR + DEDUP_COUNTERS),

@@ -11,7 +11,7 @@ use crate::inbound::dedup::{DedupFull, HeapDedup, NewEntry, SHARES, SignatureKey
 use crate::limits::MemoryReport;
 use crate::rng::Rng;
 use crate::time::Now;
-use crate::wire::Publication;
+use crate::wire::{NUMBER_LIMIT, Publication};
 
 /// The most sequences whose range is tracked.
 const MAX_SEQUENCES: usize = 1 << 16;
@@ -19,12 +19,19 @@ const MAX_SEQUENCES: usize = 1 << 16;
 const EVICTION_SCAN: usize = 4096;
 /// The most entries examined in one sweep.
 const SWEEP_SCAN: usize = 1 << 16;
+/// An entry's mark holds the sequence number below `NUMBER_LIMIT` and the subscriber count above.
+/// The count saturates at this value.
+const MAX_SUBSCRIBERS: u64 = u64::MAX / NUMBER_LIMIT;
 
 /// The latest contiguous range of admitted sequence numbers. A gap starts a new range.
 #[derive(Clone, Copy, Debug, Default)]
 struct AdmittedRange {
     first: u64,
     last: u64,
+    /// From this number to `last`, either all publications were routed or none was.
+    uniform_from: u64,
+    /// The lowest subscriber count among those publications.
+    subscribers: u64,
 }
 
 impl AdmittedRange {
@@ -32,15 +39,29 @@ impl AdmittedRange {
         (self.first..=self.last).contains(&seq)
     }
 
-    fn add(&mut self, seq: u64) {
-        if self.last != 0 && seq == self.last + 1 {
-            self.last = seq;
-        } else if seq + 1 == self.first {
+    fn add(&mut self, seq: u64, subscribers: u64) {
+        if seq + 1 == self.first {
             self.first = seq;
         } else if seq > self.last {
-            (self.first, self.last) = (seq, seq);
+            let contiguous = self.last != 0 && seq == self.last + 1;
+            if !contiguous {
+                self.first = seq;
+            }
+            if !contiguous || (subscribers == 0) != (self.subscribers == 0) {
+                (self.uniform_from, self.subscribers) = (seq, subscribers);
+            }
+            self.subscribers = self.subscribers.min(subscribers);
+            self.last = seq;
         }
     }
+}
+
+#[derive(Debug)]
+pub(super) enum Lookup {
+    New(Fingerprint),
+    /// A copy, with a lower bound on the subscribers that the original reached. The bound is zero
+    /// only if it reached none. `None` if that outcome has been evicted.
+    Copy(Option<u64>),
 }
 
 /// The keys under which a new publication will be remembered.
@@ -65,7 +86,7 @@ impl Duplicates {
         }
     }
 
-    /// Looks up a publication. Returns `None` for a copy.
+    /// Looks up a publication.
     ///
     /// A copy that has an entry is not verified again. For any other publication, `verify` runs
     /// before any state changes.
@@ -74,15 +95,19 @@ impl Duplicates {
         now: Now,
         publication: &Publication<'_>,
         verify: impl FnOnce() -> Result<(), E>,
-    ) -> Result<Option<Fingerprint>, E> {
+    ) -> Result<Lookup, E> {
         let publisher = publication.publisher.as_bytes();
         let signature = self.entries.signature_key(publisher, publication.signature);
-        if self.entries.check_signature(signature).is_some() {
-            return Ok(None);
+        let copy = |entry| {
+            let found = self.entries.entry(entry);
+            Lookup::Copy(found.map(|(_, mark)| mark / NUMBER_LIMIT))
+        };
+        if let Some(entry) = self.entries.check_signature(signature) {
+            return Ok(copy(entry));
         }
         let hash = publication.hash();
-        if self.entries.check(&hash).is_some() {
-            return Ok(None);
+        if let Some(entry) = self.entries.check(&hash) {
+            return Ok(copy(entry));
         }
         verify()?;
         // Without an epoch, a restart would look like a copy. Such sequences get no range.
@@ -94,31 +119,34 @@ impl Duplicates {
             && let Some(range) = self.ranges.kept_mut(sequence)
             && range.contains(publication.seq)
         {
-            return Ok(None);
+            let known = publication.seq >= range.uniform_from;
+            return Ok(Lookup::Copy(known.then_some(range.subscribers)));
         }
-        Ok(Some(Fingerprint {
+        Ok(Lookup::New(Fingerprint {
             hash,
             signature,
             sequence,
         }))
     }
 
-    /// Remembers a new publication.
+    /// Remembers a new publication and the number of subscribers that it reaches.
     pub(super) fn insert(
         &mut self,
         now: Now,
         publication: &Publication<'_>,
         fingerprint: &Fingerprint,
+        subscribers: u64,
     ) -> Result<(), DedupFull> {
         let entry = NewEntry {
             id: &fingerprint.hash,
             signature: fingerprint.signature,
             until: publication.expires_at(),
             tag: fingerprint.sequence,
-            seq: publication.seq,
+            seq: publication.seq + subscribers.min(MAX_SUBSCRIBERS) * NUMBER_LIMIT,
         };
         if let Err(full) = self.entries.commit(now, entry) {
-            let evict = |tag, seq| {
+            let evict = |tag, mark| {
+                let seq = mark % NUMBER_LIMIT;
                 self.ranges
                     .give_up(tag, seq, |_, range| range.contains(seq))
             };
@@ -127,7 +155,7 @@ impl Duplicates {
             self.entries.commit(now, entry)?;
         }
         if let Some(range) = self.ranges.kept_mut(entry.tag) {
-            range.add(publication.seq);
+            range.add(publication.seq, subscribers);
         }
         Ok(())
     }
@@ -182,7 +210,7 @@ mod tests {
             (60, 60..=60),
             (55, 60..=60),
         ] {
-            range.add(seq);
+            range.add(seq, 1);
             assert!((1..70).filter(|seq| range.contains(*seq)).eq(expected));
         }
     }

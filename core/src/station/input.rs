@@ -43,14 +43,18 @@ impl Station {
             let (body, taken) = match self.links.next_frame(now, link, input)? {
                 NextFrame::Frame { body, taken } => (body, taken),
                 NextFrame::More { .. } => return Ok(Intake::Open),
-                NextFrame::Stop(intake) => return Ok(intake),
+                NextFrame::Stop(intake) => {
+                    self.backpressure.end_deferral(link);
+                    return Ok(intake);
+                }
             };
-            if let Some(peer) = self.links.peer(link) {
-                self.handle_frame(now, link, peer, &Frame::decode(body, Phase::Established)?)?;
-            } else {
-                self.handshake(now, link, body)?;
+            match self.links.peer(link) {
+                Some(peer) => match self.handle_frame(now, link, peer, body)? {
+                    Intake::Open => {}
+                    deferred => return Ok(deferred),
+                },
+                None => self.handshake(now, link, body)?,
             }
-            self.links.finish_frame(link);
             input.advance(taken);
         }
     }
@@ -66,22 +70,31 @@ impl Station {
         self.links.handshake(now, link, body, signer, admit)
     }
 
+    /// Handles a frame on an established link. On `Later`, the frame stays in the buffer.
     fn handle_frame(
         &mut self,
         now: Now,
         link: LinkId,
         peer: NodeId,
-        frame: &Frame<'_>,
-    ) -> Result<(), LinkError> {
+        body: &[u8],
+    ) -> Result<Intake, LinkError> {
+        let frame = &Frame::decode(body, Phase::Established)?;
+        let request_id = match frame {
+            Frame::Publish(publish) => Some(publish.id),
+            Frame::Subscribe(subscribe) => Some(subscribe.id),
+            _ => None,
+        };
+        if let Some(id) = request_id {
+            self.links.check_request_id(link, id)?;
+        }
         match frame {
             Frame::Publish(publish) => {
-                self.links.use_request_id(link, publish.id)?;
-                self.handle_publish(now, link, peer, publish);
+                if self.handle_publish(now, link, peer, publish) == Intake::Later {
+                    self.links.pause(now, link);
+                    return Ok(Intake::Later);
+                }
             }
-            Frame::Subscribe(subscribe) => {
-                self.links.use_request_id(link, subscribe.id)?;
-                self.handle_subscribe(now, link, peer, subscribe);
-            }
+            Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, peer, subscribe),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             Frame::Goodbye(goodbye) => self.end_link(now, link, Ending::Remote(goodbye.reason)),
             // These frames answer a request, and a station sends no requests to a node.
@@ -94,6 +107,7 @@ impl Station {
             Frame::Interest(_) | Frame::InterestWanted => return Err(LinkError::UnexpectedFrame),
             _ => self.links.handle_other_frame(now, link, frame),
         }
-        Ok(())
+        self.links.finish_frame(link, request_id);
+        Ok(Intake::Open)
     }
 }

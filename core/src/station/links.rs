@@ -12,11 +12,15 @@ use super::config::StationConfig;
 use super::round_robin::RoundRobin;
 use super::types::{CursorId, Rejection, TopicId};
 use crate::action::{Action, Intake, Transmit};
-use crate::code::{CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal};
+use crate::code::{
+    CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
+};
 use crate::crypto::Signer;
 use crate::error::{LinkError, Misuse};
 use crate::limits::StationLimits;
-use crate::link::connection::{Connections, Ending, LinkAction, NextFrame, PendingOutput};
+use crate::link::connection::{
+    Connection, Connections, Ending, LinkAction, NextFrame, PendingOutput,
+};
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
 use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, event_head};
@@ -39,11 +43,13 @@ pub(super) struct LinkState {
     pub(super) turns: RoundRobin,
     /// Topics under back-pressure that this link has read since its last write.
     pub(super) topics_read: Vec<TopicId>,
+    /// Whether to raise `Ready` even without output, so that the driver retries deferred input.
+    retry_input: bool,
 }
 
 impl PendingOutput for LinkState {
     fn has_output(&self) -> bool {
-        !self.turns.is_empty() || !self.anycasts.is_empty()
+        !self.turns.is_empty() || !self.anycasts.is_empty() || self.retry_input
     }
 }
 
@@ -152,6 +158,14 @@ impl Links {
         }
     }
 
+    /// Prompts the driver to read a paused link before its retry deadline.
+    pub(super) fn retry_input(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.retry_input = true;
+            self.connections.mark_ready(link, &mut self.actions);
+        }
+    }
+
     fn check_stall(&mut self, now: Instant, link: LinkId) -> Result<(), LinkError> {
         match self.connections.get(link).filter(|found| found.is_paused()) {
             Some(connection) => {
@@ -162,9 +176,12 @@ impl Links {
         }
     }
 
-    /// Returns the budget of a frame that has been handled.
-    pub(super) fn finish_frame(&mut self, link: LinkId) {
+    /// Completes a handled frame: returns its budget and records its request id.
+    pub(super) fn finish_frame(&mut self, link: LinkId, request_id: Option<u64>) {
         self.read_budget.release(link);
+        if let Some((state, id)) = self.state(link).zip(request_id) {
+            state.last_request_id = id;
+        }
     }
 
     pub(super) fn handle_other_frame(&mut self, now: Now, link: LinkId, frame: &Frame<'_>) {
@@ -176,11 +193,12 @@ impl Links {
         self.connections.refresh(link, &mut self.actions);
     }
 
-    /// Records the id of a request. The ids on a link must increase.
-    pub(super) fn use_request_id(&mut self, link: LinkId, id: u64) -> Result<(), LinkError> {
-        let state = self.state(link).filter(|state| id > state.last_request_id);
-        state.ok_or(LinkError::IdReused)?.last_request_id = id;
-        Ok(())
+    /// Checks that the ids of the requests on a link increase.
+    pub(super) fn check_request_id(&self, link: LinkId, id: u64) -> Result<(), LinkError> {
+        match self.connections.get(link) {
+            Some(connection) if id > connection.state.last_request_id => Ok(()),
+            _ => Err(LinkError::IdReused),
+        }
     }
 
     /// Queues an answer ahead of all events.
@@ -214,10 +232,15 @@ impl Links {
         id: u64,
         result: Result<u64, Rejection<PublishRefusal>>,
     ) {
-        let Some(connection) = self.connections.get_mut(link) else {
-            return;
-        };
-        connection.state.unanswered -= 1;
+        use PublishRefusal::{DedupFull, QueueFull, TopicsFull};
+        if let Some(state) = self.state(link) {
+            state.unanswered -= 1;
+        }
+        // A peer closes its link on a code that it does not know.
+        let reason = result.err().map(|rejection| match rejection.reason {
+            TopicsFull | QueueFull if !self.connections.has_flow_control(link) => DedupFull,
+            reason => reason,
+        });
         let published = Published {
             id,
             outcome: match result {
@@ -226,7 +249,7 @@ impl Links {
                 Err(_) => OutcomeCode::Refused,
             },
             subscribers: result.unwrap_or(0),
-            reason: result.err().map(|rejection| rejection.reason),
+            reason,
             limit: result.err().and_then(|rejection| rejection.limit),
         };
         self.answer(link, &Frame::Published(published));
@@ -292,17 +315,32 @@ impl Links {
         }
     }
 
-    /// Whether the budget of all anycast queues has room for `length` bytes.
-    pub(super) fn has_anycast_budget(&self, length: usize) -> bool {
-        self.anycast_bytes.saturating_add(length) <= self.limits.ones_bytes()
-    }
-
-    /// Whether a link can queue an anycast publication of `length` bytes.
-    pub(super) fn accepts_anycast(&self, link: LinkId, length: usize) -> bool {
-        self.connections.get(link).is_some_and(|connection| {
-            let state = &connection.state;
-            length <= state.max_object && state.anycasts.len() < self.limits.ones_per_link
-        })
+    /// Chooses the first subscription whose link can queue an anycast publication of `length` bytes.
+    pub(super) fn choose_anycast(
+        &self,
+        candidates: impl Iterator<Item = (LinkId, u64)>,
+        length: usize,
+    ) -> Result<(LinkId, u64), Rejection<PublishRefusal>> {
+        use PublishRefusal::{QueueFull, TooLarge};
+        let budget = self.limits.ones_bytes();
+        let mut longest = 0;
+        for (link, id) in candidates {
+            let Some(Connection { state, .. }) = self.connections.get(link) else {
+                continue;
+            };
+            let max_length = state.max_object.min(budget);
+            if length <= max_length && state.anycasts.len() < self.limits.ones_per_link {
+                if self.anycast_bytes + length > budget {
+                    return Err(QueueFull.into());
+                }
+                return Ok((link, id));
+            }
+            longest = longest.max(max_length);
+        }
+        if length > longest {
+            return Err(Rejection::at_limit(TooLarge, longest));
+        }
+        Err(Rejection::at_limit(QueueFull, self.limits.ones_per_link))
     }
 
     pub(super) fn queue_anycast(&mut self, link: LinkId, id: u64, object: &[u8]) {
@@ -324,6 +362,7 @@ impl Links {
         events: impl FnOnce(&mut LinkState, &mut Vec<u8>) -> Option<Bytes>,
     ) -> Option<Transmit> {
         let connection = self.connections.get_mut(link)?;
+        connection.state.retry_input = false;
         let before = out.len();
         let mut body = None;
         if !connection.take_priority(out) {
@@ -363,10 +402,15 @@ impl Links {
         })
     }
 
-    /// Stops a link. Returns `false` if it had already ended.
-    pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> bool {
+    /// Stops a link and returns the diagnosis of its end. `None` if it had already ended.
+    pub(super) fn stop(
+        &mut self,
+        link: LinkId,
+        ending: Ending,
+    ) -> Option<(DiagnosticCode, &'static str)> {
         self.read_budget.release(link);
-        self.connections.stop(link, ending).is_some()
+        let connection = self.connections.stop(link, ending)?;
+        Some(connection.diagnose(ending.reason()))
     }
 
     pub(super) fn request_close(&mut self, link: LinkId, reason: CloseReason) {

@@ -14,8 +14,8 @@ use self::batch::{BatchCache, Output};
 use self::cursor::Cursor;
 use self::output::{FrameWriter, OutputCounts};
 use self::topic_log::{Evictions, LogEntry, TopicLog};
-use super::types::{CursorId, RingWarning, TopicId};
-use crate::LinkId;
+use super::shares::Shares;
+use super::types::{CursorId, RingWarning, SubscriberLag, TopicId};
 use crate::code::SkipReason;
 use crate::collections::arena::Arena;
 use crate::deadlines::Deadlines;
@@ -23,11 +23,14 @@ use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{Publication, Subscribe};
+use crate::{LinkId, NodeId};
 
 /// The longest interval between two `progress` frames of a subscription.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of ring warnings that the status lists.
 const MAX_WARNINGS: usize = 16;
+/// The most logs examined to find one that can give way to a new topic.
+const EVICTION_SCAN: usize = 256;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LogCounts {
@@ -42,7 +45,10 @@ pub(super) struct LogCounts {
 pub(super) struct TopicLogs {
     ring_items: usize,
     max_bytes: usize,
+    topics_per_node: usize,
     logs: Arena<TopicId, TopicLog>,
+    /// The logs that each publisher has opened, oldest first.
+    shares: Shares<(Instant, TopicId)>,
     /// The logs that are not empty, by their size in bytes.
     by_size: BTreeSet<(usize, TopicId)>,
     bytes: usize,
@@ -58,6 +64,7 @@ impl TopicLogs {
         Self {
             ring_items: limits.ring_items,
             max_bytes: limits.ring_bytes,
+            topics_per_node: limits.topics_per_node(),
             ..Self::default()
         }
     }
@@ -70,7 +77,8 @@ impl TopicLogs {
         subscribers: &[CursorId],
     ) -> TopicId {
         let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
-        let topic = self.logs.insert(TopicLog::new(first, ring));
+        let topic = self.logs.insert(TopicLog::new(now.mono, first, ring));
+        self.shares.insert(first.publisher, (now.mono, topic));
         for cursor in subscribers {
             self.attach(now, *cursor, &[topic], u64::MAX);
         }
@@ -82,6 +90,7 @@ impl TopicLogs {
         let log = self.logs.remove(topic)?;
         debug_assert!(log.is_fully_read(), "a loss would go unreported");
         self.resize(topic, log.ring.bytes(), 0);
+        self.shares.remove(log.opened.0, &(log.opened.1, topic));
         for reader in &log.readers {
             if let Some(cursor) = self.cursors.get_mut(reader.cursor) {
                 cursor.detach(topic);
@@ -96,6 +105,21 @@ impl TopicLogs {
         let logs = self.logs.iter();
         let empty = logs.filter(|(_, log)| log.ring.is_empty() && log.is_fully_read());
         empty.map(|(topic, _)| topic).take(limit).collect()
+    }
+
+    /// Finds a fully sent log that must give way to a new topic of `publisher`.
+    ///
+    /// A publisher above its share gives way to a smaller one. A log without subscribers gives way
+    /// to a `subscribed` topic, unless a smaller publisher opened it.
+    pub(super) fn evictable_log(&self, publisher: &NodeId, subscribed: bool) -> Option<TopicId> {
+        let own = self.shares.count(publisher);
+        let mut candidates = self.shares.largest_first().take(EVICTION_SCAN);
+        candidates.find_map(|(count, &(_, topic))| {
+            let log = self.logs.get(topic)?;
+            let above_share = count > self.topics_per_node && count > own + 1;
+            let unused = subscribed && log.readers.is_empty() && count >= own;
+            (unused || above_share && log.is_fully_read()).then_some(topic)
+        })
     }
 
     /// Appends a publication, and calls `wake` for each cursor that now needs a turn on its link.
@@ -180,22 +204,17 @@ impl TopicLogs {
         log.map_or(0, |log| log.readers.len() as u64)
     }
 
-    /// Whether a live subscriber of the topic is more than half a ring behind.
-    pub(super) fn is_congested(&mut self, topic: TopicId) -> bool {
-        let half = self.ring_items as u64 / 2;
-        self.logs
-            .get_mut(topic)
-            .is_some_and(|log| log.lag_exceeds(half))
-    }
-
     pub(super) fn add_cursor(
         &mut self,
         now: Instant,
         link: LinkId,
+        node: NodeId,
         request: &Subscribe<'_>,
     ) -> CursorId {
         let progress_at = now.saturating_add(PROGRESS_INTERVAL);
-        let id = self.cursors.insert(Cursor::new(link, request, progress_at));
+        let id = self
+            .cursors
+            .insert(Cursor::new(link, node, request, progress_at));
         self.progress.insert(progress_at, id);
         id
     }
@@ -302,7 +321,7 @@ impl TopicLogs {
     /// The bytes that the logs allocate, without the publications.
     pub(super) fn memory(&self) -> usize {
         let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
-        logs + self.logs.memory() + self.by_size.len() * 40
+        logs + self.logs.memory() + self.by_size.len() * 40 + self.shares.memory()
     }
 
     pub(super) fn cursor_memory(&self) -> usize {
@@ -312,5 +331,31 @@ impl TopicLogs {
 
     pub(super) fn batch_memory(&self) -> usize {
         self.batches.memory()
+    }
+}
+
+impl SubscriberLag for TopicLogs {
+    fn is_congested(&mut self, topic: TopicId) -> bool {
+        let half = self.ring_items as u64 / 2;
+        self.logs
+            .get_mut(topic)
+            .is_some_and(|log| log.lag_exceeds(half))
+    }
+
+    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
+        let Some(log) = self.logs.get_mut(topic) else {
+            return false;
+        };
+        // The byte budget evicts from the largest log only.
+        let largest = self.by_size.last().map_or(0, |(bytes, _)| *bytes);
+        let excess = match log.ring.bytes() + length >= largest {
+            true => (self.bytes + length).saturating_sub(self.max_bytes),
+            false => 0,
+        };
+        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+    }
+
+    fn slowest_position(&mut self, topic: TopicId) -> u64 {
+        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
     }
 }

@@ -3,9 +3,11 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::backpressure::Answer;
-use super::types::{Rejection, TopicId};
-use crate::code::{ObjectFault, PublishRefusal};
+use super::backpressure::{Answer, Released};
+use super::duplicates::Lookup;
+use super::types::{CursorId, Rejection, TopicId};
+use crate::action::Intake;
+use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::error::{Refusal, Refused};
 use crate::request::Publish;
 use crate::time::Now;
@@ -19,6 +21,17 @@ const MAX_LINGER_CUTS: usize = 16;
 
 type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
+/// Where a new publication goes.
+enum Destination {
+    /// No filter matches the topic.
+    Nowhere,
+    Log(TopicId),
+    /// A log that is yet to be opened, with its subscribers.
+    NewLog(Vec<CursorId>),
+    /// One subscription, named by its link and its id.
+    Anycast(LinkId, u64),
+}
+
 /// The result of admitting a publication.
 struct Admitted {
     subscribers: u64,
@@ -27,15 +40,23 @@ struct Admitted {
 }
 
 impl Station {
+    /// Admits or refuses a publication. Returns `Later` if back-pressure defers it.
     pub(super) fn handle_publish(
         &mut self,
         now: Now,
         link: LinkId,
         sender: NodeId,
         frame: &wire::Publish<'_>,
-    ) {
+    ) -> Intake {
         let id = frame.id;
         let checked = self.check_publish(link, sender, frame);
+        if checked
+            .as_ref()
+            .is_ok_and(|publication| self.defer(now, link, publication))
+        {
+            return Intake::Later;
+        }
+        self.backpressure.end_deferral(link);
         self.links.begin_publish(link);
         match checked.and_then(|publication| self.admit(now, &publication)) {
             Ok(Admitted { subscribers, topic }) => {
@@ -45,18 +66,36 @@ impl Station {
                     subscribers,
                 };
                 let delayed = topic.is_some_and(|topic| {
-                    let congested = self.logs.is_congested(topic);
-                    self.backpressure.delay(now.mono, topic, answer, congested)
+                    self.backpressure
+                        .delay(now.mono, topic, answer, &mut self.logs)
                 });
                 if !delayed {
-                    self.send_answers([answer]);
+                    self.links.answer_publish(link, id, Ok(subscribers));
                 }
             }
             Err(rejection) => {
                 self.counts.publications_refused += 1;
+                if rejection.limit.is_some() || rejection.reason == PublishRefusal::QueueFull {
+                    let reason = rejection.reason.text();
+                    self.reports
+                        .record(now, DiagnosticCode::FactsDropped, reason);
+                }
                 self.links.answer_publish(link, id, Err(rejection));
             }
         }
+        Intake::Open
+    }
+
+    /// Whether a publication must wait because it would overrun a subscriber.
+    fn defer(&mut self, now: Now, link: LinkId, publication: &Publication<'_>) -> bool {
+        let topic = self.realms.topic(&publication.realm, publication.topic);
+        let Some(topic) = topic.filter(|_| !publication.one) else {
+            return false;
+        };
+        let flow_control = self.links.connections.has_flow_control(link);
+        let length = publication.bytes.len();
+        self.backpressure
+            .defer(now.mono, topic, link, flow_control, length, &mut self.logs)
     }
 
     /// Runs the checks that need no signature verification.
@@ -91,81 +130,105 @@ impl Station {
     }
 
     /// Verifies a publication, remembers it and routes it to its subscribers.
+    ///
+    /// A refused publication is not remembered, so its publisher can retry it.
     fn admit(&mut self, now: Now, publication: &Publication<'_>) -> Checked<Admitted> {
         let lookup = self.duplicates.check(now, publication, || {
             self.verifier.verify(publication)?;
             publication.freshness(now.wall).map_err(|(fault, _)| fault)
         });
-        let existing = self.realms.topic(&publication.realm, publication.topic);
-        let Some(fingerprint) = lookup.map_err(|fault| self.count_fault(fault))? else {
-            self.faults.add(ObjectFault::Duplicate);
-            let subscribers = existing.map_or(0, |topic| self.logs.subscribers(topic));
-            return Ok(Admitted {
-                subscribers,
-                topic: None,
-            });
-        };
-        if self
-            .duplicates
-            .insert(now, publication, &fingerprint)
-            .is_err()
-        {
-            self.counts.dedup_full += 1;
-            let limit = self.config.limits.dedup_entries;
-            return Err(Rejection::at_limit(PublishRefusal::DedupFull, limit));
-        }
         self.schedule_sweep(now);
+        let fingerprint = match lookup.map_err(|fault| self.count_fault(fault))? {
+            Lookup::New(fingerprint) => fingerprint,
+            Lookup::Copy(subscribers) => {
+                self.faults.add(ObjectFault::Duplicate);
+                let subscribers = subscribers.ok_or_else(|| self.dedup_full())?;
+                return Ok(Admitted {
+                    subscribers,
+                    topic: None,
+                });
+            }
+        };
+        let destination = match publication.one {
+            true => self.route_anycast(publication)?,
+            false => self.route(now, publication)?,
+        };
+        let subscribers = match &destination {
+            Destination::Nowhere => 0,
+            Destination::Log(topic) => self.logs.subscribers(*topic),
+            Destination::NewLog(cursors) => cursors.len() as u64,
+            Destination::Anycast(..) => 1,
+        };
+        self.duplicates
+            .insert(now, publication, &fingerprint, subscribers)
+            .map_err(|_| self.dedup_full())?;
         self.counts.admitted += 1;
-        if publication.one {
-            let sent = self.send_anycast(publication);
-            self.counts.anycasts_unrouted += u64::from(!sent);
-            return Ok(Admitted {
-                subscribers: sent.into(),
-                topic: None,
-            });
-        }
-        let topic = existing.or_else(|| self.open_log(now, publication));
-        if let Some(topic) = topic {
-            let offset = self.realms.next_offset(&publication.realm);
-            let wake = |link, cursor| self.links.wake(link, cursor);
-            self.logs.append(now, topic, offset, publication, wake);
-        }
-        let subscribers = topic.map_or(0, |topic| self.logs.subscribers(topic));
+        let topic = self.deliver(now, publication, destination);
         Ok(Admitted { subscribers, topic })
     }
 
-    /// Queues an anycast publication for the next subscriber that has room.
-    fn send_anycast(&mut self, publication: &Publication<'_>) -> bool {
-        let length = publication.bytes.len();
-        if !self.links.has_anycast_budget(length) {
-            return false;
-        }
-        let candidates = self
-            .realms
-            .anycast_candidates(&publication.realm, publication.topic);
-        let mut addresses = candidates.iter().filter_map(|id| self.logs.address(*id));
-        let chosen = addresses.find(|(link, _)| self.links.accepts_anycast(*link, length));
-        if let Some((link, id)) = chosen {
-            self.links.queue_anycast(link, id, publication.bytes);
-        }
-        chosen.is_some()
+    fn dedup_full(&mut self) -> Rejection<PublishRefusal> {
+        self.counts.dedup_full += 1;
+        Rejection::at_limit(PublishRefusal::DedupFull, self.config.limits.dedup_entries)
     }
 
-    /// Opens a log for a wanted topic, if there is room.
-    fn open_log(&mut self, now: Now, publication: &Publication<'_>) -> Option<TopicId> {
+    fn route(&mut self, now: Now, publication: &Publication<'_>) -> Checked<Destination> {
         let (realm, name) = (&publication.realm, publication.topic);
-        let subscribers = self.realms.subscribers(realm, name)?;
-        if !self.make_room_for_log(!subscribers.is_empty()) {
-            self.counts.topics_refused += 1;
-            return None;
+        if let Some(topic) = self.realms.topic(realm, name) {
+            return Ok(Destination::Log(topic));
         }
-        let topic = self.logs.open(now, publication, &subscribers);
-        self.realms.add_topic(realm, name, topic);
+        let Some(cursors) = self.realms.subscribers(realm, name) else {
+            return Ok(Destination::Nowhere);
+        };
+        self.make_room_for_log(now, &publication.publisher, !cursors.is_empty())?;
+        Ok(Destination::NewLog(cursors))
+    }
+
+    fn route_anycast(&mut self, publication: &Publication<'_>) -> Checked<Destination> {
+        let (realm, name) = (&publication.realm, publication.topic);
+        let candidates = self.realms.anycast_candidates(realm, name);
+        let addresses = candidates.iter().filter_map(|id| self.logs.address(*id));
+        let chosen = self
+            .links
+            .choose_anycast(addresses, publication.bytes.len());
+        self.counts.anycasts_unrouted += u64::from(chosen.is_err());
+        if candidates.is_empty() {
+            return Ok(Destination::Nowhere);
+        }
+        chosen.map(|(link, id)| Destination::Anycast(link, id))
+    }
+
+    /// Queues or appends a publication, and returns its log if it has one.
+    fn deliver(
+        &mut self,
+        now: Now,
+        publication: &Publication<'_>,
+        destination: Destination,
+    ) -> Option<TopicId> {
+        let realm = &publication.realm;
+        let topic = match destination {
+            Destination::Nowhere => return None,
+            Destination::Anycast(link, id) => {
+                self.links.queue_anycast(link, id, publication.bytes);
+                return None;
+            }
+            Destination::Log(topic) => topic,
+            Destination::NewLog(cursors) => {
+                let topic = self.logs.open(now, publication, &cursors);
+                self.realms.add_topic(realm, publication.topic, topic);
+                topic
+            }
+        };
+        let offset = self.realms.next_offset(realm);
+        let wake = |link, cursor| self.links.wake(link, cursor);
+        self.logs.append(now, topic, offset, publication, wake);
         Some(topic)
     }
 
-    /// Closes empty logs. For a topic with subscribers, lingering interests give way too.
-    fn make_room_for_log(&mut self, subscribed: bool) -> bool {
+    /// At the topic limit, closes empty logs first and then those of the largest users.
+    ///
+    /// `subscribed` is `false` if only lingering interests want the new topic.
+    fn make_room_for_log(&mut self, now: Now, publisher: &NodeId, subscribed: bool) -> Checked<()> {
         let limit = self.config.limits.topics;
         if self.logs.len() >= limit {
             self.close_logs(self.logs.empty_logs(MAX_CLOSED_LOGS));
@@ -173,12 +236,19 @@ impl Station {
         for _ in 0..MAX_LINGER_CUTS {
             if subscribed
                 && self.logs.len() >= limit
-                && let Some(unwanted) = self.realms.cut_linger()
+                && let Some(linger) = self.realms.linger_above_share()
             {
+                let unwanted = self.realms.cut_linger(now.mono, linger);
                 self.close_logs(unwanted);
             }
         }
-        self.logs.len() < limit
+        if self.logs.len() >= limit {
+            let evicted = self.logs.evictable_log(publisher, subscribed);
+            self.counts.topics_evicted += u64::from(evicted.is_some());
+            self.close_logs(evicted);
+        }
+        Rejection::check(self.logs.len(), limit, PublishRefusal::TopicsFull)
+            .inspect_err(|_| self.counts.topics_refused += 1)
     }
 
     pub(super) fn close_logs(&mut self, topics: impl IntoIterator<Item = TopicId>) {
@@ -187,22 +257,22 @@ impl Station {
                 self.realms
                     .remove_topic(&log.realm, &log.name, log.last_offset);
             }
-            let answers = self.backpressure.remove_topic(topic);
-            self.send_answers(answers);
+            let released = self.backpressure.remove_topic(topic);
+            self.resume_publishers(released);
         }
     }
 
-    /// Sends the delayed answers of a topic that need not wait any longer.
-    pub(super) fn release_answers(&mut self, now: Now, topic: TopicId) {
-        if self.backpressure.is_active(topic) {
-            let congested = self.logs.is_congested(topic);
-            let answers = self.backpressure.release(now.mono, topic, congested);
-            self.send_answers(answers);
-        }
+    /// Lets the publishers of a topic continue if its subscribers are close enough again.
+    pub(super) fn release_publishers(&mut self, topic: TopicId) {
+        let released = self.backpressure.release(topic, &mut self.logs);
+        self.resume_publishers(released);
     }
 
-    fn send_answers(&mut self, answers: impl IntoIterator<Item = Answer>) {
-        for answer in answers {
+    pub(super) fn resume_publishers(&mut self, released: Released) {
+        for link in released.links {
+            self.links.retry_input(link);
+        }
+        for answer in released.answers {
             self.links
                 .answer_publish(answer.link, answer.id, Ok(answer.subscribers));
         }
@@ -210,10 +280,12 @@ impl Station {
 
     /// Publishes under the station's own identity, and returns the number of subscriptions reached.
     ///
-    /// The options `one` and `by` apply only to clients and are ignored.
+    /// The options `one` and `by` apply only to clients and are ignored. Over its lifetime, a
+    /// station publishes on at most `limits.topics` different topics.
     ///
     /// # Errors
-    /// As for [`crate::Client::publish`]. A refused call uses no sequence number.
+    /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has reached
+    /// its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
     pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
         let now = self.advance_clock(now);
         self.publish_own(now, &request)
@@ -225,6 +297,7 @@ impl Station {
             return Err(Refusal::Closed);
         }
         let (realm, topic) = (request.realm, &*request.topic);
+        // Unlike a client, a station may publish on system topics.
         topic::check_topic(topic).map_err(Refusal::BadTopic)?;
         wire::check_payload(&request.payload)
             .map_err(|fault| Refusal::BadPayload(PayloadError::Cbor(fault)))?;
@@ -233,6 +306,7 @@ impl Station {
             return Err(Refusal::UnsetClock);
         }
         let number = self.sequences.next(now.wall, realm, topic, false);
+        number.check()?;
         let draft = Draft {
             realm,
             topic,
@@ -248,6 +322,9 @@ impl Station {
         let limit = self.config.limits.publication_bytes as u32;
         if draft.object_len(signer.profile()) > limit as usize {
             return Err(Refusal::TooLarge { limit });
+        }
+        if number.seq == 1 && self.sequences.len() >= self.config.limits.topics {
+            return Err(Refusal::WouldBlock);
         }
         let mut object = Vec::new();
         draft

@@ -6,7 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
+use super::shares::Shares;
 use super::types::{CursorId, Rejection, TopicId};
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;
@@ -19,13 +21,29 @@ use crate::{NodeId, RealmId, RunId};
 
 /// How long an interest outlives its last subscription.
 const LINGER: Duration = Duration::from_secs(120);
+/// The most lingering interests of one realm examined to choose one that ends early.
+const CUT_SCAN: usize = 64;
+
+/// A lingering interest: when it ends, its realm and its filter.
+type LingerKey = (Instant, RealmId, String);
+
+/// A node that has unsubscribed and may resume until the given time.
+#[derive(Clone, Copy, Debug)]
+struct Departure {
+    node: NodeId,
+    until: Instant,
+}
 
 #[derive(Debug, Default)]
 struct Interest {
     subscribers: Vec<CursorId>,
     /// The lowest offset from which a resume can be complete.
     floor: u64,
-    lingers_until: Option<Instant>,
+    /// The latest departure. A lingering interest counts against the share of this node.
+    last: Option<Departure>,
+    /// The latest departure of another node. It takes over if `last` exceeds its share, so one
+    /// node cannot end another's recording by briefly subscribing to the same filter.
+    previous: Option<Departure>,
 }
 
 #[derive(Debug)]
@@ -89,8 +107,7 @@ pub(super) struct Realms {
     limits: StationLimits,
     table: BTreeMap<RealmId, Realm>,
     deadlines: Deadlines<RealmId>,
-    /// The number of lingering interests in all realms.
-    lingering: usize,
+    lingering: Shares<LingerKey>,
     lingers_cut: u64,
 }
 
@@ -101,7 +118,7 @@ impl Realms {
             limits: limits.clone(),
             table: pinned.collect(),
             deadlines: Deadlines::default(),
-            lingering: 0,
+            lingering: Shares::default(),
             lingers_cut: 0,
         }
     }
@@ -137,11 +154,14 @@ impl Realms {
         let realm = self.table.entry(request.realm);
         let realm = realm.or_insert_with(|| Realm::new(Some(node), entropy));
         let interest = realm.interests.entry(filter);
-        if let Some(until) = interest.lingers_until.take() {
-            realm.lingering.remove(&(until, filter.into()));
-            self.lingering -= 1;
-        } else if interest.subscribers.is_empty() {
-            interest.floor = realm.offset;
+        if interest.subscribers.is_empty() {
+            if let Some(Departure { node, until }) = interest.last {
+                realm.lingering.remove(&(until, filter.into()));
+                self.lingering
+                    .remove(node, &(until, request.realm, filter.into()));
+            } else {
+                interest.floor = realm.offset;
+            }
         }
         interest.subscribers.push(cursor);
         let (floor, run, offset) = (interest.floor, realm.run, realm.offset);
@@ -159,6 +179,7 @@ impl Realms {
     pub(super) fn unsubscribe(
         &mut self,
         now: Instant,
+        node: NodeId,
         id: RealmId,
         filter: &str,
         cursor: CursorId,
@@ -167,28 +188,64 @@ impl Realms {
             && let Some(interest) = realm.interests.get_mut(filter)
         {
             interest.subscribers.retain(|other| *other != cursor);
+            let until = now.saturating_add(LINGER);
+            let earlier = interest.last.replace(Departure { node, until });
+            interest.previous = earlier
+                .filter(|other| other.node != node)
+                .or(interest.previous);
             if interest.subscribers.is_empty() {
-                let until = now.saturating_add(LINGER);
-                interest.lingers_until = Some(until);
                 realm.lingering.insert((until, filter.into()));
-                self.lingering += 1;
+                self.lingering.insert(node, (until, id, filter.into()));
             }
         }
         let mut unwanted = Vec::new();
-        if self.lingering > self.limits.topics {
-            unwanted = self.cut_linger().unwrap_or_default();
+        while self.lingering.len() > self.limits.topics
+            && let Some(key) = self
+                .linger_above_share()
+                .or_else(|| self.linger_in_largest_realm())
+        {
+            unwanted.extend(self.cut_linger(now, key));
         }
         self.schedule(id);
         unwanted
     }
 
-    /// Ends the oldest lingering interest of the realm that has the most.
-    pub(super) fn cut_linger(&mut self) -> Option<Vec<TopicId>> {
-        let realms = self.table.iter_mut();
-        let (&id, realm) = realms.max_by_key(|(_, realm)| realm.lingering.len())?;
-        let (_, filter) = realm.lingering.pop_first()?;
+    /// The oldest lingering interest of the node that exceeds its share the most.
+    pub(super) fn linger_above_share(&self) -> Option<LingerKey> {
+        let (count, key) = self.lingering.largest_first().next()?;
+        (count > self.limits.topics_per_node()).then(|| key.clone())
+    }
+
+    /// An old lingering interest in the realm with the most, preferring nodes that have many.
+    fn linger_in_largest_realm(&self) -> Option<LingerKey> {
+        let realms = self.table.iter();
+        let (id, realm) = realms.max_by_key(|(_, realm)| realm.lingering.len())?;
+        let count = |filter| {
+            Some(
+                self.lingering
+                    .count(&realm.interests.get(filter)?.last?.node),
+            )
+        };
+        let oldest = realm.lingering.iter().take(CUT_SCAN);
+        let (until, filter) = oldest.min_by_key(|(_, filter)| Reverse(count(filter)))?;
+        Some((*until, *id, filter.clone()))
+    }
+
+    /// Ends a lingering interest early, or charges it to another node that may still resume it.
+    pub(super) fn cut_linger(&mut self, now: Instant, key: LingerKey) -> Vec<TopicId> {
+        let (_, id, filter) = &key;
+        if let Some(realm) = self.table.get_mut(id)
+            && let Some(interest) = realm.interests.get_mut(filter)
+            && let Some(previous) = interest.previous.take().filter(|other| other.until > now)
+            && let Some(last) = &mut interest.last
+        {
+            self.lingering.remove(last.node, &key);
+            last.node = previous.node;
+            self.lingering.insert(last.node, key);
+            return Vec::new();
+        }
         self.lingers_cut += 1;
-        Some(self.end_interests(id, &[filter]))
+        self.end_interests(*id, core::slice::from_ref(filter))
     }
 
     /// Removes lingering interests, and closes the realm if it has no others.
@@ -197,8 +254,11 @@ impl Realms {
             return Vec::new();
         };
         for filter in filters {
-            realm.interests.remove(filter);
-            self.lingering -= 1;
+            let interest = realm.interests.remove(filter);
+            if let Some(Departure { node, until }) = interest.and_then(|interest| interest.last) {
+                realm.lingering.remove(&(until, filter.clone()));
+                self.lingering.remove(node, &(until, id, filter.clone()));
+            }
             // This puts every earlier position below the floor of a later interest.
             realm.offset += 1;
         }
@@ -229,7 +289,7 @@ impl Realms {
             && let Some((first, _)) = realm.lingering.first()
         {
             self.deadlines
-                .insert(*realm.deadline.get_or_insert(*first), id);
+                .advance(id, &mut realm.deadline, Some(*first));
         }
     }
 
@@ -244,10 +304,8 @@ impl Realms {
             return Vec::new();
         };
         realm.deadline = None;
-        let mut filters = Vec::new();
-        while realm.lingering.first().is_some_and(|(at, _)| *at <= now) {
-            filters.extend(realm.lingering.pop_first().map(|(_, filter)| filter));
-        }
+        let over = realm.lingering.iter().take_while(|(at, _)| *at <= now);
+        let filters: Vec<String> = over.map(|(_, filter)| filter.clone()).collect();
         self.end_interests(id, &filters)
     }
 
@@ -323,6 +381,7 @@ impl Realms {
 
     pub(super) fn interest_memory(&self) -> usize {
         let realms = self.table.values();
-        realms.map(|realm| realm.interests.memory()).sum()
+        let tries: usize = realms.map(|realm| realm.interests.memory()).sum();
+        tries + self.lingering.memory()
     }
 }

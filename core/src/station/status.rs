@@ -121,6 +121,7 @@ impl Station {
             ("skips", logs.output.skips),
             ("stray_pongs", connections.stray_pongs),
             ("subscriptions_refused", counts.subscriptions_refused),
+            ("topics_evicted", counts.topics_evicted),
             ("topics_refused", counts.topics_refused),
             ("unknown_frames", connections.unknown_frames),
         ]

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::Station;
 use super::realms::Recording;
 use super::types::{CursorId, Rejection};
-use crate::code::SubscribeRefusal;
+use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::time::Now;
 use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
 use crate::{LinkId, NodeId, topic};
@@ -23,6 +23,8 @@ impl Station {
             Ok(subscribed) => Frame::Subscribed(subscribed),
             Err(Rejection { reason, limit }) => {
                 self.counts.subscriptions_refused += 1;
+                self.reports
+                    .record(now, DiagnosticCode::RegistrationRefused, reason.text());
                 Frame::Refused(Refused { id, reason, limit })
             }
         };
@@ -44,7 +46,7 @@ impl Station {
         self.links.check_subscribe(link, wildcard)?;
         self.realms.check_subscribe(node, request)?;
 
-        let cursor = self.logs.add_cursor(now.mono, link, request);
+        let cursor = self.logs.add_cursor(now.mono, link, node, request);
         self.links.subscribe(link, request.id, cursor, wildcard);
         let recording = self
             .realms
@@ -98,11 +100,11 @@ impl Station {
         {
             // This subscription may have been the slowest one.
             for (topic, _) in cursor.topics() {
-                self.release_answers(now, topic);
+                self.release_publishers(topic);
             }
-            let unwanted = self
-                .realms
-                .unsubscribe(now.mono, cursor.realm, &cursor.filter, id);
+            let unwanted =
+                self.realms
+                    .unsubscribe(now.mono, cursor.node, cursor.realm, &cursor.filter, id);
             self.close_logs(unwanted);
         }
     }
@@ -129,7 +131,6 @@ impl Station {
                 self.links.answer(link, &refused);
                 ended += 1;
             }
-            self.backpressure.remove_link(link);
         }
         ended
     }

@@ -22,6 +22,16 @@ pub(super) struct TopicId {
 }
 arena_handle!(TopicId);
 
+/// How far the live subscribers of each topic are behind. A replaying subscriber is not live.
+pub(super) trait SubscriberLag {
+    /// Whether a subscriber is more than half a ring behind.
+    fn is_congested(&mut self, topic: TopicId) -> bool;
+    /// Whether appending `length` bytes would evict an unsent publication of this topic.
+    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool;
+    /// The position of the slowest subscriber in the ring.
+    fn slowest_position(&mut self, topic: TopicId) -> u64;
+}
+
 /// Why a request is refused, and the limit that it exceeded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rejection<R> {

@@ -15,6 +15,12 @@ use crate::time::{Instant, Now};
 use crate::wire::Frame;
 use crate::{LinkId, NodeId};
 
+/// The capability bit `flow_control` (WIRE.md section 8).
+///
+/// A node with this bit knows the refusals `topics_full` and `queue_full`. It also allows for a
+/// station that stops reading its link for a few seconds.
+const FLOW_CONTROL: u64 = 1;
+
 /// Per-connection state that has an output queue of its own.
 pub(crate) trait PendingOutput {
     fn has_output(&self) -> bool;
@@ -64,7 +70,10 @@ pub(crate) struct Connections<T> {
 impl<T: PendingOutput> Connections<T> {
     pub(crate) fn new(settings: LinkSettings, max_answers: usize) -> Self {
         Self {
-            settings,
+            settings: LinkSettings {
+                capabilities: settings.capabilities | FLOW_CONTROL,
+                ..settings
+            },
             max_answers,
             table: Arena::default(),
             deadlines: Deadlines::default(),
@@ -123,6 +132,12 @@ impl<T: PendingOutput> Connections<T> {
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (LinkId, &mut Connection<T>)> {
         self.table.iter_mut()
+    }
+
+    /// Whether the peer of a link has announced [`FLOW_CONTROL`].
+    pub(crate) fn has_flow_control(&self, link: LinkId) -> bool {
+        let peer = self.get(link).and_then(Connection::peer);
+        peer.is_some_and(|peer| peer.capabilities & FLOW_CONTROL != 0)
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -10,7 +10,7 @@ use core::cmp::Reverse;
 use crate::station::types::TopicId;
 use crate::time::Instant;
 use crate::wire::{EventStart, Subscribe};
-use crate::{LinkId, RealmId};
+use crate::{LinkId, NodeId, RealmId};
 
 /// The next unread publication in one topic.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +28,7 @@ pub(in crate::station) struct Cursor {
     pub(super) id: u64,
     /// The encoded prefix of this subscription's events.
     pub(super) start: EventStart,
+    pub(in crate::station) node: NodeId,
     pub(in crate::station) realm: RealmId,
     pub(in crate::station) filter: String,
     /// The reader slot in each topic, sorted by topic.
@@ -43,11 +44,17 @@ pub(in crate::station) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn new(link: LinkId, request: &Subscribe<'_>, progress_at: Instant) -> Self {
+    pub(super) fn new(
+        link: LinkId,
+        node: NodeId,
+        request: &Subscribe<'_>,
+        progress_at: Instant,
+    ) -> Self {
         Self {
             link,
             id: request.id,
             start: EventStart::new(request.id),
+            node,
             realm: request.realm,
             filter: request.filter.into(),
             slots: Vec::new(),

@@ -8,12 +8,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::RealmId;
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
 use crate::station::types::{CursorId, RingWarning};
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{EVENT_REST, Publication, Via, event_rest};
+use crate::{NodeId, RealmId};
 
 /// The shortest interval between two capacity warnings for one topic.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -114,6 +114,8 @@ pub(in crate::station) struct TopicLog {
     pub(in crate::station) name: String,
     /// The offset of the last appended entry.
     pub(in crate::station) last_offset: u64,
+    /// The publisher whose share this log counts against, and when it opened the log.
+    pub(super) opened: (NodeId, Instant),
     pub(super) ring: HeapRing<LogEntry>,
     pub(super) readers: Vec<ReaderOffset>,
     /// The offset of the last evicted entry.
@@ -130,11 +132,12 @@ pub(in crate::station) struct TopicLog {
 }
 
 impl TopicLog {
-    pub(super) fn new(first: &Publication<'_>, ring: HeapRing<LogEntry>) -> Self {
+    pub(super) fn new(now: Instant, first: &Publication<'_>, ring: HeapRing<LogEntry>) -> Self {
         Self {
             realm: first.realm,
             name: first.topic.into(),
             last_offset: 0,
+            opened: (first.publisher, now),
             ring,
             readers: Vec::new(),
             evicted_offset: 0,
@@ -283,6 +286,16 @@ impl TopicLog {
         let suspect = self.readers.get(self.slowest_slot);
         suspect.is_some_and(|reader| reader.live && reader.next < threshold)
             || self.find_slowest() < threshold
+    }
+
+    /// Whether evicting at least one entry and `bytes` bytes would cost a live reader an entry.
+    pub(super) fn eviction_overruns(&mut self, bytes: usize) -> bool {
+        let (mut position, mut freed) = (self.ring.start(), 0);
+        while let Some(entry) = self.ring.get(position).filter(|_| freed < bytes.max(1)) {
+            freed += entry.length;
+            position += 1;
+        }
+        freed > 0 && self.lag_exceeds(self.ring.lag(position))
     }
 
     /// Returns a warning if a live reader is at least two fifths of the ring behind.

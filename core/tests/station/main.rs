@@ -1,6 +1,11 @@
 //! How a station treats slow subscribers, fast publishers and requests beyond its limits.
 
+mod backpressure;
+#[path = "../common/mod.rs"]
 mod common;
+mod limits;
+mod rig;
+mod shares;
 
 use common::{TOPIC, ms, open, realm, secs};
 use tidings::code::{GapReason, SubscribeRefusal};

@@ -1,0 +1,134 @@
+//! Publishers wait for a subscriber that keeps reading, and only briefly for one that does not.
+
+use tidings::sim::Net;
+use tidings::{Action, ClientConfig, Intake, OnFull, Outcome, Ready};
+
+use crate::common::{Fact, TOPIC, ms, open, secs, signer};
+use crate::rig::{Rig, Tune, config, on};
+use crate::{facts, notices, publish, subscribe};
+
+/// Publishes in one burst, while a subscriber reads at most 64 facts every `read_every_ms`.
+fn burst_arrives_complete(tune: Tune, publishers: u64, each: u64, read_every_ms: u64) {
+    let mut net = Net::new(4);
+    let station = net.station(config(tune));
+    let mut client = |key| net.client(ClientConfig::new(signer(key)), &[station]);
+    let reader = client(0);
+    let writers: Vec<usize> = (1..=publishers).map(client).collect();
+    net.socket_bytes(4096);
+    let request = open().on_full(OnFull::Pause).queue_capacity(64);
+    let stream = subscribe(&mut net, reader, request);
+    let total = publishers * each;
+    for number in 0..total {
+        publish(&mut net, writers[(number / each) as usize], number).expect("room");
+    }
+    let mut items = Vec::new();
+    for _ in 0..total / 16 {
+        net.run_for(ms(read_every_ms));
+        items.extend(std::iter::from_fn(|| net.at(reader).poll_item(stream)).take(64));
+    }
+    net.run_for(secs(1));
+    assert_eq!(notices(&items), []);
+    let mut received = facts(&items);
+    // The sort is stable, so it preserves the order of each publisher.
+    received.sort_by_key(|number| number / each);
+    assert_eq!(received.len() as u64, total);
+    assert!(received.into_iter().eq(0..total));
+    for writer in writers {
+        let outcomes: Vec<_> = net
+            .settled(writer)
+            .iter()
+            .map(|(_, outcome)| *outcome)
+            .collect();
+        assert_eq!(
+            outcomes,
+            vec![Outcome::Routed { subscribers: 1 }; each as usize]
+        );
+    }
+}
+
+#[test]
+fn a_hundred_windows_do_not_overrun_the_default_ring() {
+    burst_arrives_complete(|_| {}, 100, 200, 10);
+}
+
+#[test]
+fn one_window_does_not_overrun_a_small_ring() {
+    burst_arrives_complete(|limits| limits.ring_items = 1, 1, 250, 100);
+    burst_arrives_complete(|limits| limits.ring_items = 16, 1, 250, 700);
+}
+
+#[test]
+fn publishers_do_not_overrun_the_byte_budget() {
+    let tune: Tune = |limits| (limits.ring_bytes, limits.publication_bytes) = (8000, 1000);
+    burst_arrives_complete(tune, 5, 200, 100);
+}
+
+/// A full ring with subscriber 9, and the deferred publishers 2 and 3.
+fn congested() -> Rig {
+    let mut rig = Rig::new(|limits| limits.ring_items = 256);
+    rig.subscribe(9, TOPIC);
+    for seq in 1..=256 {
+        let delayed = rig.publish(1, Fact::numbered(seq)).is_empty();
+        assert_eq!(delayed, seq > 128);
+    }
+    for node in [2, 3] {
+        assert_eq!(rig.send_publish(node, Fact::numbered(1)), Intake::Later);
+    }
+    rig
+}
+
+#[test]
+fn a_stalled_subscriber_delays_answers_by_one_second_and_input_by_three() {
+    let mut rig = congested();
+    rig.subscribe(8, "other");
+    assert_eq!(rig.publish(4, on("other")), "routed 1");
+    rig.wait(999);
+    assert!(rig.read(1).is_empty());
+    rig.wait(1);
+    assert_eq!(rig.read(1), ["routed 1"; 128]);
+    rig.wait(1999);
+    assert_eq!(rig.send(2, None), Intake::Later);
+    rig.wait(1);
+    for node in [2, 3] {
+        assert_eq!(rig.send(node, None), Intake::Open);
+        assert_eq!(rig.read(node), ["routed 1"]);
+    }
+    assert_eq!(rig.read(9)[0], "skipped 2 overrun");
+}
+
+#[test]
+fn a_deferred_link_is_woken_when_the_subscriber_reads_or_leaves() {
+    let remedies: [fn(&mut Rig); 2] = [|rig| drop(rig.read(9)), |rig| rig.unsubscribe(9, 1)];
+    for remedy in remedies {
+        let mut rig = congested();
+        while rig.station.poll_action().is_some() {}
+        remedy(&mut rig);
+        let link = Ready::Link(rig.nodes[&2].id);
+        let mut actions = std::iter::from_fn(|| rig.station.poll_action());
+        assert!(actions.any(|action| matches!(action, Action::Ready(ready) if ready == link)));
+        assert_eq!(rig.send(2, None), Intake::Open);
+    }
+}
+
+#[test]
+fn no_publisher_starves_when_the_driver_always_retries_in_the_same_order() {
+    let mut rig = congested();
+    for node in [1, 2, 3] {
+        for seq in 257..9000 {
+            assert_eq!(rig.send_publish(node, Fact::numbered(seq)), Intake::Later);
+        }
+    }
+    let mut answered_at = [0; 3];
+    for _ in 0..33 {
+        rig.wait(100);
+        let frames = rig.read(9);
+        assert!(frames.iter().all(|frame| frame.starts_with("event")));
+        for (node, at) in (1..).zip(&mut answered_at) {
+            assert_eq!(rig.send(node, None), Intake::Later);
+            if !rig.read(node).is_empty() {
+                *at = rig.now_ms;
+            }
+            assert!(rig.now_ms - *at <= 1000, "publisher {node} starves");
+        }
+    }
+}
