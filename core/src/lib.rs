@@ -198,7 +198,6 @@ pub mod code;
 pub mod collections;
 pub mod crypto;
 #[cfg(feature = "alloc")]
-#[allow(dead_code, reason = "not in use yet")]
 mod deadlines;
 #[cfg(feature = "alloc")]
 mod delivery;

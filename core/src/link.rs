@@ -16,10 +16,8 @@
 #[cfg(feature = "alloc")]
 pub(crate) mod backoff;
 #[cfg(feature = "alloc")]
-#[allow(dead_code, unused_imports, reason = "not in use yet")]
 pub(crate) mod connection;
 #[cfg(feature = "alloc")]
-#[allow(dead_code, reason = "not in use yet")]
 pub(crate) mod dialler;
 mod handshake;
 mod keepalive;

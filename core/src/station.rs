@@ -99,7 +99,7 @@ pub struct Station {
     duplicates: Duplicates,
     backpressure: Backpressure,
     reports: Reports,
-    verifier: Verifier<()>,
+    verifier: Verifier,
     /// The sequence numbers of the station's own publications.
     sequences: Sequences,
     faults: FaultCounts,

@@ -3,14 +3,13 @@
 //! A [`Connection`] adds framing, a priority output queue and read pausing to a [`Link`].
 //! [`Connections`] holds all connections of one client or station, with their deadlines.
 
-mod old_names;
 mod table;
 
 use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
-pub(crate) use self::table::{ConnectionCounts, Connections, LinkAction, PendingOutput};
+pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
 use super::transit::TransitTime;
 pub(crate) use super::transit::{BlindTime, prompt};
 #[cfg(feature = "sim")]
@@ -19,7 +18,7 @@ use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
 use crate::error::LinkError;
-use crate::link::{HandshakeStep, Link, Peer, ProbeAnswer, ProbeCounts};
+use crate::link::{HandshakeStep, Link, Peer};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Frame, FrameSplit, Goodbye, next_frame};
 
@@ -78,7 +77,7 @@ impl Ending {
 
 /// One link with its queues, and the state `T` that its owner keeps for it.
 #[derive(Debug)]
-pub(crate) struct Connection<T = ()> {
+pub(crate) struct Connection<T> {
     pub(crate) link: Link,
     pub(crate) state: T,
     /// Frames that precede all other output: the handshake, answers, probes and the `goodbye`.
@@ -103,7 +102,7 @@ pub(crate) struct Connection<T = ()> {
 }
 
 impl<T> Connection<T> {
-    fn with_state(now: Now, link: Link, state: T) -> Self {
+    fn new(now: Now, link: Link, state: T) -> Self {
         let mut connection = Self {
             link,
             state,

@@ -212,9 +212,4 @@ impl Dialler {
         found.since = now;
         Some(Action::Dial { station })
     }
-
-    /// The number of scheduled retries.
-    pub(crate) fn timers(&self) -> usize {
-        self.retries.len()
-    }
 }

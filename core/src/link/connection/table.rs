@@ -113,7 +113,7 @@ impl<T: PendingOutput> Connections<T> {
         state: T,
     ) -> Result<LinkId, Misuse> {
         let link = link.map_err(|_| Misuse::LocalNotAllowed)?;
-        let id = self.table.insert(Connection::with_state(now, link, state));
+        let id = self.table.insert(Connection::new(now, link, state));
         self.update_deadline(id);
         Ok(id)
     }
@@ -315,11 +315,8 @@ impl<T: PendingOutput> Connections<T> {
 /// A deadline that has become later stays in place and fires early, which saves an update for
 /// every frame.
 fn schedule<T>(deadlines: &mut Deadlines<LinkId>, link: LinkId, connection: &mut Connection<T>) {
-    if !connection.closed
-        && let Some(at) = connection.link.poll_timeout()
-        && connection.deadline.is_none_or(|current| at < current)
-    {
-        deadlines.cancel(connection.deadline.replace(at), link);
-        deadlines.insert(at, link);
+    if !connection.closed {
+        let at = connection.link.poll_timeout();
+        deadlines.advance(link, &mut connection.deadline, at);
     }
 }

@@ -110,10 +110,9 @@ impl ReadBudget {
         if left.is_zero() {
             return Err(LinkError::FrameTimeout);
         }
-        let at = reservation
-            .stall_deadline
-            .get_or_insert_with(|| now.saturating_add(left));
-        self.stalls.insert(*at, link);
+        let at = Some(now.saturating_add(left));
+        self.stalls
+            .advance(link, &mut reservation.stall_deadline, at);
         Ok(())
     }
 
