@@ -34,6 +34,7 @@ mod run;
 mod sabotage;
 mod scripted;
 mod shrink;
+mod small_limits;
 mod spawn;
 mod timing_bounds;
 mod trace;
@@ -128,6 +129,9 @@ pub fn drawn(seed: u64) -> u64 {
     let skew = clock_skew::ClockSkew::draw(&plan, group_keys.on, lookups.on, &extra.commits);
     if skew.is_any() {
         hash.bytes(stable_text(&skew).as_bytes());
+    }
+    if let Some(limits) = small_limits::SmallLimits::draw(&plan) {
+        hash.bytes(stable_text(&limits).as_bytes());
     }
     hash.value() as u64
 }

@@ -1,5 +1,6 @@
 //! Compares the output of every stream with the oracle. Each submodule checks one group of rules.
 
+mod answers;
 mod commits;
 mod drops;
 mod gap_windows;
@@ -108,6 +109,8 @@ impl Run {
             .fault(super::Fault::QuotaMet, self.oracle.quota_met());
         self.tally_group_keys();
         self.tally_lookups();
+        self.tally
+            .fault(super::Fault::RefusedAtLimit, self.oracle.refused_at_limit);
         if !broken.is_empty() {
             // The run was aborted, so the remaining rules do not apply.
             return broken;
@@ -129,6 +132,7 @@ impl Run {
             self.check_windows(sub, &sorted, &mut found);
             self.check_commits(sub, &sorted, &index, &mut found);
         }
+        self.check_answers(&mut found);
         self.check_anycast(&mut found);
         self.check_epochs(&mut found);
         self.check_stations(&mut found);
@@ -181,7 +185,7 @@ impl Run {
     }
 
     /// Converts a notice's sequence id to the simulator's indices.
-    pub(super) fn numbering(&self, of: &crate::notice::Numbering) -> Option<Sequence> {
+    pub(super) fn numbering(&self, of: &crate::notice::SequenceId) -> Option<Sequence> {
         let key = self.key_of(&of.publisher)?;
         Some((key, self.plan.topics.number(&of.topic), of.epoch))
     }

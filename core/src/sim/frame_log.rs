@@ -28,6 +28,8 @@ pub(super) enum FrameSummary {
     Publish {
         id: u64,
         fact: Fact,
+        /// Whether the station counted a refusal when it consumed this frame.
+        refused: bool,
     },
     Published {
         id: u64,
@@ -135,6 +137,7 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
             Some(fact) => FrameSummary::Publish {
                 id: publish.id,
                 fact,
+                refused: false,
             },
             None => FrameSummary::Other,
         },

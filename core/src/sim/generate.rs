@@ -6,7 +6,7 @@ use super::plan::{
     Act, Burst, LinkPlan, NodePlan, Op, Plan, StationPlan, SubscriptionPlan, Topics,
 };
 use crate::inbound::lane::Mode;
-use crate::inbound::stream::OnFull;
+use crate::inbound::queue::OnFull;
 use crate::{Duration, Instant, Rng, Seed};
 
 fn ms(millis: u64) -> Duration {

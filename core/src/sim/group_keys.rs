@@ -12,7 +12,7 @@ use super::plan::{Fault, Plan};
 use super::run::Run;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey};
-use crate::keyring::{KeyPeriod, Which};
+use crate::keyring::{KeyPeriod, KeySelector};
 use crate::wire::Publication;
 use crate::{Answer, AskId, Duration, Group, Instant, KeyPeriods, Rng, WallMs};
 
@@ -174,10 +174,10 @@ impl GroupKeys {
         &mut self,
         now: Instant,
         host: usize,
-        (ask, which): (AskId, Which),
+        (ask, which): (AskId, KeySelector),
     ) -> Option<Instant> {
         self.asked += 1;
-        self.done.by_id += u64::from(which != Which::Current);
+        self.done.by_id += u64::from(which != KeySelector::Current);
         let hits = |of: u64| !self.calm && of > 0 && self.asked.is_multiple_of(of);
         let (loses, refuses, contradicts) =
             (hits(self.loses), hits(self.refuses), hits(self.contradicts));
@@ -211,7 +211,7 @@ impl GroupKeys {
     fn keys(
         &mut self,
         now: Instant,
-        which: Which,
+        which: KeySelector,
         contradicts: bool,
     ) -> Result<KeyPeriods, UnopenedReason> {
         let since = self.gone + now.as_micros() / 1000;
@@ -219,9 +219,9 @@ impl GroupKeys {
         let ahead = into >= self.rotation - self.rotation / 3;
         self.done.rotated += u64::from(current > 0);
         let mut numbers = match which {
-            Which::Current if ahead => alloc::vec![current, current + 1],
-            Which::Current => alloc::vec![current],
-            Which::One(id) => {
+            KeySelector::Current if ahead => alloc::vec![current, current + 1],
+            KeySelector::Current => alloc::vec![current],
+            KeySelector::One(id) => {
                 let n = u64::from_be_bytes(id).wrapping_sub(1);
                 if n > current + u64::from(ahead) {
                     return Err(UnopenedReason::UnknownPeriod);

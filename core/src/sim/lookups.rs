@@ -16,8 +16,8 @@ use super::plan::{Fault, Plan, SubscriptionPlan};
 use super::run::{End, Run};
 use super::trace::{Name, since_start};
 use crate::code::SourceRefusal;
-use crate::inbound::episode::LONGEST;
-use crate::inbound::sources::{SourceAnswer, SourceLimits};
+use crate::inbound::drop_report::LONGEST;
+use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
 use crate::{AskId, Duration, Instant, NodeId, Rng, Source, Sources, WallMs};
 
 /// A pending answer, with its due time and subject.

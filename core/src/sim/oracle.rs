@@ -9,7 +9,7 @@ use super::frame_log::{Fact, FrameSummary};
 use super::held_subscription::HeldSubscription;
 use super::net::Observation;
 use super::timing_bounds::{Moment, TimeBounds, TransitBounds};
-use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
+use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use crate::wire::ResumeOutcome;
 use crate::{Instant, LinkError, Now, Outcome, Ticket, WallMs};
 
@@ -91,6 +91,17 @@ enum Expected {
     /// The publication was admitted but has expired, so the station may have forgotten it.
     Expired,
     Draining,
+    /// The publication is valid, but the station counted a refusal.
+    AtLimit,
+}
+
+/// A `published` frame that a client received.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StationAnswer {
+    pub(super) run: usize,
+    pub(super) number: u32,
+    pub(super) outcome: OutcomeCode,
+    pub(super) reason: Option<PublishRefusal>,
 }
 
 /// The oracle's state for one connection.
@@ -121,6 +132,8 @@ pub(super) struct Oracle {
     pub(super) order: u64,
     /// Protocol violations seen on the wire.
     pub(super) broken: Vec<alloc::string::String>,
+    pub(super) answers: Vec<StationAnswer>,
+    pub(super) refused_at_limit: u64,
     pub(super) copies: u64,
     pub(super) reordered: u64,
     /// When clients left held subscriptions. Later arrivals found no subscriber.
@@ -363,8 +376,8 @@ impl Oracle {
 
     fn station_received(&mut self, now: Instant, wall: WallMs, conn: usize, note: FrameSummary) {
         match note {
-            FrameSummary::Publish { id, fact } => {
-                let expected = self.publish(now, wall, self.lines[conn].run, fact);
+            FrameSummary::Publish { id, fact, refused } => {
+                let expected = self.publish(now, wall, self.lines[conn].run, fact, refused);
                 self.lines[conn]
                     .published
                     .insert(id, (fact.number, expected));
@@ -385,7 +398,14 @@ impl Oracle {
         }
     }
 
-    fn publish(&mut self, now: Instant, wall: WallMs, run: usize, fact: Fact) -> Expected {
+    fn publish(
+        &mut self,
+        now: Instant,
+        wall: WallMs,
+        run: usize,
+        fact: Fact,
+        refused: bool,
+    ) -> Expected {
         let number = fact.number as usize;
         let run = &mut self.runs[run];
         if run.draining {
@@ -396,6 +416,10 @@ impl Oracle {
         }
         let live = crate::wire::freshness(fact.published_at, fact.expires_at, wall).is_ok();
         match (run.known[number], live) {
+            (_, true) if refused => {
+                self.refused_at_limit += 1;
+                return Expected::AtLimit;
+            }
             (true, true) => return Expected::Admitted,
             (true, false) => return Expected::Expired,
             (false, false) => return Expected::OutOfDate,
@@ -433,7 +457,12 @@ impl Oracle {
                 line.transit.on_handshake(moment);
             }
             FrameSummary::Pong(nonce) => line.transit.on_pong(moment, nonce),
-            FrameSummary::Published { id, reason, .. } => self.answered(conn, id, reason),
+            FrameSummary::Published {
+                id,
+                outcome,
+                reason,
+                ..
+            } => self.answered(conn, id, outcome, reason),
             FrameSummary::Goodbye(reason) => self.ended(now, conn, CLIENT, reason),
             FrameSummary::Subscribed { id, resume, offset } => {
                 if let Some(hold) = hold(id) {
@@ -483,16 +512,35 @@ impl Oracle {
         }
     }
 
-    fn answered(&mut self, conn: usize, id: u64, reason: Option<PublishRefusal>) {
+    fn answered(
+        &mut self,
+        conn: usize,
+        id: u64,
+        outcome: OutcomeCode,
+        reason: Option<PublishRefusal>,
+    ) {
         let Some((number, expected)) = self.lines[conn].published.get(&id).copied() else {
             return;
         };
+        self.answers.push(StationAnswer {
+            run: self.lines[conn].run,
+            number,
+            outcome,
+            reason,
+        });
         let right = match reason {
             None => matches!(expected, Expected::Admitted | Expected::Expired),
             Some(PublishRefusal::Expired | PublishRefusal::NotYetValid) => {
                 matches!(expected, Expected::OutOfDate | Expected::Expired)
             }
             Some(PublishRefusal::Draining) => expected == Expected::Draining,
+            // A station checks these two limits before it reads the publication.
+            Some(PublishRefusal::WindowFull | PublishRefusal::TooLarge) => {
+                expected != Expected::Admitted
+            }
+            Some(
+                PublishRefusal::DedupFull | PublishRefusal::TopicsFull | PublishRefusal::QueueFull,
+            ) => expected == Expected::AtLimit,
             Some(_) => false,
         };
         if !right {

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::generate;
 use crate::inbound::lane::Mode;
-use crate::inbound::stream::OnFull;
+use crate::inbound::queue::OnFull;
 use crate::{Duration, Instant, topic};
 
 /// The topics of a run. The filters are these topics and one wildcard that matches them all.
@@ -314,4 +314,6 @@ faults! {
     ToleratedBehind = "wall behind by all that is tolerated",
     Twin = "two processes with one key",
     Unsubscribe = "unsubscribed",
+    SmallLimits = "very small limits",
+    RefusedAtLimit = "publication refused at a limit",
 }

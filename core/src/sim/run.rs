@@ -15,6 +15,7 @@ use super::net::{Kind, Net};
 use super::oracle::Oracle;
 use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
+use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
 use super::{Habit, Options};
 use crate::notice::Notice;
@@ -122,6 +123,7 @@ pub(super) struct StationState {
 pub(super) struct Run {
     pub(super) plan: Plan,
     pub(super) extra: ExtraFaults,
+    pub(super) small_limits: Option<SmallLimits>,
     pub(super) options: Options,
     pub(super) keys: Keys,
     pub(super) net: Net,
@@ -171,6 +173,9 @@ impl Run {
             net.group_keys.allow_for_skew();
             net.lookups.allow_for_skew();
         }
+        let small_limits = SmallLimits::draw(&plan);
+        plan.acts
+            .extend(small_limits.iter().flat_map(|small| &small.acts));
         let keys = Keys::new(options.real_keys, plan.nodes.len(), plan.stations.len());
         net.lookups.name(&keys, plan.nodes.len());
         net.watch(plan.topics.clone(), keys.profile());
@@ -187,6 +192,7 @@ impl Run {
             slots: alloc::vec![None; plan.slots],
             kept: alloc::vec![None; plan.slots],
             publishers: BTreeMap::new(),
+            small_limits,
             extra,
             by_stream: BTreeMap::new(),
             jobs: alloc::collections::BinaryHeap::new(),

@@ -6,9 +6,9 @@ use core::sync::atomic::{AtomicU64, Ordering};
 
 use super::run::Commit;
 use crate::code::SourceRefusal;
-use crate::inbound::sources::SourceAnswer;
+use crate::inbound::verdicts::SourceAnswer;
 use crate::keyring::ACCEPT_MS;
-use crate::notice::{Item, Notice, Numbering};
+use crate::notice::{Item, Notice, SequenceId};
 use crate::wire::SKEW_MS;
 use crate::{MemoryReport, WallMs};
 
@@ -144,7 +144,7 @@ impl Saboteur {
             return [Some(Item::Fact(fact.clone())), Some(Item::Fact(fact))];
         }
         if bug(self, Sabotage::InventNotice) {
-            let of = Numbering {
+            let of = SequenceId {
                 publisher: fact.publisher(),
                 topic: fact.topic().into(),
                 epoch: fact.epoch().unwrap_or(0),

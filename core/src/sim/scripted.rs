@@ -10,7 +10,7 @@ use bytes::{Buf, BytesMut};
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::pump::Machine;
-use crate::wire::{Frame, Phase, Published, Refused, Split, next_frame};
+use crate::wire::{Frame, FrameSplit, Phase, Published, Refused, next_frame};
 use crate::{
     Action, ConfigError, Duration, Entropy, Instant, Intake, LinkError, LinkEvent, LinkId, Misuse,
     Now, Ready, Seed, Station, StationConfig, Transmit, Turn, soonest,
@@ -128,7 +128,7 @@ struct ScriptedLink {
 
 impl ScriptedLink {
     fn enqueue(&mut self, now: Instant, script: &Script, mut frames: &[u8]) {
-        while let Ok(Split::Frame { body, taken }) = next_frame(frames, u32::MAX) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(frames, u32::MAX) {
             let rule = FrameKind::of(body).and_then(|kind| script.delays.get(&kind));
             if let Some(delay) = rule.copied().unwrap_or(Some(Duration::ZERO)) {
                 let due = now.saturating_add(delay);
@@ -279,7 +279,7 @@ impl Machine for ScriptedStation {
             input.clear();
             return Ok(Intake::Open);
         };
-        while let Ok(Split::Frame { body, taken }) = next_frame(input, u32::MAX) {
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(input, u32::MAX) {
             if let Some(refusal) = self.script.refusal(body) {
                 if link.queued_bytes >= QUEUE_BYTES {
                     return Ok(Intake::Paused);

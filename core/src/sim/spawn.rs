@@ -7,12 +7,18 @@ use super::group_keys::GroupKeys;
 use super::oracle::{ClientRun, StationRun};
 use super::plan::Fault;
 use super::run::{End, Job, NodeState, Run, StationState};
+use super::small_limits::MAX_FRAME;
 use super::trace::Name;
 use crate::wire::SKEW_MS;
 use crate::{ClientConfig, ClientLimits, StationConfig, StationLimits, Verification};
 
 impl Run {
     pub(super) fn populate(&mut self) {
+        if let Some(small) = &self.small_limits {
+            self.tally.fault(Fault::SmallLimits, 1);
+            self.trace
+                .line(self.net.true_time(), Name::Run, format_args!("{small}"));
+        }
         for station in 0..self.plan.stations.len() {
             self.net.station(self.station_config(station));
             self.oracle.current.push(0);
@@ -93,7 +99,7 @@ impl Run {
 
     pub(super) fn station_limits(&self, station: usize) -> StationLimits {
         let plan = &self.plan.stations[station];
-        StationLimits {
+        let mut limits = StationLimits {
             links: 16,
             ring_items: plan.ring_items,
             subscriptions_per_link: plan.subscriptions_per_link,
@@ -105,17 +111,25 @@ impl Run {
             ring_bytes: 4 << 20,
             read_bytes: 4 << 20,
             ..StationLimits::default()
+        };
+        if let Some(small) = &self.small_limits {
+            small.limit_station(&self.plan, station, &mut limits);
         }
+        limits
     }
 
     pub(super) fn station_config(&self, station: usize) -> StationConfig {
         let limits = self.station_limits(station);
-        self.keys.station_config(station).limits(limits)
+        let config = self.keys.station_config(station).limits(limits);
+        match self.small_limits {
+            Some(_) => config.max_frame(MAX_FRAME),
+            None => config,
+        }
     }
 
     pub(super) fn client_limits(&self, node: usize) -> ClientLimits {
         let plan = &self.plan.nodes[self.nodes[node].plan];
-        ClientLimits {
+        let mut limits = ClientLimits {
             links: 4,
             subscriptions: 16,
             lanes: plan.lanes,
@@ -127,7 +141,11 @@ impl Run {
             publishers: 16,
             sources: self.net.lookups.limits,
             ..ClientLimits::default()
+        };
+        if let Some(small) = &self.small_limits {
+            small.limit_client(&self.plan, self.nodes[node].plan, &mut limits);
         }
+        limits
     }
 
     pub(super) fn client_config(&self, node: usize) -> ClientConfig {

@@ -255,7 +255,7 @@ fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
             offset,
             behind_ms,
         } => [7, id, offset, behind_ms, 0],
-        FrameSummary::Publish { id, fact } => [8, id, fact.number.into(), fact.seq, fact.epoch],
+        FrameSummary::Publish { id, fact, .. } => [8, id, fact.number.into(), fact.seq, fact.epoch],
         FrameSummary::Published {
             id,
             outcome,
@@ -289,7 +289,7 @@ fn describe_frame(note: &FrameSummary) -> String {
                 fact.seq
             )
         }
-        FrameSummary::Publish { id, fact } => {
+        FrameSummary::Publish { id, fact, .. } => {
             alloc::format!("publish {id}: #{} (seq {})", fact.number, fact.seq)
         }
         FrameSummary::Published {

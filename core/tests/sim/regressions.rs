@@ -5,6 +5,21 @@ use tidings::sim::{Options, drawn, run};
 
 const SEEDS: &[(u64, u64, &str)] = &[
     (
+        32,
+        0xf70b_29a2_bdb8_3758,
+        "a station at its topic limit must refuse a subscribed topic",
+    ),
+    (
+        76,
+        0x10a2_07b7_ce79_04dd,
+        "a station must refuse an anycast that no queue has room for",
+    ),
+    (
+        30,
+        0x3308_ba49_9c15_b813,
+        "a station must refuse an anycast that is too long for its subscriber",
+    ),
+    (
         12628,
         0x4f47_c064_e1f4_eca1,
         "more late facts precede the join point than the lane can track",

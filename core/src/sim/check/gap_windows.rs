@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use super::{Findings, StreamSummary};
 use crate::code::GapReason;
-use crate::inbound::stream::OnFull;
+use crate::inbound::queue::OnFull;
 use crate::notice::Notice;
 use crate::sim::held_subscription::HeldSubscription;
 use crate::sim::oracle::Outage;

@@ -9,7 +9,7 @@ use super::commits::CommittedOutput;
 use super::gap_windows::MESH_TIMEOUT;
 use super::{ANSWER_TIMEOUT, Findings, Index, Sequence, StreamSummary, describe};
 use crate::code::GapReason;
-use crate::inbound::episode::LONGEST;
+use crate::inbound::drop_report::LONGEST;
 use crate::inbound::lane::Mode;
 use crate::keyring::PULL_PATIENCE;
 use crate::notice::Notice;

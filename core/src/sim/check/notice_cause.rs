@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::code::DropReason;
 use crate::inbound::lane::Mode;
-use crate::inbound::order::UNTOLD;
+use crate::inbound::order::MAX_UNREPORTED;
 use crate::notice::Notice;
 use crate::sim::group_keys::GroupKeys;
 use crate::sim::plan::Op;
@@ -105,6 +105,9 @@ impl Run {
                     }
                     DropReason::DedupFull => plan.dedup_entries < 1024,
                     DropReason::LanesFull => plan.lanes < 64,
+                    DropReason::VerifyFull => {
+                        self.client_limits(self.node_of(sub)).pending_verifications < 64
+                    }
                     DropReason::Unanswered => plan.asks.is_some() || this.looked_up.is_some(),
                     DropReason::HoldExpired => {
                         this.looked_up.is_some()
@@ -131,7 +134,7 @@ impl Run {
                 let missed = usize::try_from(sorted.missed).unwrap_or(usize::MAX);
                 let scattered = sorted.dropped > 0
                     || this.after.is_some()
-                    || late.count().saturating_add(missed) + 1 >= UNTOLD;
+                    || late.count().saturating_add(missed) + 1 >= MAX_UNREPORTED;
                 ensure(
                     plan.resting_lanes < 64 || self.was_silent(sub, at) || replaced || scattered,
                     "no limit, long silence, evicted epoch or late fact explains it",

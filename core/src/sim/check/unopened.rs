@@ -58,7 +58,11 @@ impl Run {
             UnopenedReason::NoDistributor => {
                 fails || sleeps || group_keys.comes_late(plan.skew) || self.clocks_may_differ()
             }
-            UnopenedReason::UnknownPeriod => fails || self.clocks_may_differ(),
+            UnopenedReason::UnknownPeriod => {
+                // With room for one key, the next period evicts the current one.
+                let evicts = self.client_limits(self.node_of(sub)).group_periods == 1;
+                fails || evicts || self.clocks_may_differ()
+            }
             UnopenedReason::PeriodExpired => self.clocks_may_differ(),
             UnopenedReason::NotAuthorized | UnopenedReason::TagInvalid => false,
         };

@@ -83,6 +83,17 @@ impl Host {
         Some(self.clock.true_time(mono?))
     }
 
+    /// Returns how many publications this host's station has refused.
+    pub(super) fn refusals(&self) -> u64 {
+        let Some(Kind::Station(station)) = &self.kind else {
+            return 0;
+        };
+        let mut counts = station.status().counters.into_iter();
+        counts
+            .find(|(name, _)| *name == "publications_refused")
+            .map_or(0, |(_, count)| count)
+    }
+
     /// Notes that a stream was drained, which may end a pause.
     pub(in crate::sim) fn touch(&mut self) {
         self.dirty = true;

@@ -4,13 +4,13 @@ use core::cmp::Reverse;
 
 use super::{EventKind, Kind, Net, Observation};
 use crate::code::CloseReason;
-use crate::keyring::Which;
+use crate::keyring::KeySelector;
 use crate::pump::LinkIo;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
 use crate::sim::frame_log::{FrameSummary, Record, summarize};
 use crate::sim::lookups::LookupSubject;
 use crate::sim::timing_bounds::Moment;
-use crate::wire::{Split, next_frame};
+use crate::wire::{FrameSplit, next_frame};
 use crate::{
     Answer, AskId, Binding, Duration, Intake, LinkEvent, LinkId, Question, StationRef, VerifyJob,
 };
@@ -64,7 +64,7 @@ impl Net {
     }
 
     /// Sends a request to the key distributor.
-    fn ask_keys(&mut self, index: usize, ask: AskId, which: Which) {
+    fn ask_keys(&mut self, index: usize, ask: AskId, which: KeySelector) {
         if let Some(at) = self.group_keys.ask(self.now, index, (ask, which)) {
             self.due.push(Reverse((at, EventKind::Answer, index, 0)));
         }
@@ -315,7 +315,8 @@ impl Net {
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
                 let mut at = 0;
-                while let Ok(Split::Frame { body, taken }) = next_frame(&bytes[at..], u32::MAX) {
+                while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&bytes[at..], u32::MAX)
+                {
                     let note = summarize(body, *profile, topics);
                     let conn = index;
                     if vanishes {
@@ -372,19 +373,37 @@ impl Net {
         let (pipe, Some(io)) = (&mut pipes[side], ends[side].as_mut()) else {
             return false;
         };
-        let Some(machine) = host.machine() else {
-            return false;
-        };
+
         let before = io.input().len() + pipe.waiting.len();
         // A paused link must consume its buffer before more is read.
         let mut fresh = !pipe.paused;
         let mut failed = None;
         loop {
+            // The oracle must know which publications were refused, even if the answer is lost.
+            // So an observed station receives one frame at a time, and its counter is compared.
+            let consumed = pipe.taken + (before - io.input().len() - pipe.waiting.len()) as u64;
+            let next = pipe
+                .records
+                .partition_point(|record| record.end <= consumed);
+            let record = pipe.records.get(next).filter(|_| side == STATION).copied();
             if fresh {
-                pipe.take(self.cut_at, io.input());
+                let rest = record.map(|record| (record.end - consumed) as usize - io.input().len());
+                pipe.take(self.cut_at.min(rest.unwrap_or(usize::MAX)), io.input());
             }
             fresh = true;
-            match io.handle_read(machine, now) {
+            let publish =
+                record.filter(|record| matches!(record.note, FrameSummary::Publish { .. }));
+            let refusals = publish.map(|_| host.refusals());
+            let Some(machine) = host.machine() else {
+                return false;
+            };
+            let intake = io.handle_read(machine, now);
+            if let Some(refusals) = refusals
+                && let FrameSummary::Publish { refused, .. } = &mut pipe.records[next].note
+            {
+                *refused = host.refusals() > refusals;
+            }
+            match intake {
                 Ok(Intake::Open) => pipe.paused = false,
                 Ok(_) => {
                     pipe.paused = true;
