@@ -53,7 +53,7 @@ impl EpochGuess {
             .map_or_else(|| self.next_epoch(), |known| known.0)
     }
 
-    fn next_epoch(&self) -> u64 {
+    pub(super) fn next_epoch(&self) -> u64 {
         (self.last + 1).min(FIRST_REAL_EPOCH - 1)
     }
 }

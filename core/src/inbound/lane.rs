@@ -6,13 +6,13 @@
 #[cfg(feature = "alloc")]
 mod compact;
 mod conflicts;
+mod duplicate_publisher;
 mod epochs;
 mod gap_clock;
 mod idle;
 mod latest;
-
-mod duplicate_publisher;
 mod notices;
+mod restart;
 mod types;
 
 use super::epoch_guess::EpochGuess;
@@ -31,6 +31,7 @@ pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};
 pub use latest::{LatestDecision, LatestFilter};
 use notices::{LaneNotice, NoticeQueue};
+use restart::RestartEvidence;
 pub use types::{LaneConfig, LaneItem, LaneStats, Mode, Offer};
 
 /// An epoch that began this long after the subscription was accepted is expected from number 1.
@@ -69,6 +70,20 @@ enum Source {
 ///
 /// Every method that takes `now` first handles the timeouts that are due. Monotonic time that goes
 /// back is clamped. [`poll`](Self::poll) only returns items that are already decided.
+///
+/// # Publications without an epoch
+///
+/// The lane assigns synthetic epochs. It compares the ages of facts by their
+/// [expiry](Offer::until), which is exact for a publisher with a steady clock and a fixed lifetime.
+///
+/// - A number within [`JUMP`](super::epoch_guess::JUMP) of an epoch's next number continues that
+///   epoch. The newest such epoch wins, or the nearest if the fact predates the last restart.
+///   A fact that is newer than all earlier ones never continues the replaced epoch.
+/// - Any other number begins an epoch. While its facts are older than the newest one seen, that
+///   epoch ranks below the others, and its facts are late or superseded.
+/// - Three fresh facts in a row with rising numbers at or below the edge are a restart. A fact is
+///   fresh if it is newer than all facts before the three, or arrives live and reuses a delivered
+///   number. The new epoch begins with the third. The first two are conflicts, late or superseded.
 #[derive(Debug)]
 pub struct Lane<T, S> {
     config: LaneConfig,
@@ -80,6 +95,7 @@ pub struct Lane<T, S> {
     forgotten_epoch: u64,
     latest: LatestFilter,
     guess: EpochGuess,
+    restart: RestartEvidence,
     duplicate_publisher: DuplicatePublisher,
     conflicts: Conflicts,
     notices: NoticeQueue,
@@ -113,6 +129,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             forgotten_epoch: 0,
             latest: LatestFilter::default(),
             guess: EpochGuess::new(config.sparse),
+            restart: RestartEvidence::default(),
             duplicate_publisher: DuplicatePublisher::default(),
             conflicts: Conflicts::default(),
             notices: NoticeQueue::default(),
@@ -156,8 +173,13 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     #[must_use]
     pub fn close(&mut self, now: Now, epoch: u64, seq: u64) -> bool {
         self.advance(now.mono);
+        let before = self.restart;
         let done = self.config.mode == Mode::LatestOnly || {
-            let epoch = self.epoch_of(epoch, seq);
+            let epoch = match epoch {
+                // The age of a dropped fact is unknown, so it counts as old.
+                0 => self.assign_epoch(seq, WallMs::new(0), false),
+                _ => epoch,
+            };
             self.track(epoch).is_some_and(|index| {
                 let at = self.gap_clock.at(self.clock);
                 let closed = self.with_order(index, |order| order.close(at, seq));
@@ -167,6 +189,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
                 closed
             })
         };
+        if !done {
+            self.restart = before;
+        }
         self.refresh();
         done
     }
@@ -291,7 +316,10 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// Whether an offer of this number is sure not to be `Busy`, even if it conflicts.
     pub fn has_room(&self, epoch: u64, seq: u64) -> bool {
-        let epoch = self.epoch_of(epoch, seq);
+        if epoch == 0 {
+            // Depending on its expiry, the fact may go to either order or begin an epoch.
+            return self.can_track() && self.orders.iter().all(Order::has_room);
+        }
         match self.config.mode {
             Mode::LatestOnly => self.latest_has_room(epoch),
             _ => match self.index_of(epoch) {
@@ -306,9 +334,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
     }
 
-    /// The count of sequence numbers held behind gaps.
+    /// The number of undelivered facts that wait behind gaps.
     pub fn held(&self) -> usize {
-        self.orders.iter().map(Order::held).sum()
+        self.orders.iter().map(Order::held_facts).sum()
     }
 
     /// The lane's counters.
@@ -335,7 +363,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         if offer.anycast {
             return self.bypass(offer.epoch, offer.seq, item);
         }
-        let epoch = self.epoch_of(offer.epoch, offer.seq);
+        if offer.epoch == 0 {
+            return self.judge_without_epoch(*offer, item);
+        }
+        self.restart.confirm(offer.epoch);
+        self.judge_in(offer.epoch, offer, item)
+    }
+
+    fn judge_in(&mut self, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
         if self.config.mode == Mode::LatestOnly {
             return self.judge_latest(epoch, offer, item);
         }

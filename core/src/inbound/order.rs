@@ -9,7 +9,6 @@ mod history;
 mod output;
 mod types;
 
-use crate::collections::RangeSet;
 pub use crate::deprecated::order::*;
 use crate::time::Instant;
 use buffer::ReorderBuffer;
@@ -75,10 +74,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
     /// Returns `false` and changes nothing while a range from `give_up` waits for `poll`.
     #[must_use]
     pub fn begin(&mut self, epoch: u64, at_one: bool) -> bool {
-        let history = History {
-            edge: at_one.then_some(0),
-            missing: RangeSet::new(u64::from(at_one)),
-            ..History::default()
+        let history = match at_one {
+            true => History::starting_at(1),
+            false => History::default(),
         };
         self.begin_with(epoch, history)
     }
@@ -260,6 +258,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
     /// The count of held sequence numbers, including closed ones.
     pub fn held(&self) -> usize {
         self.held.len()
+    }
+
+    /// The number of held entries that contain an undelivered fact. Takes linear time.
+    pub(crate) fn held_facts(&self) -> usize {
+        let slots = (0..).map_while(|at| self.held.get(at));
+        slots
+            .filter(|slot| matches!(slot.body, Body::Fact { .. }))
+            .count()
     }
 
     /// Whether nothing is held and nothing waits for `poll`.

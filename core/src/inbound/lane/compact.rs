@@ -123,13 +123,18 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// The compact form, or `None` if it would lose more than the counters.
     pub(crate) fn compact(&self) -> Option<CompactLane> {
         let is_quiet = self.front.is_none() && self.due.is_none() && self.gap_clock.is_running();
-        if !is_quiet || self.resync || self.replaced.is_some() || self.forgotten_epoch > 0 {
+        if !is_quiet
+            || self.restart.is_pending()
+            || self.resync
+            || self.replaced.is_some()
+            || self.forgotten_epoch > 0
+        {
             return None;
         }
         let mut flags = 0;
         let (epoch, edge, floor, delivered_before) = if self.config.mode == Mode::LatestOnly {
             let (epoch, edge) = self.latest.only_position(self.last_seen)?;
-            (epoch, edge, edge, None)
+            (epoch, edge, self.latest.contiguous_from, None)
         } else {
             flags |= ORDERED;
             let index = match self.tracked {
@@ -182,6 +187,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
         if self.config.mode == Mode::LatestOnly {
             self.latest = LatestFilter::after(epoch, edge, None, last_seen);
+            self.latest.contiguous_from = compact.first_known();
             return;
         }
         let summary = EpochSummary {

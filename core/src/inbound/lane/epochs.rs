@@ -24,7 +24,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             .tracked
             .iter()
             .flatten()
-            .all(|tracked| tracked.epoch < epoch);
+            .all(|tracked| self.restart.rank(tracked.epoch) < self.restart.rank(epoch));
         let mut forgotten = core::mem::take(&mut self.resync);
         let old = self.tracked[index].map(|old| old.epoch);
         let ended = old.and_then(|old| self.conflicts.end(old));
@@ -94,7 +94,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             .iter()
             .flatten()
             .map(|tracked| tracked.epoch)
-            .max()?;
+            .max_by_key(|epoch| self.restart.rank(*epoch))?;
         self.index_of(epoch)
     }
 
@@ -110,22 +110,28 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         !EpochGuess::made_up(epoch) && epoch > joined.as_millis().saturating_mul(1000)
     }
 
-    /// The epoch of a publication, or a synthetic one if `epoch` is 0.
+    /// The epoch of a publication. Without one, the newest synthetic epoch that fits `seq`.
     pub(super) fn epoch_of(&self, epoch: u64, seq: u64) -> u64 {
-        if epoch != 0 {
-            return epoch;
+        match epoch {
+            0 => self.guess.epoch_of(seq, &self.known_epochs()),
+            _ => epoch,
         }
+    }
+
+    /// The `(epoch, edge)` of the newest, the other and the replaced epoch. Absent ones are 0.
+    pub(super) fn known_epochs(&self) -> [(u64, Option<u64>); 3] {
+        let with_edge = |(epoch, edge)| (epoch, Some(edge));
         if self.config.mode == Mode::LatestOnly {
-            let known = self
+            return self
                 .latest
-                .current()
-                .map_or((0, None), |(epoch, seq)| (epoch, Some(seq)));
-            return self.guess.epoch_of(seq, &[known]);
+                .positions()
+                .map(|at| at.map_or((0, None), with_edge));
         }
-        let known = |index: usize| {
-            self.tracked[index].map_or((0, Some(0)), |f| (f.epoch, self.orders[index].edge()))
-        };
-        let first = self.greatest().unwrap_or(0);
-        self.guess.epoch_of(seq, &[known(first), known(1 - first)])
+        let tracked = |index: usize| Some((self.tracked[index]?.epoch, self.orders[index].edge()));
+        let replaced = self
+            .replaced
+            .map(|(epoch, summary)| (epoch, Some(summary.edge)));
+        let newest = self.greatest().unwrap_or(0);
+        [tracked(newest), tracked(1 - newest), replaced].map(Option::unwrap_or_default)
     }
 }

@@ -3,7 +3,10 @@
 //! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
 //! with more state stays active until all its publications have expired.
 
-use super::{EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, TrackedEpoch, Unreported};
+use super::{
+    EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, TrackedEpoch,
+    Unreported,
+};
 use crate::collections::RangeSet;
 use crate::time::{Duration, Instant, Now, WallMs};
 
@@ -145,7 +148,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             untold: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
-        if latest_only && self.latest.has_three_epochs() && now.wall <= self.until {
+        if (self.restart.is_pending() || self.latest.has_three_epochs()) && now.wall <= self.until {
             self.stay_active(now);
             return None;
         }
@@ -257,6 +260,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             return;
         }
         self.until = self.until.max(idle.until());
+        if idle.lower > idle.epoch && EpochGuess::made_up(idle.lower) {
+            self.restart.mark_unconfirmed(idle.lower);
+        }
         if self.config.mode == Mode::LatestOnly {
             let summary = (idle.lower != 0).then_some((idle.lower, idle.lower_edge));
             self.latest = LatestFilter::after(idle.epoch, idle.edge, summary, self.clock);

@@ -37,6 +37,8 @@ struct Candidate {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LatestFilter {
     current: Option<(u64, u64)>,
+    /// Every number from this one to the current one was delivered.
+    pub(super) contiguous_from: u64,
     /// The last position of the previous epoch. It keeps alternating epochs from moving back.
     previous: Option<(u64, u64)>,
     /// The last position of the epoch before that. Dedup may have evicted the facts below it.
@@ -51,6 +53,7 @@ impl LatestFilter {
     pub(crate) fn after(epoch: u64, seq: u64, previous: Option<(u64, u64)>, now: Instant) -> Self {
         Self {
             current: Some((epoch, seq)),
+            contiguous_from: seq,
             previous,
             last_seen: now,
             ..Self::default()
@@ -90,22 +93,32 @@ impl LatestFilter {
     /// Whether the fact was delivered or has been superseded.
     pub fn is_covered(&self, epoch: u64, seq: u64) -> bool {
         let covers = |at: Option<(u64, u64)>| at.is_some_and(|at| at.0 == epoch && seq <= at.1);
-        [self.current, self.previous, self.replaced]
-            .into_iter()
-            .any(covers)
+        self.positions().into_iter().any(covers)
     }
 
     /// Classifies and records a fact. A replayed fact never helps a lower epoch to take over.
     pub fn judge(&mut self, now: Instant, epoch: u64, seq: u64, replayed: bool) -> LatestDecision {
+        let greater = self.current.is_none_or(|current| epoch > current.0);
+        self.judge_ranked(now, (epoch, seq), replayed, greater)
+    }
+
+    /// Like `judge`. `greater` says whether the fact's epoch ranks above the current one.
+    fn judge_ranked(
+        &mut self,
+        now: Instant,
+        (epoch, seq): (u64, u64),
+        replayed: bool,
+        greater: bool,
+    ) -> LatestDecision {
         let Some((current, newest)) = self.current else {
-            self.current = Some((epoch, seq));
+            self.deliver(epoch, seq);
             self.last_seen = now;
             return LatestDecision::Newer { restarted: None };
         };
         if epoch == current {
             self.last_seen = self.last_seen.max(now);
             if seq > newest {
-                self.current = Some((epoch, seq));
+                self.deliver(epoch, seq);
                 return LatestDecision::Newer { restarted: None };
             }
             return self.not_newer(seq == newest);
@@ -113,21 +126,21 @@ impl LatestFilter {
         let mut earlier = [self.previous, self.replaced].into_iter().flatten();
         let covers = |at: &(u64, u64)| at.0 == epoch && seq <= at.1;
         if let Some((_, previous)) = earlier.find(covers) {
-            if epoch < current {
+            if !greater {
                 self.count_candidate(now, epoch, seq, replayed);
             }
             return self.not_newer(seq == previous);
         }
-        if epoch > current || self.count_candidate(now, epoch, seq, replayed) {
+        if greater || self.count_candidate(now, epoch, seq, replayed) {
             if self.previous.is_some_and(|previous| previous.0 != epoch) {
                 self.replaced = self.previous;
             }
             self.previous = self.current;
-            self.current = Some((epoch, seq));
+            self.deliver(epoch, seq);
             self.last_seen = self.last_seen.max(now);
             self.candidate = None;
             return LatestDecision::Newer {
-                restarted: Some(epoch > current),
+                restarted: Some(greater),
             };
         }
         self.not_newer(false)
@@ -165,6 +178,23 @@ impl LatestFilter {
             && now.saturating_since(self.last_seen) >= TAKEOVER_SILENCE
     }
 
+    fn deliver(&mut self, epoch: u64, seq: u64) {
+        if self.current.replace((epoch, seq)) != Some((epoch, seq.wrapping_sub(1))) {
+            self.contiguous_from = seq;
+        }
+    }
+
+    /// Whether this number of the current epoch is known to have been delivered.
+    pub(super) fn was_delivered(&self, epoch: u64, seq: u64) -> bool {
+        self.current
+            .is_some_and(|at| at.0 == epoch && (self.contiguous_from..=at.1).contains(&seq))
+    }
+
+    /// The last `(epoch, seq)` of the current epoch and the two before it.
+    pub(super) fn positions(&self) -> [Option<(u64, u64)>; 3] {
+        [self.current, self.previous, self.replaced]
+    }
+
     fn not_newer(&mut self, same: bool) -> LatestDecision {
         if same {
             return LatestDecision::Same;
@@ -179,15 +209,17 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         if !self.latest_has_room(epoch) {
             return OfferResult::Busy(item);
         }
-        self.guess.commit(epoch);
         if core::mem::take(&mut self.resync) {
             self.notify(LaneNotice::Resynced { epoch });
         }
-        let decision = self
-            .latest
-            .judge(self.clock, epoch, offer.seq, offer.replayed);
+        let current = self.latest.current.map(|at| self.restart.rank(at.0));
+        let greater = Some(self.restart.rank(epoch)) > current;
+        let decision =
+            self.latest
+                .judge_ranked(self.clock, (epoch, offer.seq), offer.replayed, greater);
         let result = match decision {
             LatestDecision::Newer { restarted } => {
+                self.guess.commit(epoch);
                 if let Some(greater) = restarted {
                     self.stats.restarts += 1;
                     self.notify(LaneNotice::Restarted { epoch, greater });

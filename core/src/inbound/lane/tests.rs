@@ -6,6 +6,7 @@ use super::*;
 
 mod model;
 mod property;
+mod restart;
 mod unreported;
 
 type Growing = Lane<u32, Vec<Option<OrderSlot<u32>>>>;
@@ -624,4 +625,16 @@ fn has_room_accounts_for_conflicts() {
     assert_eq!(lane.offer(at(ms), fact(E1, 1), 0), OfferResult::Busy(0));
     assert_eq!(drain(&mut lane).matches("CONF").count(), 6);
     assert!(lane.has_room(E1, 1));
+}
+
+#[test]
+fn held_counts_only_undelivered_facts() {
+    for (mode, held) in [(Mode::Ordered, 2), (Mode::AsArrives, 0)] {
+        let mut lane = lane(mode);
+        for seq in [1, 3, 4] {
+            taken(&mut lane, 0, E1, seq);
+        }
+        assert!(lane.close(at(0), E1, 5));
+        assert_eq!(lane.held(), held);
+    }
 }

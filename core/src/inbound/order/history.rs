@@ -28,6 +28,15 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// A history that expects `seq` next and knows nothing about lower numbers.
+    pub(crate) fn starting_at(seq: u64) -> Self {
+        Self {
+            edge: seq.checked_sub(1),
+            missing: RangeSet::new(seq),
+            ..Self::default()
+        }
+    }
+
     /// The history of an epoch whose earlier history was discarded.
     pub(crate) fn discarded() -> Self {
         Self {

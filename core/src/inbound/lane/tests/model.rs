@@ -30,6 +30,12 @@ pub(super) struct Model {
     /// Epochs that were replaced and forgotten.
     forgotten_epoch: Vec<u64>,
     made_up: u64,
+    /// The latest expiry so far, and its value when the last synthetic epoch began.
+    expiry: u64,
+    expiry_at_restart: u64,
+    unconfirmed: Vec<u64>,
+    /// The `(epoch, seq, expiry before it)` of each fresh fact in a row below the edge.
+    fresh: Vec<(u64, u64, u64)>,
     conflicts: Vec<Conflict>,
     /// The `(time, epoch, seq)` of every live fact since the pair of counters last changed.
     history: Vec<(u64, u64, u64)>,
@@ -52,6 +58,10 @@ impl Model {
             replaced: None,
             forgotten_epoch: Vec::new(),
             made_up: 0,
+            expiry: 0,
+            expiry_at_restart: 0,
+            unconfirmed: Vec::new(),
+            fresh: Vec::new(),
             conflicts: Vec::new(),
             history: Vec::new(),
             reported: false,
@@ -61,8 +71,13 @@ impl Model {
         }
     }
 
-    pub(super) fn offer(&mut self, now: u64, offer: Offer) -> OfferResult<u32> {
+    pub(super) fn offer(&mut self, now: u64, mut offer: Offer) -> OfferResult<u32> {
         self.tick(now);
+        if offer.epoch == 0 && !offer.anycast {
+            offer.epoch = self.made_up(offer.seq, offer.until.as_millis(), offer.copy_possible);
+            self.detect_restart(&mut offer);
+        }
+        self.expiry = self.expiry.max(offer.until.as_millis());
         if offer.anycast {
             let Offer { epoch, seq, .. } = offer;
             self.out.push(show(LaneItem::Fact {
@@ -73,7 +88,7 @@ impl Model {
             }));
             return OfferResult::Taken;
         }
-        let at = self.follow(offer.epoch, offer.seq);
+        let at = self.follow(offer.epoch);
         let now = ms(self.gap_clock(self.clock));
         if self.epochs[at].order.would_overflow(offer.seq) {
             let epoch = self.epochs[at].epoch;
@@ -95,7 +110,12 @@ impl Model {
 
     pub(super) fn close(&mut self, now: u64, epoch: u64, seq: u64) {
         self.tick(now);
-        let at = self.follow(epoch, seq);
+        let epoch = if epoch == 0 {
+            self.made_up(seq, 0, false)
+        } else {
+            epoch
+        };
+        let at = self.follow(epoch);
         let now = ms(self.gap_clock(self.clock));
         assert!(self.epochs[at].order.close(now, seq), "there is room");
         self.collect(at);
@@ -190,25 +210,96 @@ impl Model {
         Some(due)
     }
 
-    fn made_up(&self, seq: u64) -> u64 {
-        let mut ours: Vec<&Epoch> = self.epochs.iter().filter(|e| e.epoch < 1 << 32).collect();
-        ours.sort_by_key(|epoch| core::cmp::Reverse(epoch.epoch));
-        let near = |e: &&&Epoch| {
-            if self.config.sparse {
-                return true;
-            }
-            let next = e.order.edge.map(|edge| i128::from(edge) + 1);
-            next.is_some_and(|next| (next - i128::from(seq)).abs() <= 10_000)
-        };
-        let found = ours
-            .iter()
-            .find(near)
-            .or_else(|| ours.iter().find(|e| e.order.edge.is_none()));
-        found.map_or(self.made_up + 1, |epoch| epoch.epoch)
+    fn rank(&self, epoch: u64) -> (bool, u64) {
+        (!self.unconfirmed.contains(&epoch), epoch)
     }
 
-    fn follow(&mut self, epoch: u64, seq: u64) -> usize {
-        let epoch = if epoch == 0 { self.made_up(seq) } else { epoch };
+    fn mark_outdated(&mut self) {
+        let greatest = self
+            .epochs
+            .iter()
+            .map(|e| self.rank(e.epoch))
+            .max()
+            .map(|rank| rank.1);
+        for epoch in &mut self.epochs {
+            epoch.order.outdated = Some(epoch.epoch) != greatest;
+        }
+    }
+
+    fn made_up(&mut self, seq: u64, until: u64, copy: bool) -> u64 {
+        let mut known: Vec<_> = self
+            .epochs
+            .iter()
+            .map(|e| (e.epoch, e.order.edge))
+            .collect();
+        known.sort_by_key(|known| core::cmp::Reverse(self.rank(known.0)));
+        if until <= self.expiry {
+            known.extend(
+                self.replaced
+                    .iter()
+                    .map(|(epoch, summary)| (*epoch, Some(summary.0))),
+            );
+        }
+        known.retain(|known| known.0 < 1 << 32);
+        let distance = |edge: u64| edge.saturating_add(1).abs_diff(seq);
+        if until <= self.expiry_at_restart {
+            known.sort_by_key(|known| core::cmp::Reverse(self.rank(known.0)));
+            known.sort_by_key(|known| {
+                known.1.map(|edge| {
+                    if copy && seq <= edge {
+                        0
+                    } else {
+                        distance(edge)
+                    }
+                })
+            });
+        }
+        let near = known.iter().find(|known| {
+            self.config.sparse || known.1.is_some_and(|edge| distance(edge) <= 10_000)
+        });
+        let found = near.or_else(|| known.iter().find(|known| known.1.is_none()));
+        let epoch = found.map_or(self.made_up + 1, |known| known.0);
+        if found.is_none() && !self.epochs.is_empty() {
+            self.expiry_at_restart = self.expiry;
+            self.unconfirmed.push(epoch);
+        }
+        if until >= self.expiry {
+            self.unconfirmed.retain(|other| *other > epoch);
+            self.mark_outdated();
+        }
+        epoch
+    }
+
+    fn detect_restart(&mut self, offer: &mut Offer) {
+        let Offer { epoch, seq, .. } = *offer;
+        let live = !offer.replayed && !offer.copy_possible;
+        let mut run = self.fresh.clone();
+        if run.iter().any(|fresh| fresh.0 != epoch || fresh.1 >= seq) {
+            run.clear();
+        }
+        run.push((epoch, seq, self.expiry));
+        let newer = offer.until.as_millis() > run[0].2;
+        let is_fresh = |e: &Epoch| {
+            e.epoch == epoch
+                && Some(seq) <= e.order.edge
+                && (newer || live && e.order.was_delivered(seq))
+        };
+        if !self.epochs.iter().any(is_fresh) {
+            return self.fresh.retain(|fresh| fresh.0 != epoch || !live);
+        }
+        (offer.copy_possible, self.fresh) = (false, run);
+        if let [first, _, _] = self.fresh[..] {
+            self.fresh.clear();
+            self.unconfirmed.clear();
+            (offer.epoch, self.expiry_at_restart) = (self.made_up + 1, first.2);
+            let at = self.follow(offer.epoch);
+            self.epochs[at]
+                .order
+                .begin_after(offer.epoch, (seq - 1, (Vec::new(), 0), false));
+        }
+    }
+
+    fn follow(&mut self, epoch: u64) -> usize {
         if epoch < 1 << 32 {
             self.made_up = self.made_up.max(epoch);
         }
@@ -217,7 +308,10 @@ impl Model {
             return at;
         }
         let known = !self.epochs.is_empty();
-        let greater = self.epochs.iter().all(|known| known.epoch < epoch);
+        let greater = self
+            .epochs
+            .iter()
+            .all(|known| self.rank(known.epoch) < self.rank(epoch));
         let joined_us = (self.config.accepted_wall.as_millis() + 300_000) * 1000;
         let at_one = epoch >= 1 << 32 && epoch > joined_us;
         let at = if self.epochs.len() < 2 {
@@ -273,10 +367,7 @@ impl Model {
         }
         self.epochs[at].epoch = epoch;
         self.epochs[at].last_seen = self.clock;
-        let greatest = self.epochs.iter().map(|epoch| epoch.epoch).max();
-        for epoch in &mut self.epochs {
-            epoch.order.outdated = Some(epoch.epoch) != greatest;
-        }
+        self.mark_outdated();
         if history_lost {
             self.out.push(show(LaneItem::Resynced { epoch }));
         } else if known {

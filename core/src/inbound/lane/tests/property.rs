@@ -29,7 +29,7 @@ fn seqs() -> impl Strategy<Value = u64> {
 }
 
 fn epochs() -> impl Strategy<Value = u64> {
-    prop_oneof![8 => Just(E1), 8 => Just(E2), 2 => Just(E3), 2 => Just(0)]
+    prop_oneof![8 => Just(E1), 8 => Just(E2), 2 => Just(E3), 4 => Just(0)]
 }
 
 fn ops() -> impl Strategy<Value = Op> {
@@ -40,6 +40,7 @@ fn ops() -> impl Strategy<Value = Op> {
                 replayed,
                 anycast,
                 copy_possible,
+                until: at(900_000 + u64::from(odds[3])).wall,
                 ..fact(epoch, seq)
             }
         });

@@ -77,6 +77,11 @@ impl Model {
         Some(oldest.saturating_add(self.config.timeout))
     }
 
+    pub(in crate::inbound) fn was_delivered(&self, seq: u64) -> bool {
+        let missing = is_in(&self.missing, seq) || is_in(&self.unreported, seq);
+        !missing && seq >= self.floor.max(self.unreported_floor)
+    }
+
     pub(in crate::inbound) fn ranges(&self) -> Vec<(u64, u64)> {
         self.missing.clone()
     }

@@ -1,0 +1,160 @@
+//! Detects restarts of a publisher whose publications carry no epoch.
+//!
+//! The evidence is a fact's sequence number and its expiry. The expiry stands in for the time of
+//! publication: a fact that expires after all earlier ones cannot be a copy of any of them.
+//! The rules are listed in the documentation of [`Lane`].
+
+use super::{EpochGuess, History, Lane, Mode, Offer, OfferResult, OrderSlot};
+use crate::time::WallMs;
+
+/// The number of fresh facts in a row at or below the edge that prove a restart.
+const RESTART_FACTS: u8 = 3;
+
+/// Fresh facts with rising numbers at or below the edge of one epoch.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    epoch: u64,
+    last: u64,
+    count: u8,
+    /// The lane's latest expiry before the first fact of the run.
+    expiry_before: WallMs,
+}
+
+/// What a lane knows about restarts, in addition to the edges of its epochs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RestartEvidence {
+    run: Option<Run>,
+    /// The lane's latest expiry before the last synthetic epoch began.
+    expiry_before: WallMs,
+    /// Synthetic epochs from this one on have brought only old facts.
+    unconfirmed_from: Option<u64>,
+}
+
+impl RestartEvidence {
+    /// The sort key of an epoch. An unconfirmed epoch ranks below all others.
+    pub(super) fn rank(&self, epoch: u64) -> (bool, u64) {
+        (!self.is_unconfirmed(epoch), epoch)
+    }
+
+    pub(super) fn mark_unconfirmed(&mut self, epoch: u64) {
+        self.unconfirmed_from.get_or_insert(epoch);
+    }
+
+    pub(super) fn confirm(&mut self, epoch: u64) {
+        if self.is_unconfirmed(epoch) {
+            self.unconfirmed_from = Some(epoch + 1);
+        }
+    }
+
+    /// Whether a possible restart is being counted.
+    pub(super) fn is_pending(&self) -> bool {
+        self.run.is_some()
+    }
+
+    fn is_unconfirmed(&self, epoch: u64) -> bool {
+        EpochGuess::made_up(epoch) && self.unconfirmed_from.is_some_and(|from| epoch >= from)
+    }
+
+    /// Counts a fact at or below the edge and returns its run if it is fresh. `reused` means that
+    /// its number was already delivered, and `latest` is the lane's latest expiry.
+    fn count(&mut self, epoch: u64, offer: &Offer, reused: bool, latest: WallMs) -> Option<Run> {
+        let run = self
+            .run
+            .filter(|run| run.epoch == epoch && run.last < offer.seq);
+        let (count, expiry_before) =
+            run.map_or((1, latest), |run| (run.count + 1, run.expiry_before));
+        if offer.until <= expiry_before && !(reused && is_first_sighting(offer)) {
+            self.end_run(epoch, offer);
+            return None;
+        }
+        self.run = Some(Run {
+            epoch,
+            last: offer.seq,
+            count,
+            expiry_before,
+        });
+        self.run
+    }
+
+    /// Records a fact that continues `epoch` in the ordinary way.
+    fn end_run(&mut self, epoch: u64, offer: &Offer) {
+        self.run
+            .take_if(|run| run.epoch == epoch && is_first_sighting(offer));
+    }
+}
+
+fn is_first_sighting(offer: &Offer) -> bool {
+    !offer.replayed && !offer.copy_possible
+}
+
+impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
+    pub(super) fn judge_without_epoch(&mut self, mut offer: Offer, item: T) -> OfferResult<T> {
+        let before = self.restart;
+        let mut epoch = self.assign_epoch(offer.seq, offer.until, offer.copy_possible);
+        self.mark_outdated();
+        let reused = self.was_delivered(epoch, offer.seq);
+        if !self.covers(epoch, offer.seq) {
+            self.restart.end_run(epoch, &offer);
+        } else if let Some(run) = self.restart.count(epoch, &offer, reused, self.until) {
+            offer.copy_possible = false;
+            if run.count == RESTART_FACTS {
+                epoch = self.restart_at(run);
+            }
+        }
+        let result = self.judge_in(epoch, &offer, item);
+        if matches!(result, OfferResult::Busy(_)) {
+            self.restart = before;
+            self.mark_outdated();
+        }
+        result
+    }
+
+    /// Chooses the epoch of a fact that expires at `until`, and updates that epoch's rank.
+    pub(super) fn assign_epoch(&mut self, seq: u64, until: WallMs, copy_possible: bool) -> u64 {
+        let mut known = self.known_epochs();
+        if until > self.until {
+            known[2] = (0, None);
+        } else if until <= self.restart.expiry_before {
+            // The fact may predate the last restart, so the nearest epoch is the likeliest.
+            known.sort_unstable_by_key(|&(epoch, edge)| {
+                let distance = edge.map(|edge| match copy_possible && seq <= edge {
+                    true => 0,
+                    false => edge.saturating_add(1).abs_diff(seq),
+                });
+                (distance, core::cmp::Reverse(self.restart.rank(epoch)))
+            });
+        }
+        let epoch = self.guess.epoch_of(seq, &known);
+        let is_first = known.iter().all(|known| known.0 == 0);
+        if epoch == self.guess.next_epoch() && !is_first {
+            self.restart.expiry_before = self.until;
+            self.restart.mark_unconfirmed(epoch);
+        }
+        if until >= self.until {
+            self.restart.confirm(epoch);
+        }
+        epoch
+    }
+
+    /// Begins a new epoch at the last number of `run` and returns it.
+    fn restart_at(&mut self, run: Run) -> u64 {
+        let epoch = self.guess.next_epoch();
+        (self.restart.run, self.restart.expiry_before) = (None, run.expiry_before);
+        self.restart.confirm(epoch);
+        if self.config.mode != Mode::LatestOnly
+            && let Some(index) = self.track(epoch)
+        {
+            // The epoch needs an edge at once, or its next facts would go to the old epoch.
+            let begun = self.orders[index].begin_with(epoch, History::starting_at(run.last));
+            debug_assert!(begun, "the order has just begun");
+        }
+        epoch
+    }
+
+    fn was_delivered(&self, epoch: u64, seq: u64) -> bool {
+        match self.index_of(epoch) {
+            Some(index) => self.orders[index].history().is_delivered(seq),
+            None => self.latest.was_delivered(epoch, seq),
+        }
+    }
+}
