@@ -14,25 +14,19 @@ use crate::wire::{Object, Publication};
 /// The number of sweeps that an unused key survives.
 const MAX_IDLE_SWEEPS: u8 = 20;
 
-#[derive(Debug)]
-struct CachedKey<P> {
-    key: PublicKey,
-    kept: P,
-}
-
 #[derive(Debug, Default)]
-struct KeySlot<P> {
+struct KeySlot {
     links: Links<3>,
     idle_sweeps: u8,
     /// Boxed, so that a free slot is small.
-    key: Option<Box<CachedKey<P>>>,
+    key: Option<Box<PublicKey>>,
 }
 
-impl<P: Default> CacheSlot<3> for KeySlot<P> {
+impl CacheSlot<3> for KeySlot {
     type Key = NodeId;
 
     fn key(&self) -> Option<NodeId> {
-        self.key.as_ref().map(|known| known.key.node_id())
+        self.key.as_ref().map(|cached| cached.node_id())
     }
 
     fn vacate(&mut self) {
@@ -50,12 +44,12 @@ impl<P: Default> CacheSlot<3> for KeySlot<P> {
 
 /// Decoded keys by publisher. An evicted key is decoded again with its next publication.
 #[derive(Debug)]
-pub(crate) struct Verifier<P = ()> {
+pub(crate) struct Verifier {
     profile: Profile,
-    keys: Cache<KeySlot<P>, Vec<KeySlot<P>>, 3>,
+    keys: Cache<KeySlot, Vec<KeySlot>, 3>,
 }
 
-impl<P: Default> Verifier<P> {
+impl Verifier {
     pub(crate) fn new(profile: Profile, capacity: usize, rng: &mut Rng) -> Self {
         let keys = Cache::new(Vec::new(), Growth::heap(capacity), rng);
         Self { profile, keys }
@@ -64,12 +58,12 @@ impl<P: Default> Verifier<P> {
     /// Checks the key's form, its id and the signature. A key is cached only after a valid
     /// signature, so forgeries cannot evict other keys.
     pub(crate) fn verify(&mut self, publication: &Publication<'_>) -> Result<(), ObjectFault> {
-        if let Some(known) = self.get(&publication.publisher) {
+        if let Some(cached) = self.get(&publication.publisher) {
             // An id is the hash of its key, so a different key cannot be valid.
-            if known.key.as_bytes() != publication.key {
+            if cached.as_bytes() != publication.key {
                 return Err(ObjectFault::KeyIdMismatch);
             }
-            return match publication.verify(&known.key) {
+            return match publication.verify(cached) {
                 true => Ok(()),
                 false => Err(ObjectFault::SignatureInvalid),
             };
@@ -83,30 +77,24 @@ impl<P: Default> Verifier<P> {
         if !publication.verify(&key) {
             return Err(ObjectFault::SignatureInvalid);
         }
-        self.keep(key);
+        self.cache(key);
         Ok(())
     }
 
     /// The encoded key of a publisher, if it is cached.
-    pub(crate) fn heard(&mut self, publisher: &NodeId) -> Option<(&[u8; 32], &P)> {
-        let known = self.get(publisher)?;
-        Some((known.key.as_bytes(), &known.kept))
-    }
-
-    pub(crate) fn kept_mut(&mut self, publisher: &NodeId) -> Option<&mut P> {
-        let at = self.keys.find(publisher)?;
-        Some(&mut self.keys[at].key.as_mut()?.kept)
+    pub(crate) fn key_of(&mut self, publisher: &NodeId) -> Option<&[u8; 32]> {
+        self.get(publisher).map(PublicKey::as_bytes)
     }
 
     /// Looks a key up and marks it as used.
-    fn get(&mut self, publisher: &NodeId) -> Option<&CachedKey<P>> {
+    fn get(&mut self, publisher: &NodeId) -> Option<&PublicKey> {
         let slot = self.keys.mark_used(self.keys.find(publisher)?);
         slot.idle_sweeps = 0;
         slot.key.as_deref()
     }
 
     /// Caches the key of an object that was verified elsewhere, if the key belongs to `publisher`.
-    pub(crate) fn keep_verified(
+    pub(crate) fn cache_verified(
         &mut self,
         object: &[u8],
         publisher: &NodeId,
@@ -115,18 +103,14 @@ impl<P: Default> Verifier<P> {
         if key.node_id() != *publisher {
             return Err(ObjectFault::KeyIdMismatch);
         }
-        self.keep(key);
+        self.cache(key);
         Ok(())
     }
 
     /// Caches a key that has made a valid signature.
-    pub(crate) fn keep(&mut self, key: PublicKey) {
+    fn cache(&mut self, key: PublicKey) {
         if self.get(&key.node_id()).is_none() {
             self.keys.evict_if_full(|_| true);
-            let key = CachedKey {
-                key,
-                kept: P::default(),
-            };
             self.keys.insert(|slot| slot.key = Some(Box::new(key)));
         }
     }
@@ -153,6 +137,6 @@ impl<P: Default> Verifier<P> {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.keys.memory() + self.len() * size_of::<CachedKey<P>>()
+        self.keys.memory() + self.len() * size_of::<PublicKey>()
     }
 }

@@ -74,11 +74,11 @@ impl Duplicates {
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature()?;
         let signature = self.dedup.signature_key(key, signature);
-        let (mut found, mut hash) = (self.dedup.until_by_signature(signature), None);
+        let (mut found, mut hash) = (self.dedup.expiry_by_signature(signature), None);
         if found.is_none() && self.hash_first {
             found = self
                 .dedup
-                .until_by_id(hash.insert(PublicationHash::of_tbs(object.tbs)));
+                .expiry_by_id(hash.insert(PublicationHash::of_tbs(object.tbs)));
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.
         match found.filter(|_| self.newest <= now.wall.saturating_add(SKEW_MS)) {
@@ -108,13 +108,13 @@ impl Duplicates {
         }
         Ok(Fingerprint {
             hash,
-            keyed: self.dedup.place_of(&hash),
+            keyed: self.dedup.keyed_hash(&hash),
             signature: probe.signature,
         })
     }
 
     pub(super) fn contains(&self, hash: &PublicationHash) -> bool {
-        self.dedup.until_by_id(hash).is_some()
+        self.dedup.expiry_by_id(hash).is_some()
     }
 
     /// Remembers a fact and sets its `copy_possible`. Returns false if the table is full.

@@ -38,7 +38,7 @@ struct Pending {
 
 #[derive(Debug)]
 pub(super) struct SignatureChecks {
-    verifier: Verifier<()>,
+    verifier: Verifier,
     profile: Profile,
     mode: Verification,
     /// Checks come and go quickly, so this storage never shrinks.
@@ -100,8 +100,8 @@ impl SignatureChecks {
         if self.mode == Verification::Here {
             return self.verifier.verify(publication).map(|()| true);
         }
-        match self.verifier.heard(&publication.publisher) {
-            Some((key, ())) if key != publication.key => Err(ObjectFault::KeyIdMismatch),
+        match self.verifier.key_of(&publication.publisher) {
+            Some(key) if key != publication.key => Err(ObjectFault::KeyIdMismatch),
             _ => Ok(false),
         }
     }
@@ -166,9 +166,9 @@ impl SignatureChecks {
         if !valid {
             return Err(ObjectFault::SignatureInvalid);
         }
-        match self.verifier.heard(&publisher) {
-            Some((key, ())) if key == Object::parse(object)?.key => Ok(()),
-            _ => self.verifier.keep_verified(object, &publisher),
+        match self.verifier.key_of(&publisher) {
+            Some(key) if key == Object::parse(object)?.key => Ok(()),
+            _ => self.verifier.cache_verified(object, &publisher),
         }
     }
 

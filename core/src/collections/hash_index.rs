@@ -19,7 +19,7 @@ const CELLS: usize = 15;
 pub(crate) const LOAD: usize = 12;
 
 /// The exclusive upper bound of slot numbers.
-pub(crate) const MOST: usize = 1 << 24;
+pub(crate) const MAX_SLOTS: usize = 1 << 24;
 
 /// One cache line of an index. A dedup table needs two for every twelve slots.
 #[derive(Clone, Debug, Default)]
@@ -156,7 +156,7 @@ impl<const WAYS: usize> RawIndex<alloc::vec::Vec<Bucket>, WAYS> {
 }
 
 impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> {
-    /// Creates an index for at most `max` slots, up to [`MOST`].
+    /// Creates an index for at most `max` slots, up to [`MAX_SLOTS`].
     pub(crate) fn new(buckets: I, max: usize) -> Self {
         Self {
             buckets,
@@ -513,7 +513,3 @@ mod tests {
         }
     }
 }
-
-#[cfg(feature = "alloc")]
-#[allow(unused_imports, reason = "temporary alias")]
-pub(crate) use HashIndex as Numbers;

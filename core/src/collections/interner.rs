@@ -112,10 +112,6 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
         }
     }
 
-    pub(crate) fn tag_again(&mut self, now: Now, _: u32, key: K, until: WallMs) -> u32 {
-        self.tag(now, key, until)
-    }
-
     /// The tag for a publication of sequence `key` that expires at `until`, or [`NONE`].
     pub(crate) fn tag(&mut self, now: Now, key: K, until: WallMs) -> u32 {
         let Some(at) = self.slots.find(&key).or_else(|| self.insert(now, key)) else {

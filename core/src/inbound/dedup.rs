@@ -23,7 +23,7 @@ pub use self::quota::SHARES;
 use crate::collections::TableKey;
 use crate::collections::growth::Growth;
 pub use crate::collections::hash_index::{Bucket, buckets_for};
-use crate::collections::hash_index::{HashKey, LOAD, MOST, RawIndex};
+use crate::collections::hash_index::{HashKey, LOAD, MAX_SLOTS, RawIndex};
 pub use crate::deprecated::dedup::*;
 use crate::id::PublicationHash;
 use crate::rng::Rng;
@@ -153,7 +153,7 @@ impl HeapDedup {
     /// zeroed at once (11 MiB for a million entries) and filled incrementally. Both shrink as
     /// entries expire.
     pub fn with_capacity(capacity: usize, shares: usize, rng: &mut Rng) -> Self {
-        let capacity = capacity.min(MOST);
+        let capacity = capacity.min(MAX_SLOTS);
         Self::build(
             alloc::vec::Vec::new(),
             Growth::heap(capacity),
@@ -164,17 +164,17 @@ impl HeapDedup {
     }
 
     /// The expiry of the entry with this signature.
-    pub(crate) fn until_by_signature(&self, signature: SignatureKey) -> Option<WallMs> {
+    pub(crate) fn expiry_by_signature(&self, signature: SignatureKey) -> Option<WallMs> {
         Some(self.slot(self.check_signature(signature)?)?.until)
     }
 
     /// The expiry of the entry with this hash.
-    pub(crate) fn until_by_id(&self, id: &PublicationHash) -> Option<WallMs> {
+    pub(crate) fn expiry_by_id(&self, id: &PublicationHash) -> Option<WallMs> {
         Some(self.slot(self.check(id)?)?.until)
     }
 
     /// A keyed hash of `id`, for indexing publications that are not committed yet.
-    pub(crate) fn place_of(&self, id: &PublicationHash) -> u64 {
+    pub(crate) fn keyed_hash(&self, id: &PublicationHash) -> u64 {
         self.hashes.of(BY_ID, id.prefix())
     }
 }
@@ -191,8 +191,8 @@ where
     /// table uses a power of two of them, up to 65,536. More counters mean that fewer publishers
     /// share a quota. No counters disable quotas.
     pub fn new(slots: S, buckets: I, counts: C, rng: &mut Rng) -> Self {
-        let suited = buckets.as_ref().len() / 2 * LOAD;
-        let growth = Growth::fixed(slots.as_ref().len().min(suited).min(MOST));
+        let indexed = buckets.as_ref().len() / 2 * LOAD;
+        let growth = Growth::fixed(slots.as_ref().len().min(indexed).min(MAX_SLOTS));
         let index = RawIndex::new(buckets, growth.max);
         Self::build(slots, growth, index, PublisherQuota::new(counts), rng)
     }
@@ -297,8 +297,8 @@ where
         let generation = slot.generation;
         self.len += 1;
         self.shares.count(new.signature.0, 1);
-        for place in self.hashes.both(keys) {
-            self.index.insert(place, index);
+        for hash in self.hashes.both(keys) {
+            self.index.insert(hash, index);
         }
         self.schedule(index, now.wall);
         Ok(EntryRef { index, generation })
@@ -326,11 +326,11 @@ where
     ///
     /// Commits expire entries too. Call this every few seconds to free memory when traffic stops.
     pub fn sweep(&mut self, now: Now, budget: usize) -> usize {
-        let gone = self.expire(now, budget);
+        let removed = self.expire(now, budget);
         if self.len == 0 {
             self.shares.shrink();
         }
-        gone
+        removed
     }
 
     fn expire(&mut self, now: Now, budget: usize) -> usize {
@@ -385,8 +385,8 @@ where
             }
             let slot = &self.slots.as_ref()[self.evict_cursor];
             let (tag, seq, key) = (slot.tag, slot.seq, slot.keys[BY_SIGNATURE]);
-            let suits = own.is_none_or(|own| self.shares.of(key) == own);
-            if slot.holds_entry() && suits && covered(tag, seq) {
+            let eligible = own.is_none_or(|own| self.shares.of(key) == own);
+            if slot.holds_entry() && eligible && covered(tag, seq) {
                 self.remove(self.evict_cursor as u32);
             }
             self.evict_cursor += 1;
@@ -468,8 +468,8 @@ where
     fn remove(&mut self, index: u32) {
         self.detach(index);
         let keys = self.slots.as_ref()[index as usize].keys;
-        for place in self.hashes.both(keys) {
-            self.index.remove(place, index);
+        for hash in self.hashes.both(keys) {
+            self.index.remove(hash, index);
         }
         let slot = &mut self.slots.as_mut()[index as usize];
         slot.generation = slot.generation.wrapping_add(1);

@@ -549,9 +549,5 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     }
 }
 
-#[cfg(feature = "alloc")]
-#[allow(unused_imports, reason = "temporary alias")]
-pub(crate) use {CompactLane as Folded, Coverage as Reach};
-
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::types::{LaneId, LaneKey};
 use crate::collections::TableKey;
 use crate::collections::arena::{Arena, Handle};
-use crate::collections::hash_index::{HashIndex, MOST};
+use crate::collections::hash_index::{HashIndex, MAX_SLOTS};
 use crate::rng::Rng;
 
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub(super) struct LaneMap<V> {
 
 impl<V> LaneMap<V> {
     pub(super) fn new(capacity: usize, rng: &mut Rng) -> Self {
-        let capacity = capacity.min(MOST);
+        let capacity = capacity.min(MAX_SLOTS);
         Self {
             entries: Arena::default(),
             index: HashIndex::new(capacity, rng),

@@ -3,20 +3,19 @@
 use core::num::NonZeroU64;
 
 use super::{
-    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
-    REST_AFTER, Unreported,
+    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, OrderSlot, REST_AFTER,
+    Unreported,
 };
 use crate::time::{Instant, WallMs};
 
 /// The number of flag bits at the low end of [`CompactLane::until`].
-const FLAGS: u32 = 4;
+const FLAGS: u32 = 3;
 /// At least one fact arrived live instead of in a replay.
 const SEEN_LIVE: u64 = 1;
 const SPARSE: u64 = 2;
-/// The mode is not `latest_only`.
-const ORDERED: u64 = 4;
+
 /// The lane joined in mid-sequence, and all earlier numbers are unreported.
-const JOINED: u64 = 8;
+const JOINED: u64 = 4;
 
 /// The complete state of a lane with one epoch, no gaps since it joined, and nothing to poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,31 +63,6 @@ impl CompactLane {
         }
     }
 
-    /// Advances the edge if `offer` is the next fact, which the caller then delivers itself.
-    /// Otherwise returns `false` and changes nothing.
-    #[inline]
-    pub(crate) fn follow(&mut self, now: Instant, offer: &Offer) -> bool {
-        let next = offer.epoch == self.epoch() && offer.seq == self.edge + 1;
-        let plain = !offer.replayed && !offer.anycast && offer.epoch != 0;
-        // `edge + 1` must not overflow.
-        if !next || !plain || self.until & ORDERED == 0 || offer.seq == u64::MAX {
-            return false;
-        }
-        let (Some(known), Some(delivered_before), Some(until)) = (
-            self.known.checked_add(1),
-            self.delivered_before
-                .checked_add(u32::from(self.delivered_before > 0)),
-            above_flags(offer.until),
-        ) else {
-            return false;
-        };
-        (self.edge, self.known, self.delivered_before) = (offer.seq, known, delivered_before);
-        self.last_seen = self.last_seen.max(now);
-        let flags = self.until & ((1 << FLAGS) - 1) | SEEN_LIVE;
-        self.until = (self.until >> FLAGS << FLAGS).max(until) | flags;
-        true
-    }
-
     /// As `Lane::rest_at`.
     pub(crate) fn rest_at(&self) -> Instant {
         self.last_seen.saturating_add(REST_AFTER)
@@ -111,15 +85,6 @@ impl CompactLane {
 }
 
 impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
-    #[allow(dead_code, reason = "temporary alias")]
-    pub(crate) fn fold(&self) -> Option<CompactLane> {
-        self.compact()
-    }
-    #[allow(dead_code, reason = "temporary alias")]
-    pub(crate) fn unfold(&mut self, lane: &CompactLane) {
-        self.expand(lane)
-    }
-
     /// The compact form, or `None` if it would lose more than the counters.
     pub(crate) fn compact(&self) -> Option<CompactLane> {
         let is_quiet = self.front.is_none() && self.due.is_none() && self.gap_clock.is_running();
@@ -136,7 +101,6 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             let (epoch, edge) = self.latest.only_position(self.last_seen)?;
             (epoch, edge, self.latest.contiguous_from, None)
         } else {
-            flags |= ORDERED;
             let index = match self.tracked {
                 [Some(_), None] => 0,
                 [None, Some(_)] => 1,

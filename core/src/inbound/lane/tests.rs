@@ -580,17 +580,8 @@ fn compact_lane_keeps_its_unreported_range() {
     let mut joined = lane(Mode::Ordered);
     taken(&mut joined, 0, E1, 7);
     assert_eq!(tick(&mut joined, 250), "D(e1:7)");
-    let mut compact = joined.compact().expect("the lane is drained");
-    let replayed = Offer {
-        replayed: true,
-        ..fact(E1, 8)
-    };
-    assert!(
-        !compact.follow(at(251).mono, &replayed),
-        "replayed facts need the full lane"
-    );
-    assert!(compact.follow(at(251).mono, &fact(E1, 8)));
-    assert!(!compact.follow(at(251).mono, &fact(E1, 10)));
+    assert_eq!(taken(&mut joined, 251, E1, 8), "D(e1:8)");
+    let compact = joined.compact().expect("the lane is drained");
     joined.renew(joined.config);
     joined.expand(&compact);
     let copy = |seq| Offer {
@@ -604,10 +595,10 @@ fn compact_lane_keeps_its_unreported_range() {
         );
     }
     // Number 6 shortens the single unreported range. Number 4 splits it.
-    for (seq, folds) in [(6, true), (4, false), (5, true)] {
+    for (seq, compacts) in [(6, true), (4, false), (5, true)] {
         assert_eq!(joined.offer(at(252), copy(seq), 0), OfferResult::Taken);
         assert_eq!(drain(&mut joined), format!("D*(e1:{seq})"));
-        assert_eq!(joined.compact().is_some(), folds, "{seq}");
+        assert_eq!(joined.compact().is_some(), compacts, "{seq}");
     }
 }
 

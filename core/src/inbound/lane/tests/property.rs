@@ -245,28 +245,6 @@ fn often_next(lane: &Growing, op: &Op) -> Op {
     }
 }
 
-/// Offers a fact to the compact form of the lane, if that form accepts it.
-fn follow(lane: &mut Growing, now: &mut u64, config: &LaneConfig, op: &Op) -> Option<String> {
-    let mut compact = lane.compact()?;
-    let Op::Offer { wait, offer } = op else {
-        return None;
-    };
-    let before = compact;
-    if !compact.follow(at(*now + wait).mono, offer) {
-        assert_eq!(compact, before);
-        return None;
-    }
-    *now += wait;
-    lane.renew(*config);
-    lane.expand(&compact);
-    Some(show(LaneItem::Fact {
-        epoch: offer.epoch,
-        seq: offer.seq,
-        late: false,
-        item: 0,
-    }))
-}
-
 /// Compacts and expands the lane. Returns whether that was possible.
 fn recompact(lane: &mut Growing, config: &LaneConfig) -> bool {
     let compact = lane.compact();
@@ -294,8 +272,8 @@ fn compaction_does_not_change_behaviour() {
         ..config
     });
     let every = prop_oneof![3 => configs(), 1 => latest];
-    let (folds, tracked) = (core::cell::Cell::new(0), core::cell::Cell::new(0));
-    check("folds", 4000, every, |config, script, _| {
+    let compactions = core::cell::Cell::new(0);
+    check("compactions", 4000, every, |config, script, _| {
         let mut plain = Lane::growing(*config);
         let mut compacting = Lane::growing(*config);
         let (mut now, mut same_now) = (1000, 1000);
@@ -304,27 +282,18 @@ fn compaction_does_not_change_behaviour() {
             let op = &often_next(&compacting, op);
             let result = step(&mut plain, &mut now, op);
             let items: Vec<String> = core::iter::from_fn(|| plain.poll()).map(show).collect();
-            let (same_admit, same) = match follow(&mut compacting, &mut same_now, config, op) {
-                Some(item) => {
-                    tracked.set(tracked.get() + 1);
-                    (Some(OfferResult::Taken), Vec::from([item]))
-                }
-                None => (
-                    step(&mut compacting, &mut same_now, op),
-                    core::iter::from_fn(|| compacting.poll())
-                        .map(show)
-                        .collect(),
-                ),
-            };
-            assert_eq!(same_admit, result, "{number} {op:?}");
+            let same_result = step(&mut compacting, &mut same_now, op);
+            let same: Vec<_> = core::iter::from_fn(|| compacting.poll())
+                .map(show)
+                .collect();
+            assert_eq!(same_result, result, "{number} {op:?}");
             assert_eq!(same, items, "{number} {op:?}");
-            folds.set(folds.get() + usize::from(recompact(&mut compacting, config)));
+            compactions.set(compactions.get() + usize::from(recompact(&mut compacting, config)));
             assert_eq!(due(&compacting), due(&plain), "{number} {op:?}");
             assert_eq!(compacting.rest_at(), plain.rest_at(), "{number} {op:?}");
             trace.extend(items);
         }
         trace
     });
-    assert!(folds.get() > 1000, "{}", folds.get());
-    assert!(tracked.get() > 100, "{}", tracked.get());
+    assert!(compactions.get() > 1000, "{}", compactions.get());
 }
