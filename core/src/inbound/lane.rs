@@ -545,7 +545,11 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     /// Resets a lane that has nothing pending, so that it can serve another publisher.
     pub(crate) fn renew(&mut self, config: LaneConfig) {
         debug_assert!(self.front.is_none() && self.due.is_none());
-        *self = Self::growing(config);
+        let mut lane = Self::growing(config);
+        for (new, old) in lane.orders.iter_mut().zip(&mut self.orders) {
+            new.reuse_storage(old);
+        }
+        *self = lane;
     }
 }
 

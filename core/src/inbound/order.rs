@@ -374,11 +374,15 @@ impl<T> Order<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         let buffer = || ReorderBuffer::growing(config.max_held);
         Self::build(buffer(), buffer(), config)
     }
-}
 
-#[cfg(feature = "alloc")]
-#[allow(unused_imports, reason = "temporary alias")]
-pub(crate) use {MAX_UNREPORTED as UNTOLD, Unreported as Untold};
+    /// Takes over the allocated slots of `other`. Both orders must be idle.
+    pub(crate) fn reuse_storage(&mut self, other: &mut Self) {
+        if self.capacity == other.capacity {
+            core::mem::swap(&mut self.held, &mut other.held);
+            core::mem::swap(&mut self.output.ready, &mut other.output.ready);
+        }
+    }
+}
 
 #[cfg(test)]
 pub(super) mod tests;

@@ -8,7 +8,7 @@ use super::cbor::{self, CborFault, Reader, Value, Writer};
 use super::fields;
 use super::frames::{Position, VERSION, write_position};
 use crate::NodeId;
-use crate::inbound::order::UNTOLD;
+use crate::inbound::order::MAX_UNREPORTED;
 use crate::time::WallMs;
 use crate::topic::check_topic;
 
@@ -236,7 +236,7 @@ fn untold(value: Value<'_>, seq: u64) -> Option<Vec<(u64, u64)>> {
     let apart = ranges.is_sorted_by(|one, next| one.1.saturating_add(1) < next.0);
     let rise = ranges.iter().all(|(first, last)| first <= last);
     let below = ranges.last().is_none_or(|(_, last)| *last <= seq);
-    (apart && rise && below && ranges.len() <= UNTOLD).then_some(ranges)
+    (apart && rise && below && ranges.len() <= MAX_UNREPORTED).then_some(ranges)
 }
 
 fn lane(value: Value<'_>) -> Option<LanePosition> {

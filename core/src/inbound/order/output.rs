@@ -15,7 +15,7 @@ struct Tail {
 
 #[derive(Debug)]
 pub(super) struct Output<T, S> {
-    ready: ReorderBuffer<OrderSlot<T>, S>,
+    pub(super) ready: ReorderBuffer<OrderSlot<T>, S>,
     tail: Option<Tail>,
     /// The rank of the latest decision.
     pub(super) rank: u64,
