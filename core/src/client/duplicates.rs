@@ -143,7 +143,7 @@ impl Duplicates {
         };
         if let Err(full) = self.dedup.commit_new(now, entry) {
             let evict = |tag, seq| {
-                sequences.give_up(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq))
+                sequences.try_evict(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq))
             };
             self.dedup
                 .make_room(now, full, signature, EVICTION_BUDGET, evict);

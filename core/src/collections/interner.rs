@@ -170,7 +170,7 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     /// The owner's value for a sequence.
-    pub(crate) fn kept_mut(&mut self, tag: u32) -> Option<&mut P> {
+    pub(crate) fn value_mut(&mut self, tag: u32) -> Option<&mut P> {
         self.get_mut(tag).map(|entry| &mut entry.value)
     }
 
@@ -181,7 +181,7 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     /// Records the early eviction of `seq` if `covered` permits it. Returns whether it did.
-    pub(crate) fn give_up(
+    pub(crate) fn try_evict(
         &mut self,
         tag: u32,
         seq: u64,
@@ -223,7 +223,7 @@ mod tests {
         let mut tags: Interner<u64, ()> = Interner::new(100, &mut Seed::new([1; 32]).fork("tags"));
         let now = |mono, wall| Now::new(Instant::from_millis(mono), WallMs::new(wall));
         let first = tags.tag(now(0, 1000), 7, WallMs::new(2000));
-        assert!(tags.give_up(first, 5, |_, ()| true));
+        assert!(tags.try_evict(first, 5, |_, ()| true));
         tags.sweep(now(5000, 2000));
         assert!(tags.may_be_copy(first, 5), "the wall has not passed");
         tags.sweep(now(999, 9000));
@@ -270,7 +270,7 @@ mod tests {
             assert_eq!(tags.tag(now(0), key, until), NONE);
         }
         assert_eq!(tags.tag(now(0), last, until), held);
-        assert!(!tags.may_be_copy(NONE, 1) && !tags.give_up(NONE, 1, |_, ()| true));
+        assert!(!tags.may_be_copy(NONE, 1) && !tags.try_evict(NONE, 1, |_, ()| true));
         for (at, rested) in [(1001, false), (600_999, false), (601_000, true)] {
             tags.sweep(now(at));
             assert_eq!(tags.tag(now(at), 7, WallMs::new(at)) != NONE, rested);

@@ -273,20 +273,20 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// The edges, each with the numbers below it that were neither delivered nor reported.
     #[cfg(feature = "alloc")]
-    pub(crate) fn reaches(&self) -> [Option<Coverage>; 2] {
+    pub(crate) fn coverage(&self) -> [Option<Coverage>; 2] {
         let mut index = 0;
         self.edges().map(|edge| {
             let order = &self.orders[index];
             index += 1;
             let (epoch, edge) = edge?;
-            let untold = match self.config.mode {
+            let unreported = match self.config.mode {
                 Mode::LatestOnly => Unreported::new(0),
                 _ => order.history().unreported,
             };
             Some(Coverage {
                 epoch,
                 edge,
-                untold,
+                unreported,
             })
         })
     }
@@ -304,7 +304,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// Whether `seq` was delivered or reported as lost.
     #[cfg(feature = "alloc")]
-    pub(crate) fn is_told(&self, epoch: u64, seq: u64) -> bool {
+    pub(crate) fn is_accounted_for(&self, epoch: u64, seq: u64) -> bool {
         let epoch = self.epoch_of(epoch, seq);
         match self.config.mode {
             Mode::LatestOnly => self.latest.is_covered(epoch, seq),

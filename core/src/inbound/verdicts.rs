@@ -42,7 +42,8 @@ struct Placement {
 ///
 /// ```
 /// use tidings::inbound::verdicts::{
-///     Decision, LookupResult, VerdictSlot, SourceAnswer, SourceLimits, VerdictCache, LookupRateLimit,
+///     Decision, LookupRateLimit, LookupResult, SourceAnswer, SourceLimits, VerdictCache,
+///     VerdictSlot,
 /// };
 /// use tidings::{Instant, NodeId, Now, Seed, WallMs};
 ///
@@ -54,7 +55,7 @@ struct Placement {
 /// let publisher = NodeId::new([1; 32]);
 /// let budget = |known| window.take(at(0).mono, &limits, known, "link");
 /// let Decision::Ask(lookup) = sources.judge(at(0), &publisher, budget) else {
-///     panic!("nobody knows it");
+///     panic!("an unknown publisher needs a lookup");
 /// };
 /// let answer = SourceAnswer::Admit { until: WallMs::new(1_060_000) };
 /// assert_eq!(sources.answer(at(20), lookup.id, answer), Some(LookupResult::Admit));

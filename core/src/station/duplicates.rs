@@ -116,7 +116,7 @@ impl Duplicates {
             self.ranges.tag(now, key, publication.expires_at())
         });
         if self.ranges.may_be_copy(sequence, publication.seq)
-            && let Some(range) = self.ranges.kept_mut(sequence)
+            && let Some(range) = self.ranges.value_mut(sequence)
             && range.contains(publication.seq)
         {
             let known = publication.seq >= range.uniform_from;
@@ -148,13 +148,13 @@ impl Duplicates {
             let evict = |tag, mark| {
                 let seq = mark % NUMBER_LIMIT;
                 self.ranges
-                    .give_up(tag, seq, |_, range| range.contains(seq))
+                    .try_evict(tag, seq, |_, range| range.contains(seq))
             };
             self.entries
                 .make_room(now, full, entry.signature, EVICTION_SCAN, evict);
             self.entries.commit(now, entry)?;
         }
-        if let Some(range) = self.ranges.kept_mut(entry.tag) {
+        if let Some(range) = self.ranges.value_mut(entry.tag) {
             range.add(publication.seq, subscribers);
         }
         Ok(())

@@ -113,20 +113,26 @@ impl Lanes {
     /// Whether the lane has delivered this number or reported it as missing.
     pub(super) fn is_reported(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
         match self.live.find(key) {
-            Some((_, LaneState::Compact(lane))) => lane.is_told(epoch, seq),
-            Some((_, LaneState::Active(lane))) => lane.machine.is_told(epoch, seq),
-            None => matches!(self.idle.find(key), Some((_, lane)) if lane.is_told(epoch, seq)),
+            Some((_, LaneState::Compact(lane))) => lane.is_accounted_for(epoch, seq),
+            Some((_, LaneState::Active(lane))) => lane.machine.is_accounted_for(epoch, seq),
+            None => {
+                matches!(self.idle.find(key), Some((_, lane)) if lane.is_accounted_for(epoch, seq))
+            }
         }
     }
 
     /// How far each lane has advanced in each of its epochs.
     fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
         let live = self.live.iter().map(|(_, key, state)| match state {
-            LaneState::Compact(lane) => (key, [Some(lane.reach()), None]),
-            LaneState::Active(lane) => (key, lane.machine.reaches()),
+            LaneState::Compact(lane) => (key, [Some(lane.coverage()), None]),
+            LaneState::Active(lane) => (key, lane.machine.coverage()),
         });
-        live.chain(self.idle.iter().map(|(_, key, lane)| (key, lane.reaches())))
-            .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
+        live.chain(
+            self.idle
+                .iter()
+                .map(|(_, key, lane)| (key, lane.coverage())),
+        )
+        .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
     }
 
     /// The positions of all lanes, including those that carry over from an earlier run.
@@ -138,7 +144,7 @@ impl Lanes {
         let mut positions = checkpoints.saved_positions();
         for (key, covered) in self.coverage() {
             let sequence = (key.publisher, topics.name(key.topic), covered.epoch);
-            positions.add(sequence, covered.edge, covered.untold.as_slice());
+            positions.add(sequence, covered.edge, covered.unreported.as_slice());
         }
         positions
     }

@@ -60,9 +60,9 @@ fn works_on_an_array() {
     let mut one: Continuity<u16, [CarrierSlot<u16>; 1]> = Continuity::new([None]);
     let plain = accepted(5, 1, 1, Resume::None, position(1, 3));
     assert_eq!(one.handle_accepted(at(6), plain), None);
-    let told = one.handle_ended(at(9), 1, CloseReason::Io);
+    let notices = one.handle_ended(at(9), 1, CloseReason::Io);
     assert_eq!(
-        told,
+        notices,
         Some(ContinuityEvent::Interrupted {
             from: at(5).wall,
             reason: CloseReason::Io
@@ -133,7 +133,7 @@ proptest! {
         let mut interrupted = false;
         for step in steps {
             let before = links;
-            let mut told = Vec::new();
+            let mut notices = Vec::new();
             match step {
                 Step::Accept { station, resume, count } if links[usize::from(station)].is_none() => {
                     link += 1;
@@ -149,11 +149,11 @@ proptest! {
                     };
                     offsets[usize::from(station)] = position.offset;
                     links[usize::from(station)] = Some(link);
-                    told.extend(machine.handle_accepted(at(now), accepted(now, link, station, resume, position)));
+                    notices.extend(machine.handle_accepted(at(now), accepted(now, link, station, resume, position)));
                 }
                 Step::End { station } => {
                     if let Some(link) = links[usize::from(station)].take() {
-                        told.extend(machine.handle_ended(at(now), link, CloseReason::Io));
+                        notices.extend(machine.handle_ended(at(now), link, CloseReason::Io));
                     }
                 }
                 Step::Event { station } => {
@@ -171,15 +171,15 @@ proptest! {
                 Step::Wait { millis } => {
                     now += millis;
                     // Each lost mesh causes one notice.
-                    told.extend(core::iter::from_fn(|| machine.handle_timeout(at(now))).take(2));
+                    notices.extend(core::iter::from_fn(|| machine.handle_timeout(at(now))).take(2));
                     prop_assert!(machine.poll_timeout().is_none_or(|due| due > at(now).mono));
                 }
                 Step::Accept { .. } => {}
             }
             let waited = matches!(step, Step::Wait { .. });
-            prop_assert!(told.len() <= 1 || waited);
-            for told in told {
-                match told {
+            prop_assert!(notices.len() <= 1 || waited);
+            for notices in notices {
+                match notices {
                     ContinuityEvent::Interrupted { from, .. } => {
                         prop_assert!(!interrupted, "one interruption at a time");
                         prop_assert!(from <= at(now).wall);
@@ -208,7 +208,7 @@ proptest! {
             }
             prop_assert_eq!(interrupted, machine.interrupted_since().is_some());
             let carried = links.iter().any(Option::is_some);
-            prop_assert!(carried || interrupted || machine.carriers().count() == 0, "nobody carries and nobody was told");
+            prop_assert!(carried || interrupted || machine.carriers().count() == 0, "unreported interruption");
             prop_assert_eq!(machine.live().count(), links.iter().flatten().count());
         }
     }

@@ -45,21 +45,21 @@ impl CompactLane {
         epoch == self.epoch() && seq <= self.edge
     }
 
-    /// As `Lane::is_told`.
-    pub(crate) fn is_told(&self, epoch: u64, seq: u64) -> bool {
+    /// As `Lane::is_accounted_for`.
+    pub(crate) fn is_accounted_for(&self, epoch: u64, seq: u64) -> bool {
         self.covers(epoch, seq) && (self.until & JOINED == 0 || seq >= self.first_known())
     }
 
-    /// As `Lane::reaches`.
-    pub(crate) fn reach(&self) -> Coverage {
-        let mut untold = Unreported::new(0);
+    /// As `Lane::coverage`.
+    pub(crate) fn coverage(&self) -> Coverage {
+        let mut unreported = Unreported::new(0);
         if self.until & JOINED != 0 {
-            untold.insert(1, self.first_known().saturating_sub(1));
+            unreported.insert(1, self.first_known().saturating_sub(1));
         }
         Coverage {
             epoch: self.epoch(),
             edge: self.edge,
-            untold,
+            unreported,
         }
     }
 
@@ -156,7 +156,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
         let summary = EpochSummary {
             edge,
-            unreported: compact.reach().untold,
+            unreported: compact.coverage().unreported,
             delivered_before: (compact.delivered_before.checked_sub(1))
                 .map(|below| edge - u64::from(below)),
             history_lost: false,

@@ -25,7 +25,7 @@ pub(crate) struct Coverage {
     /// Every number up to this one has been decided.
     pub(crate) edge: u64,
     /// Numbers below the edge that were neither delivered nor reported.
-    pub(crate) untold: Unreported,
+    pub(crate) unreported: Unreported,
 }
 
 /// The record of a silent lane: its edges, its highest missing range and its unreported numbers.
@@ -45,7 +45,7 @@ pub struct IdleLane {
     /// The end of that range as a distance below `edge + 1`, or 0 without a range.
     last: u32,
     /// The end of each epoch's unreported range as a distance below its `edge + 1`, or 0.
-    untold: [u32; 2],
+    unreported: [u32; 2],
 }
 
 impl IdleLane {
@@ -72,43 +72,43 @@ impl IdleLane {
                 || self.lower == epoch && seq <= self.lower_edge)
     }
 
-    /// As `Lane::is_told`.
+    /// As `Lane::is_accounted_for`.
     #[cfg(feature = "alloc")]
-    pub(crate) fn is_told(&self, epoch: u64, seq: u64) -> bool {
+    pub(crate) fn is_accounted_for(&self, epoch: u64, seq: u64) -> bool {
         let at = usize::from(self.epoch != epoch);
-        self.covers(epoch, seq) && !self.untold(at).contains(seq)
+        self.covers(epoch, seq) && !self.unreported(at).contains(seq)
     }
 
-    /// As `Lane::reaches`.
+    /// As `Lane::coverage`.
     #[cfg(feature = "alloc")]
-    pub(crate) fn reaches(&self) -> [Option<Coverage>; 2] {
+    pub(crate) fn coverage(&self) -> [Option<Coverage>; 2] {
         let edges = self.edges();
         [0, 1].map(|at| {
             let (epoch, edge) = edges[at]?;
-            let untold = self.untold(at);
+            let unreported = self.unreported(at);
             Some(Coverage {
                 epoch,
                 edge,
-                untold,
+                unreported,
             })
         })
     }
 
     /// The unreported numbers of the newest epoch (0) or the other one (1).
-    fn untold(&self, at: usize) -> Unreported {
-        let mut untold = Unreported::new(0);
+    fn unreported(&self, at: usize) -> Unreported {
+        let mut unreported = Unreported::new(0);
         let edge = [self.edge, self.lower_edge][at];
-        if self.untold[at] > 0 {
-            untold.insert(1, from_above(edge, self.untold[at]));
+        if self.unreported[at] > 0 {
+            unreported.insert(1, from_above(edge, self.unreported[at]));
         }
-        untold
+        unreported
     }
 
     fn summary(&self, at: usize) -> EpochSummary {
         let edge = [self.edge, self.lower_edge][at];
         EpochSummary {
             edge,
-            unreported: self.untold(at),
+            unreported: self.unreported(at),
             delivered_before: (self.until & EARLIER_RUN[at] != 0).then_some(edge),
             history_lost: false,
         }
@@ -145,7 +145,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             until: self.until.as_millis().min(u64::MAX >> FLAGS) << FLAGS,
             first: 0,
             last: 0,
-            untold: [0; 2],
+            unreported: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
         if (self.restart.is_pending() || self.latest.has_three_epochs()) && now.wall <= self.until {
@@ -173,13 +173,13 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
                 .history()
                 .delivered_before
                 .map_or(0, |_| EARLIER_RUN[at]);
-            let untold = match order.history().unreported.as_slice() {
+            let unreported = match order.history().unreported.as_slice() {
                 [] => Some(0),
                 [(1, last)] => u32::try_from(below(edge, *last)).ok(),
                 _ => None,
             };
-            fits_record &= untold.is_some();
-            idle.untold[at] = untold.unwrap_or(0);
+            fits_record &= unreported.is_some();
+            idle.unreported[at] = unreported.unwrap_or(0);
         }
         if !fits_record && now.wall <= self.until {
             self.stay_active(now);
@@ -209,12 +209,12 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     }
 
     /// Continues after an earlier run that delivered `epoch` up to `seq`, except for the ascending,
-    /// disjoint ranges in `untold`.
+    /// disjoint ranges in `unreported`.
     ///
     /// Call this at most twice, before the first offer. Returns `false` if the position is
     /// unusable.
     #[must_use]
-    pub fn resume(&mut self, epoch: u64, seq: u64, untold: &[(u64, u64)]) -> bool {
+    pub fn resume(&mut self, epoch: u64, seq: u64, unreported: &[(u64, u64)]) -> bool {
         if self.config.mode == Mode::LatestOnly {
             let newer = self
                 .latest
@@ -234,11 +234,11 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             delivered_before: Some(seq),
             history_lost: false,
         };
-        for (first, last) in untold {
+        for (first, last) in unreported {
             summary.unreported.insert(*first, *last);
         }
         // The numbers between the ranges are known to be delivered.
-        let floor = match untold {
+        let floor = match unreported {
             [] => seq.saturating_add(1),
             _ => 1,
         };

@@ -233,7 +233,7 @@ fn output_is_independent_of_polling_and_timer_calls() {
 fn often_next(lane: &Growing, op: &Op) -> Op {
     match (op, lane.compact()) {
         (Op::Offer { wait, offer }, Some(compact)) if offer.seq % 3 != 0 => {
-            let Coverage { epoch, edge, .. } = compact.reach();
+            let Coverage { epoch, edge, .. } = compact.coverage();
             let offer = Offer {
                 epoch,
                 seq: edge.saturating_add(1),
@@ -251,7 +251,8 @@ fn recompact(lane: &mut Growing, config: &LaneConfig) -> bool {
     if let Some(compact) = compact {
         let covered = |epoch, seq| {
             lane.covers(epoch, seq) == compact.covers(epoch, seq)
-                && (seq == 0 || lane.is_told(epoch, seq) == compact.is_told(epoch, seq))
+                && (seq == 0
+                    || lane.is_accounted_for(epoch, seq) == compact.is_accounted_for(epoch, seq))
         };
         assert!(
             [0, E1, E2]

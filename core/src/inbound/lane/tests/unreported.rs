@@ -29,7 +29,7 @@ fn after(epochs: u64) -> Growing {
 #[test]
 fn replaced_epoch_keeps_its_unreported_numbers() {
     let mut lane = after(3);
-    assert!(!lane.is_told(E1, 7), "the epoch was replaced");
+    assert!(!lane.is_accounted_for(E1, 7), "the epoch was replaced");
     // Dedup evicted 7 early, so it flags every lower number as a possible copy.
     assert_eq!(
         offered(&mut lane, 4000, copy(E1, 3)),
@@ -41,7 +41,7 @@ fn replaced_epoch_keeps_its_unreported_numbers() {
             OfferResult::Duplicate(0)
         );
     }
-    assert!(lane.is_told(E1, 3) && !lane.is_told(E1, 4));
+    assert!(lane.is_accounted_for(E1, 3) && !lane.is_accounted_for(E1, 4));
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn forgotten_epoch_resyncs_and_drops_possible_copies() {
         OfferResult::Duplicate(0)
     );
     assert_eq!(taken(&mut lane, 5253, E1, 4), "D*(e1:4)", "it was unseen");
-    assert!(lane.is_told(E1, 1), "by the notice");
+    assert!(lane.is_accounted_for(E1, 1), "by the notice");
     // An epoch above all forgotten ones is certainly new.
     assert_eq!(taken(&mut lane, 6000, E3, 1), "RST(e3) D(e3:1)");
 }
@@ -142,17 +142,19 @@ fn idle_record_keeps_unreported_numbers() {
     taken(&mut first, 1000, E2, 4);
     tick(&mut first, 1250);
     let resting = first.rest(at(601_000)).unwrap();
-    assert!(resting.is_told(E1, 7) && !resting.is_told(E1, 6));
-    assert!(resting.is_told(E2, 4) && !resting.is_told(E2, 3));
-    let untold = |reach: &Option<Coverage>| reach.map(|reach| reach.untold.as_slice().to_vec());
-    let reaches = resting.reaches();
+    assert!(resting.is_accounted_for(E1, 7) && !resting.is_accounted_for(E1, 6));
+    assert!(resting.is_accounted_for(E2, 4) && !resting.is_accounted_for(E2, 3));
+    let unreported = |coverage: &Option<Coverage>| {
+        coverage.map(|coverage| coverage.unreported.as_slice().to_vec())
+    };
+    let coverage = resting.coverage();
     assert_eq!(
-        reaches.iter().map(untold).collect::<Vec<_>>(),
+        coverage.iter().map(unreported).collect::<Vec<_>>(),
         [Some([(1, 3)].to_vec()), Some([(1, 6)].to_vec())]
     );
     let mut woken = lane(Mode::Ordered);
     woken.wake(at(601_001), resting);
-    assert!(!woken.is_told(E1, 6) && !woken.is_told(E2, 3));
+    assert!(!woken.is_accounted_for(E1, 6) && !woken.is_accounted_for(E2, 3));
     for (epoch, seq) in [(E1, 6), (E2, 1)] {
         assert_eq!(
             offered(&mut woken, 601_002, copy(epoch, seq)).0,
@@ -201,9 +203,9 @@ fn lane_with_too_much_state_stays_active_until_expiry() {
 #[test]
 fn drop_below_the_join_is_reported_once() {
     let mut lane = joined();
-    assert!(!lane.is_told(E1, 3));
+    assert!(!lane.is_accounted_for(E1, 3));
     assert!(lane.close(at(300), E1, 3));
-    assert!(lane.is_told(E1, 3) && !lane.is_told(E1, 2));
+    assert!(lane.is_accounted_for(E1, 3) && !lane.is_accounted_for(E1, 2));
     assert_eq!(taken(&mut lane, 301, E1, 3), "D*(e1:3)");
 }
 
@@ -211,12 +213,12 @@ fn drop_below_the_join_is_reported_once() {
 fn unreported_numbers_survive_a_resume() {
     let mut first = joined();
     taken(&mut first, 300, E1, 4);
-    let reach = first.reaches()[0].expect("the epoch is tracked");
-    assert_eq!(reach.untold.as_slice(), [(1, 3), (5, 6)]);
+    let coverage = first.coverage()[0].expect("the epoch is tracked");
+    assert_eq!(coverage.unreported.as_slice(), [(1, 3), (5, 6)]);
     let mut next = lane(Mode::Ordered);
-    assert!(next.resume(E1, reach.edge, reach.untold.as_slice()));
+    assert!(next.resume(E1, coverage.edge, coverage.unreported.as_slice()));
     for (seq, reported) in [(3, false), (4, true), (5, false), (7, true), (8, false)] {
-        assert_eq!(next.is_told(E1, seq), reported, "{seq}");
+        assert_eq!(next.is_accounted_for(E1, seq), reported, "{seq}");
     }
     for seq in [4, 7] {
         let known = offered(&mut next, 0, fact(E1, seq)).0;
@@ -228,8 +230,8 @@ fn unreported_numbers_survive_a_resume() {
     assert!(next.compact().is_none());
     assert_eq!(taken(&mut next, 3, E1, 6), "D*(e1:6)");
     let compact = next.compact().expect("one range");
-    assert!(!compact.is_told(E1, 3) && compact.is_told(E1, 4));
-    assert_eq!(compact.reach().untold.as_slice(), [(1, 3)]);
+    assert!(!compact.is_accounted_for(E1, 3) && compact.is_accounted_for(E1, 4));
+    assert_eq!(compact.coverage().unreported.as_slice(), [(1, 3)]);
     next.renew(next.config);
     next.expand(&compact);
     let known = offered(&mut next, 4, fact(E1, 4)).0;
