@@ -3,6 +3,7 @@
 use bytes::{Buf, BytesMut};
 
 use super::Client;
+use super::answer_timer::ReadClock;
 use super::groups::{Groups, KeyUpdate};
 use super::host::ClientHost;
 use super::outbox::{Outbox, SendContext};
@@ -158,8 +159,11 @@ impl Client {
         event: &Event<'_>,
         object: Result<Object<'_>, ObjectFault>,
     ) {
-        let origin =
-            upstream.and_then(|id| self.upstream.handle_event(self.now, id, link, event.offset));
+        let clock = self.links.read_clock(self.now.mono, link);
+        let origin = upstream.and_then(|id| {
+            self.upstream
+                .handle_event(self.now, id, link, clock?, event.offset)
+        });
         self.drain_upstream();
         // Without an origin, the subscription has ended or has not been accepted yet.
         let origin = origin.ok_or(ObjectFault::Unmatched);
@@ -176,7 +180,7 @@ impl Client {
             }
             Frame::Published(answer) => {
                 self.links.check_id(link, answer.id)?;
-                match self.links.take_answered(link, answer.id) {
+                match self.links.take_answered(self.now.mono, link, answer.id) {
                     Some(ticket) => {
                         self.with_outbox(|o, cx| o.handle_answer(cx, link, ticket, answer))
                     }
@@ -218,6 +222,7 @@ impl Client {
                 link,
                 station: connection.state.station,
                 peer,
+                clock: ReadClock::of(connection, self.now.mono),
                 sent_after: connection.sent_after(self.now),
             };
             let expected = self.upstream.handle_frame(self.now, id, &from, frame);
@@ -231,9 +236,9 @@ impl Client {
         if let Some(connection) = self.links.connections.get(link).filter(|c| c.is_live())
             && let Some(peer) = connection.peer()
         {
-            let (to, paused) = ((link, peer.id), connection.paused_time(self.now.mono));
+            let (to, clock) = ((link, peer.id), ReadClock::of(connection, self.now.mono));
             let next_id = || self.links.next_id(link);
-            if let Some(frame) = self.upstream.request(self.now, id, to, paused, next_id) {
+            if let Some(frame) = self.upstream.request(self.now, id, to, clock, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);
             }
         }
@@ -385,8 +390,8 @@ impl Client {
             }
             Timer::Subscriptions => self.with_subscriptions(Subscriptions::handle_timeout),
             Timer::Links => {
-                if let Some((link, error)) = self.links.handle_timeout(now, &mut self.actions) {
-                    self.end_link(link, Ending::Error(error));
+                if let Some((link, ending)) = self.links.handle_timeout(now, &mut self.actions) {
+                    self.end_link(link, ending);
                 }
             }
             Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
@@ -398,8 +403,8 @@ impl Client {
             }
             Timer::Outbox => self.with_outbox(Outbox::handle_timeout),
             Timer::Upstream => {
-                let paused = |link| Some(self.links.connections.get(link)?.paused_time(now.mono));
-                self.upstream.handle_timeout(now, paused);
+                self.upstream
+                    .handle_timeout(now, |link| self.links.read_clock(now.mono, link));
                 self.drain_upstream();
             }
         }

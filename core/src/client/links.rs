@@ -1,8 +1,12 @@
 //! The links to the configured stations: dialling, the handshake and each link's output queue.
 
-use alloc::collections::{BTreeMap, VecDeque};
+mod window;
+
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use self::window::PublishWindow;
+use super::answer_timer::ReadClock;
 use super::config::ClientConfig;
 use super::status::{LinkState, LinkStatus};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
@@ -31,8 +35,7 @@ pub(super) struct ClientLink {
     pub(super) station: StationRef,
     /// The last request id. Subscriptions and publications share one counter.
     last_id: u64,
-    /// The publications that the station has not answered, by request id.
-    unanswered: BTreeMap<u64, Ticket>,
+    unanswered: PublishWindow,
     queue: VecDeque<QueuedFrame>,
     /// The publications that the driver is writing, each with the byte count at which it ends.
     writing: VecDeque<(u64, Ticket)>,
@@ -55,6 +58,8 @@ pub(super) struct Stopped {
 pub(super) struct Links {
     pub(super) connections: Connections<ClientLink>,
     pub(super) dialler: Dialler,
+    /// Stations that lost a link over an unanswered publication and have answered none since.
+    unresponsive: BTreeSet<StationRef>,
 }
 
 impl Links {
@@ -68,12 +73,18 @@ impl Links {
         };
         Self {
             connections: Connections::new(settings, config.limits.answers),
+            unresponsive: BTreeSet::new(),
             dialler: Dialler::new(now, &config.stations, seed, actions),
         }
     }
 
     fn state(&mut self, link: LinkId) -> Option<&mut ClientLink> {
         Some(&mut self.connections.get_mut(link)?.state)
+    }
+
+    #[inline]
+    pub(super) fn read_clock(&self, now: Instant, link: LinkId) -> Option<ReadClock> {
+        Some(ReadClock::of(self.connections.get(link)?, now))
     }
 
     pub(super) fn ids(&self) -> Vec<LinkId> {
@@ -91,7 +102,7 @@ impl Links {
         let state = ClientLink {
             station,
             last_id: 0,
-            unanswered: BTreeMap::new(),
+            unanswered: PublishWindow::default(),
             queue: VecDeque::new(),
             writing: VecDeque::new(),
         };
@@ -133,9 +144,7 @@ impl Links {
         self.dialler.handle_stopped(state.station, ending);
         Some(Stopped {
             station: state.station,
-            unanswered: core::mem::take(&mut state.unanswered)
-                .into_values()
-                .collect(),
+            unanswered: state.unanswered.take_all(),
             diagnosis: connection.diagnose(ending.reason()),
         })
     }
@@ -175,8 +184,11 @@ impl Links {
     }
 
     /// Returns the publication that a `published` frame answers, unless it was answered before.
-    pub(super) fn take_answered(&mut self, link: LinkId, id: u64) -> Option<Ticket> {
-        self.state(link)?.unanswered.remove(&id)
+    pub(super) fn take_answered(&mut self, now: Instant, link: LinkId, id: u64) -> Option<Ticket> {
+        let (clock, state) = (self.read_clock(now, link)?, self.state(link)?);
+        let (ticket, station) = (state.unanswered.answer(clock, id)?, state.station);
+        self.unresponsive.remove(&station);
+        Some(ticket)
     }
 
     /// Returns the next publication that the transport has accepted completely.
@@ -211,7 +223,14 @@ impl Links {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.dialler.poll_timeout(), self.connections.poll_timeout())
+        let windows = self
+            .connections
+            .iter()
+            .map(|(_, c)| c.state.unanswered.poll_timeout());
+        windows.fold(
+            soonest(self.dialler.poll_timeout(), self.connections.poll_timeout()),
+            soonest,
+        )
     }
 
     /// Handles the earliest timer. Returns a link that has timed out, which the caller must end.
@@ -219,12 +238,25 @@ impl Links {
         &mut self,
         now: Now,
         actions: &mut Actions,
-    ) -> Option<(LinkId, LinkError)> {
-        if self.dialler.poll_timeout() == self.poll_timeout() {
+    ) -> Option<(LinkId, Ending)> {
+        let due = self.poll_timeout();
+        if self.dialler.poll_timeout() == due {
             actions.extend(self.dialler.handle_timeout(now));
             return None;
         }
-        self.connections.handle_timeout(now, actions)
+        if self.connections.poll_timeout() == due {
+            let (link, error) = self.connections.handle_timeout(now, actions)?;
+            return Some((link, Ending::Error(error)));
+        }
+        let mut connections = self.connections.iter_mut();
+        let (link, connection) =
+            connections.find(|(_, c)| c.state.unanswered.poll_timeout() == due)?;
+        let clock = ReadClock::of(connection, now.mono);
+        if !connection.state.unanswered.handle_timeout(clock) {
+            return None;
+        }
+        self.unresponsive.insert(connection.state.station);
+        Some((link, Ending::Unanswered("publish_unanswered")))
     }
 
     pub(super) fn status(&self) -> Vec<LinkStatus> {
@@ -268,23 +300,39 @@ impl Links {
 
 impl PublishSink for Links {
     fn by_load(&self) -> Vec<LinkLoad> {
-        let loads = self.dialler.iter().filter_map(|(_, configured)| {
+        let loads = self.dialler.iter().filter_map(|(station, configured)| {
             let link = configured.link()?;
             let connection = self.connections.get(link).filter(|c| c.is_live())?;
+            let is_overdue = connection.state.unanswered.is_overdue;
             Some(LinkLoad {
                 link,
+                is_overdue,
+                is_unresponsive: is_overdue || self.unresponsive.contains(&station),
                 unanswered: connection.state.unanswered.len(),
                 max_len: (connection.peer()?.max_frame as usize).saturating_sub(MAX_HEAD),
             })
         });
         let mut loads: Vec<_> = loads.collect();
-        loads.sort_by_key(|load| load.unanswered);
+        loads.sort_by_key(|load| (load.is_overdue, load.unanswered));
         loads
     }
 
-    fn send(&mut self, link: LinkId, ticket: Ticket, signed: Signed, actions: &mut Actions) {
-        if let (Some(id), Some(state)) = (self.next_id(link), self.state(link)) {
-            state.unanswered.insert(id, ticket);
+    fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant> {
+        self.connections.get(link)?.state.unanswered.advanced_at
+    }
+
+    fn send(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        ticket: Ticket,
+        signed: Signed,
+        actions: &mut Actions,
+    ) {
+        if let Some(clock) = self.read_clock(now, link)
+            && let (Some(id), Some(state)) = (self.next_id(link), self.state(link))
+        {
+            state.unanswered.insert(clock, id, ticket);
             state
                 .queue
                 .push_back(QueuedFrame::Publish(ticket, id, signed));
@@ -298,7 +346,7 @@ impl PublishSink for Links {
             && let Some(position) = state.queue.iter().position(matches)
             && let Some(QueuedFrame::Publish(_, id, _)) = state.queue.remove(position)
         {
-            state.unanswered.remove(&id);
+            state.unanswered.remove(id);
         }
     }
 }

@@ -11,7 +11,7 @@ use self::publisher::Publisher;
 use super::config::ClientConfig;
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
 use crate::action::{Action, Outcome};
-use crate::code::OutcomeCode;
+use crate::code::{OutcomeCode, PublishRefusal};
 use crate::collections::arena::Arena;
 use crate::crypto::{Seal, SealError, Subkey};
 use crate::deadlines::Deadlines;
@@ -24,8 +24,12 @@ use crate::time::{Duration, Instant, Now};
 use crate::wire::{Body, Draft, Published, Route};
 use crate::{LinkId, NodeId, PublisherId, Ticket};
 
-/// How long a publication waits for the stations' answers.
+/// How long a publication waits for the stations' answers. In a backlog, the wait restarts each
+/// time the station answers its oldest publication.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The longest total wait in a backlog.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Everything that the outbox borrows for one call.
 pub(super) struct SendContext<'a> {
@@ -55,6 +59,7 @@ struct Unsettled {
     written: u8,
     /// The most informative answer so far.
     outcome: Outcome,
+    created: Instant,
     deadline: Instant,
 }
 
@@ -62,7 +67,8 @@ impl Unsettled {
     fn send(&mut self, cx: &mut SendContext<'_>, ticket: Ticket, link: LinkId) {
         self.awaiting.push(link);
         self.tried.push(link);
-        cx.links.send(link, ticket, self.signed.clone(), cx.actions);
+        cx.links
+            .send(cx.now.mono, link, ticket, self.signed.clone(), cx.actions);
     }
 
     /// Replaces one lost link. Returns false if no other link has room.
@@ -79,6 +85,16 @@ impl Unsettled {
         true
     }
 
+    /// The deadline that the backlogs of its links allow.
+    fn extended_deadline(&self, links: &dyn PublishSink) -> Option<Instant> {
+        let advances = self
+            .awaiting
+            .iter()
+            .filter_map(|link| links.backlog_advanced_at(*link));
+        let deadline = advances.max()?.saturating_add(ANSWER_TIMEOUT);
+        Some(deadline.min(self.created.saturating_add(BACKLOG_TIMEOUT)))
+    }
+
     /// After a lost link, a publication that no station has accepted waits for another link.
     fn is_answered(&self) -> bool {
         let accepted = matches!(self.outcome, Outcome::Routed { .. } | Outcome::NoSubscriber);
@@ -89,7 +105,9 @@ impl Unsettled {
 /// Orders the answers of several stations. The greatest becomes the outcome.
 fn rank(outcome: &Outcome) -> (u8, u64) {
     match *outcome {
-        Outcome::Routed { subscribers } => (3, subscribers),
+        Outcome::Routed { subscribers } => (4, subscribers),
+        // These refusals mean that there is a subscriber, so `NoSubscriber` would be untrue.
+        Outcome::Refused(PublishRefusal::TopicsFull | PublishRefusal::QueueFull) => (3, 0),
         Outcome::NoSubscriber => (2, 0),
         Outcome::Refused(_) => (1, 0),
         Outcome::Cancelled | Outcome::Unknown => (0, 0),
@@ -147,8 +165,10 @@ impl Outbox {
         key: Option<SealingKey<'_>>,
     ) -> Result<Ticket, Refusal> {
         let (links, limits) = (least_loaded(cx, request), &cx.config.limits);
-        let busiest = links.last().ok_or(Refusal::NoStation)?;
-        if busiest.unanswered >= limits.publish_window || self.len() >= limits.tickets {
+        let busiest = links.iter().map(|load| load.unanswered).max();
+        if busiest.ok_or(Refusal::NoStation)? >= limits.publish_window
+            || self.len() >= limits.tickets
+        {
             return Err(Refusal::WouldBlock);
         }
         let number = self
@@ -238,6 +258,7 @@ impl Outbox {
             links_needed: 0,
             written: 0,
             outcome: Outcome::Unknown,
+            created: cx.now.mono,
             deadline: cx.now.mono.saturating_add(ANSWER_TIMEOUT),
         };
         self.unsettled.insert_with(|ticket| {
@@ -414,9 +435,18 @@ impl Outbox {
         self.timers.next()
     }
 
-    /// Settles one publication whose deadline has passed.
+    /// Settles one publication whose deadline has passed, or extends that deadline.
     pub(super) fn handle_timeout(&mut self, cx: &mut SendContext<'_>) {
-        if let Some(ticket) = self.timers.pop_due(cx.now.mono) {
+        let Some(ticket) = self.timers.pop_due(cx.now.mono) else {
+            return;
+        };
+        if let Some(unsettled) = self.unsettled.get_mut(ticket)
+            && let Some(deadline) = unsettled.extended_deadline(cx.links)
+            && deadline > cx.now.mono
+        {
+            unsettled.deadline = deadline;
+            self.timers.insert(deadline, ticket);
+        } else {
             self.settle(cx, ticket);
             self.reassign(cx);
         }
@@ -436,6 +466,12 @@ impl Outbox {
 /// The links for a publication: one for an anycast, and otherwise up to `replication_factor`.
 fn least_loaded(cx: &SendContext<'_>, request: &Publish) -> Vec<LinkLoad> {
     let (mut links, copies) = (cx.links.by_load(), cx.config.replication_factor);
+    // The full window of an unresponsive station must not block the other stations.
+    let window = cx.config.limits.publish_window;
+    let counts = |load: &LinkLoad| !load.is_unresponsive || load.unanswered < window;
+    if links.iter().any(counts) {
+        links.retain(counts);
+    }
     links.truncate(if request.one { 1 } else { copies });
     links
 }

@@ -12,6 +12,7 @@ use crate::inbound::dedup::SignatureKey;
 pub(super) use crate::subscriptions::types::{
     Fact, LaneKey, LaneRef, MAX_RESUMED_STATIONS, StationOffset, TopicId,
 };
+use crate::time::Instant;
 use crate::wire::Route;
 use crate::{LinkId, PublicationHash, Ticket};
 
@@ -66,14 +67,30 @@ pub(super) struct LinkLoad {
     pub(super) unanswered: usize,
     /// The size of the largest publication that the station reads, in bytes.
     pub(super) max_len: usize,
+    /// Whether an answer is overdue on this link.
+    pub(super) is_overdue: bool,
+    /// Whether an answer is overdue, or the station lost its last link that way and has not
+    /// answered since.
+    pub(super) is_unresponsive: bool,
 }
 
 /// A set of links that send publications.
 pub(super) trait PublishSink {
-    /// The established links, least loaded first. Equal loads are in configuration order.
+    /// The established links, least loaded first and overdue ones last. Equal loads are in
+    /// configuration order.
     fn by_load(&self) -> Vec<LinkLoad>;
 
-    fn send(&mut self, link: LinkId, ticket: Ticket, signed: Signed, actions: &mut Actions);
+    /// When a link's station last advanced through its backlog, if it has one.
+    fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant>;
+
+    fn send(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        ticket: Ticket,
+        signed: Signed,
+        actions: &mut Actions,
+    );
 
     /// Removes a publication that is still queued, which frees its slot in the publish window.
     fn withdraw(&mut self, link: LinkId, ticket: Ticket);

@@ -8,6 +8,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use super::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use super::types::{MAX_RESUMED_STATIONS, Origin, StationOffset, UpstreamId};
 use crate::code::{CloseReason, SkipReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
@@ -23,9 +24,6 @@ use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{self, Frame, ResumeOutcome};
 use crate::{LinkId, NodeId, RealmId, StationRef, SubscriptionId};
-
-/// How long a station may take to answer a `subscribe`, not counting pauses in reading.
-const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a running replay is announced. Lanes wait ten times as long for the next announcement.
 const REPLAY_HEARTBEAT: Duration = Duration::from_secs(1);
@@ -56,9 +54,19 @@ pub(super) enum UpstreamEvent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
     Retry(UpstreamId, LinkId),
-    /// The answer to a request id is due. The duration is the link's paused time at the start.
-    Answer(LinkId, u64, Duration),
+    /// Checks whether the station has been silent about a request id for too long.
+    Answer(LinkId, u64),
     Continuity(UpstreamId),
+}
+
+/// A pending or accepted `subscribe` on one link.
+#[derive(Debug)]
+struct Request {
+    id: u64,
+    /// When the request was made. `None` once it is accepted.
+    pending: Option<Now>,
+    /// The wait for the answer, and after that for the next frame of the subscription.
+    timer: AnswerTimer,
 }
 
 #[derive(Debug)]
@@ -73,15 +81,28 @@ struct UpstreamSubscription {
     filter: String,
     readers: Vec<SubscriptionId>,
     continuity: Carriers,
-    /// The request id on each link that has the subscription pending or accepted.
-    requests: BTreeMap<LinkId, u64>,
-    /// When each unanswered request was made.
-    pending: BTreeMap<LinkId, Now>,
+    requests: BTreeMap<LinkId, Request>,
     refusals: BTreeMap<LinkId, UpstreamRefusal>,
     /// Rotates anycast publications among the readers.
     turn: usize,
     timer: Option<Instant>,
     replay_announced_at: Instant,
+}
+
+impl UpstreamSubscription {
+    #[inline]
+    fn restart_timer(&mut self, link: LinkId, clock: ReadClock) {
+        if let Some(request) = self.requests.get_mut(&link) {
+            request.timer = AnswerTimer::start(clock);
+        }
+    }
+
+    /// The number of publications that a link's replay still owes, and the start of its window.
+    #[inline]
+    fn replay_owed(&self, link: LinkId) -> Option<(u64, Now)> {
+        let carrier = self.continuity.carrier(link)?;
+        Some((carrier.replay_left()?, carrier.level()))
+    }
 }
 
 #[derive(Debug)]
@@ -184,7 +205,7 @@ impl Upstream {
             readers: vec![reader],
             continuity,
             requests: BTreeMap::new(),
-            pending: BTreeMap::new(),
+
             refusals: BTreeMap::new(),
             turn: 0,
             timer: None,
@@ -206,10 +227,14 @@ impl Upstream {
         let removed = self.subscriptions.remove(id)?;
         self.timers.cancel(removed.timer, Timer::Continuity(id));
         self.by_filter.retain(|_, other| *other != id);
-        for (link, request) in &removed.requests {
-            self.by_request.remove(&(*link, *request));
+        let requests = removed
+            .requests
+            .iter()
+            .map(|(link, request)| (*link, request.id));
+        for key in requests.clone() {
+            self.by_request.remove(&key);
         }
-        Some(removed.requests)
+        Some(requests.collect())
     }
 
     /// Forgets a reader whose stream has been read to its end.
@@ -219,13 +244,12 @@ impl Upstream {
     }
 
     /// Returns the `subscribe` frame for a link, unless the link already has the subscription.
-    /// `paused` is the total time for which the link has not been read.
     pub(super) fn request(
         &mut self,
         now: Now,
         id: UpstreamId,
         (link, station): (LinkId, NodeId),
-        paused: Duration,
+        clock: ReadClock,
         next_id: impl FnOnce() -> Option<u64>,
     ) -> Option<Frame<'_>> {
         let subscription = self.subscriptions.get_mut(id)?;
@@ -233,12 +257,15 @@ impl Upstream {
             return None;
         }
         let request = next_id()?;
-        subscription.requests.insert(link, request);
-        subscription.pending.insert(link, now);
+        let state = Request {
+            id: request,
+            pending: Some(now),
+            timer: AnswerTimer::start(clock),
+        };
+        subscription.requests.insert(link, state);
         self.by_request.insert((link, request), id);
-        let deadline = now.mono.saturating_add(SUBSCRIBE_TIMEOUT);
-        self.timers
-            .insert(deadline, Timer::Answer(link, request, paused));
+        let deadline = now.mono.saturating_add(STATION_TIMEOUT);
+        self.timers.insert(deadline, Timer::Answer(link, request));
         Some(Frame::Subscribe(wire::Subscribe {
             id: request,
             realm: subscription.realm,
@@ -274,7 +301,8 @@ impl Upstream {
     ) -> Option<()> {
         let subscription = self.subscriptions.get_mut(id)?;
         // A second acceptance must not move the position.
-        let requested_at = subscription.pending.remove(&from.link)?;
+        let requested_at = subscription.requests.get_mut(&from.link)?.pending.take()?;
+        subscription.restart_timer(from.link, from.clock);
         subscription.refusals.remove(&from.link);
         let accepted = Accepted {
             link: from.link,
@@ -338,9 +366,17 @@ impl Upstream {
         from: &Sender<'_>,
         frame: &wire::Progress,
     ) -> Option<()> {
-        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
+        let subscription = self.subscriptions.get_mut(id)?;
         let (link, sent) = (from.link, Some(from.sent_after));
+        let (owed, continuity) = (subscription.replay_owed(link), &mut subscription.continuity);
         let advance = continuity.handle_progress(now, link, frame.offset, frame.behind_ms, sent)?;
+        // During a replay the station owes events, and `progress` is no substitute.
+        if advance != Advance::Replayed {
+            subscription.restart_timer(link, from.clock);
+        }
+        if let Some(owed) = owed {
+            self.check_replay(now, id, link, owed, advance);
+        }
         self.advanced(now, id, advance);
         Some(())
     }
@@ -352,19 +388,21 @@ impl Upstream {
         from: &Sender<'_>,
         frame: &wire::Skipped,
     ) -> Option<()> {
-        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
-        continuity.carrier(from.link)?;
+        let subscription = self.subscriptions.get_mut(id)?;
+        subscription.continuity.carrier(from.link)?;
+        subscription.restart_timer(from.link, from.clock);
         // The ages count from when the frame was sent, which may have been before a suspend.
-        let transit = now.longest_since(from.sent_after).as_micros();
-        let transit_ms = u64::try_from(transit.div_ceil(1000)).unwrap_or(u64::MAX);
+
         let at_peer = frame.reason == SkipReason::PeerInterrupted;
         let skip = Skip {
-            from: frame.from.saturating_add(transit_ms),
+            from: frame.from.saturating_add(age_ms(now, from.sent_after)),
             to: frame.to,
             count: frame.count,
             peer: frame.peer.filter(|_| at_peer),
         };
-        let event = continuity.handle_skipped(now, from.link, &skip);
+        let event = subscription
+            .continuity
+            .handle_skipped(now, from.link, &skip);
         self.continuity_changed(id, event);
         Some(())
     }
@@ -377,10 +415,16 @@ impl Upstream {
         now: Now,
         id: UpstreamId,
         link: LinkId,
+        clock: ReadClock,
         offset: u64,
     ) -> Option<Origin> {
-        let continuity = &mut self.subscriptions.get_mut(id)?.continuity;
-        let advance = continuity.handle_event(link, offset)?;
+        let subscription = self.subscriptions.get_mut(id)?;
+        let owed = subscription.replay_owed(link);
+        let advance = subscription.continuity.handle_event(link, offset)?;
+        subscription.restart_timer(link, clock);
+        if let Some(owed) = owed {
+            self.check_replay(now, id, link, owed, advance);
+        }
         self.advanced(now, id, advance);
         let replayed = matches!(advance, Advance::Replayed | Advance::ReplayEnds);
         Some(Origin {
@@ -388,6 +432,34 @@ impl Upstream {
             link,
             replayed,
         })
+    }
+
+    /// Reports a gap if a frame has ended a replay short of its promised count.
+    fn check_replay(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        link: LinkId,
+        (owed, since): (u64, Now),
+        advance: Advance,
+    ) {
+        let count = match advance {
+            Advance::Live | Advance::Replayed => 0,
+            Advance::ReplayEnds => owed.saturating_sub(1),
+            Advance::LiveAfterReplay => owed,
+        };
+        if count > 0
+            && let Some(subscription) = self.subscriptions.get_mut(id)
+        {
+            let skip = Skip {
+                from: age_ms(now, since),
+                to: 0,
+                count,
+                peer: None,
+            };
+            let event = subscription.continuity.handle_skipped(now, link, &skip);
+            self.continuity_changed(id, event);
+        }
     }
 
     #[inline]
@@ -428,9 +500,8 @@ impl Upstream {
             return;
         };
         if let Some(request) = subscription.requests.remove(&link) {
-            self.by_request.remove(&(link, request));
+            self.by_request.remove(&(link, request.id));
         }
-        subscription.pending.remove(&link);
         let was_replaying = subscription.continuity.is_replaying();
         let event = subscription.continuity.handle_ended(now, link, reason);
         if was_replaying && !subscription.continuity.is_replaying() {
@@ -469,24 +540,26 @@ impl Upstream {
         self.timers.next()
     }
 
-    /// Handles the earliest timer. `paused` returns the total time for which a link was not read.
+    /// Handles the earliest timer.
     pub(super) fn handle_timeout(
         &mut self,
         now: Now,
-        paused: impl Fn(LinkId) -> Option<Duration>,
+        clock: impl Fn(LinkId) -> Option<ReadClock>,
     ) -> Option<()> {
+        let due = self.timers.next()?;
         match self.timers.pop_due(now.mono)? {
             Timer::Retry(id, link) => self.events.push_back((id, UpstreamEvent::Retry(link))),
-            Timer::Answer(link, request, paused_before) => {
-                let (id, paused) = (self.find(link, request)?, paused(link)?);
-                self.subscriptions.get(id)?.pending.get(&link)?;
-                // The answer may be waiting behind input that this client has not read.
-                if paused > paused_before {
-                    let deadline = now.mono.saturating_add(paused - paused_before);
-                    self.timers
-                        .insert(deadline, Timer::Answer(link, request, paused));
+            Timer::Answer(link, request) => {
+                let id = self.find(link, request)?;
+                let state = self.subscriptions.get_mut(id)?.requests.get_mut(&link)?;
+                if let Some(next) = state.timer.check(clock(link)?, due, STATION_TIMEOUT) {
+                    self.timers.insert(next, Timer::Answer(link, request));
                 } else {
-                    let event = UpstreamEvent::Unanswered(link, "subscribe_unanswered");
+                    let detail = match state.pending {
+                        Some(_) => "subscribe_unanswered",
+                        None => "subscription_silent",
+                    };
+                    let event = UpstreamEvent::Unanswered(link, detail);
                     self.events.push_back((id, event));
                 }
             }
@@ -505,7 +578,7 @@ impl Upstream {
             2 * s.filter.capacity()
                 + s.readers.capacity() * size_of::<SubscriptionId>()
                 + s.continuity.memory()
-                + (s.requests.len() + s.pending.len() + s.refusals.len()) * 128
+                + (s.requests.len() + s.refusals.len()) * 128
         });
         each.sum::<usize>() + self.subscriptions.memory()
     }
@@ -518,6 +591,12 @@ pub(super) struct Sender<'a> {
     pub(super) peer: &'a Peer,
     /// The earliest time at which the station can have sent the frame.
     pub(super) sent_after: Now,
+    pub(super) clock: ReadClock,
+}
+
+/// The time since `then` in milliseconds, rounded up, by the clock that shows more.
+fn age_ms(now: Now, then: Now) -> u64 {
+    u64::try_from(now.longest_since(then).as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
 }
 
 fn offset(carrier: &Carrier<LinkId>) -> StationOffset {

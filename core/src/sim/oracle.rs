@@ -43,6 +43,8 @@ pub(super) struct ClientRun {
     pub(super) transit: u64,
     /// The greatest epoch persisted before this run.
     pub(super) floor: u64,
+    /// When each `published` frame arrived.
+    pub(super) answered_at: Vec<Instant>,
 }
 
 /// One run of a station.
@@ -462,7 +464,10 @@ impl Oracle {
                 outcome,
                 reason,
                 ..
-            } => self.answered(conn, id, outcome, reason),
+            } => {
+                self.client_runs[client_run].answered_at.push(now);
+                self.answered(conn, id, outcome, reason);
+            }
             FrameSummary::Goodbye(reason) => self.ended(now, conn, CLIENT, reason),
             FrameSummary::Subscribed { id, resume, offset } => {
                 if let Some(hold) = hold(id) {

@@ -190,6 +190,7 @@ impl Run {
             arrivals: BTreeMap::new(),
             unsure: BTreeSet::new(),
             transit: 0,
+            answered_at: alloc::vec::Vec::new(),
             floor,
         });
         self.net.start_client(client, config, run);

@@ -144,6 +144,8 @@ pub struct Far {
     partial: BytesMut,
     /// Whether `read` answers probes and hides them from the test.
     pub answers: bool,
+    /// The ids of the subscriptions that this peer has accepted.
+    accepted: Vec<u64>,
 }
 
 impl Far {
@@ -180,6 +182,7 @@ impl Far {
             unread: Vec::new(),
             partial: BytesMut::new(),
             answers: true,
+            accepted: Vec::new(),
         }
     }
 
@@ -342,6 +345,9 @@ impl Far {
         now: Now,
         frame: &Frame<'_>,
     ) -> Result<Intake, LinkError> {
+        if let Frame::Subscribed(subscribed) = frame {
+            self.accepted.push(subscribed.id);
+        }
         let mut bytes = Vec::new();
         frame.encode_framed(&mut bytes);
         self.raw(machine, now, &bytes)
@@ -457,6 +463,18 @@ impl Far {
             });
         }
         bodies
+    }
+
+    /// Sends the `progress` frames that keep subscriptions alive, without advancing them.
+    pub fn keep_alive(&mut self, machine: &mut dyn Machine, now: Now) {
+        for id in self.accepted.clone() {
+            let progress = wire::Progress {
+                id,
+                offset: 0,
+                behind_ms: now.mono.as_micros() / 1000,
+            };
+            let _may_be_closed = self.frame(machine, now, &Frame::Progress(progress));
+        }
     }
 
     /// Answers probes and leaves other frames unread.
@@ -605,6 +623,7 @@ pub struct Node {
     pub stream: SubscriptionId,
     pub publisher: Box<dyn Signer>,
     offset: u64,
+    kept_alive: Instant,
 }
 
 impl Node {
@@ -632,6 +651,7 @@ impl Node {
             stream,
             publisher: Box::new(signer(7)),
             offset: 0,
+            kept_alive: Instant::ORIGIN,
         };
         for far in &mut node.links {
             assert_eq!(far.types(&mut node.client, at(0)), ["subscribe 1"]);
@@ -657,20 +677,34 @@ impl Node {
         self.object(now, link, &object);
     }
 
-    /// Advances time. The peers answer probes every half hour.
+    /// Advances time. The peers answer probes every half hour, and keep subscriptions alive.
     pub fn time(&mut self, to: Now) {
         let half_hour = Duration::from_secs(1800);
         let mut at = self.client.poll_timeout().unwrap_or(to.mono);
         while at < to.mono {
             let left = to.mono.saturating_since(at).as_millis() as u64;
             let now = Now::new(at, to.wall.saturating_sub(left));
-            move_to(&mut self.client, now);
+            self.run_timers(now);
             for far in &mut self.links {
                 far.heed(&mut self.client, now);
             }
             at = at.saturating_add(half_hour);
         }
-        move_to(&mut self.client, to);
+        self.run_timers(to);
+    }
+
+    fn run_timers(&mut self, to: Now) {
+        while let Some(due) = self.client.poll_timeout().filter(|due| *due <= to.mono) {
+            let left = to.mono.saturating_since(due).as_millis() as u64;
+            let now = Now::new(due, to.wall.saturating_sub(left));
+            if due.saturating_since(self.kept_alive) >= secs(20) {
+                self.kept_alive = due;
+                for far in &mut self.links {
+                    far.keep_alive(&mut self.client, now);
+                }
+            }
+            move_to(&mut self.client, now);
+        }
     }
 
     pub fn words(&mut self) -> Vec<String> {

@@ -102,7 +102,7 @@ fn latest_only_delivers_once_across_runs() {
     let stream = next.client.subscribe(now, request).expect("a stream");
     next.resumed(0, 2);
     for seq in [2, 3, 4] {
-        next.event_at(0, 1 + seq, seq);
+        next.event_at(0, seq, seq);
     }
     assert_eq!(next.words(stream), ["resumed 2", "4"]);
 }

@@ -102,6 +102,16 @@ impl World {
         }
     }
 
+    /// Advances time while `stations` send `progress` every 10 s.
+    fn time_with_progress(&mut self, to: u64, stations: &[usize]) {
+        while self.now < to {
+            self.time(to.min(self.now + 10_000));
+            for n in stations {
+                self.progress(*n, 0);
+            }
+        }
+    }
+
     fn subscribe(&mut self) -> SubscriptionId {
         let now = self.now();
         self.client.subscribe(now, open()).expect("a subscription")

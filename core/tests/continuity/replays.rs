@@ -159,7 +159,7 @@ fn first_of_two_meshes() -> (World, SubscriptionId) {
 fn a_mesh_that_does_not_come_back_is_a_gap_after_two_minutes() {
     let (mut world, stream) = first_of_two_meshes();
     world.resumed(0, 0);
-    world.time(120_999);
+    world.time_with_progress(120_999, &[0]);
     assert_eq!(world.words(stream), ["interrupted 0 io"]);
     world.time(121_000);
     assert_eq!(world.words(stream), ["gap 0..121000 lost"]);
@@ -176,8 +176,11 @@ fn a_promised_replay_that_broke_off_while_another_mesh_carries_is_a_gap_after_tw
     world.time(broke);
     world.down(0, CloseReason::Io);
     assert_eq!(world.words(stream), ["interrupted 0 io"]);
-    world.time(broke + 119_999);
-    assert_eq!(world.words(stream), NONE);
+    for seq in 1..=3 {
+        world.event_at(1, seq, seq);
+    }
+    world.time_with_progress(broke + 119_999, &[1]);
+    assert_eq!(world.words(stream), ["1", "2", "3"]);
     world.time(broke + 120_000);
     let words = world.words(stream);
     assert_eq!(words, [format!("gap 0..{} lost", broke + 120_000)]);
@@ -267,4 +270,36 @@ fn a_loss_of_unknown_size_has_no_count() {
     world.time(9000);
     skipped_of(&mut world, 0, (2000, 1000), 0, None);
     assert_eq!(world.words(stream), ["gap 7000..8000 station_skipped"]);
+}
+
+#[test]
+fn a_replay_whose_last_event_comes_early_is_a_gap() {
+    let mut world = World::new(1);
+    let stream = world.subscribed();
+    world.down(0, CloseReason::Io);
+    world.up(0);
+    world.resumed(0, 3);
+    world.event_at(0, 3, 1);
+    let gap = format!("gap 0..{} station_skipped 2", world.now);
+    assert_eq!(
+        world.words(stream),
+        ["interrupted 0 io", "resumed 3", &gap, "1"]
+    );
+}
+
+#[test]
+fn progress_does_not_keep_a_stuck_replay_alive() {
+    let mut world = World::new(1);
+    world.subscribed();
+    world.down(0, CloseReason::Io);
+    world.up(0);
+    world.resumed(0, 3);
+    world.stations[0].offset = 0;
+    world.time_with_progress(world.now + 29_999, &[0]);
+    assert_eq!(world.ended(), []);
+    world.time(world.now + 1);
+    assert_eq!(
+        world.read(0).last().expect("a frame"),
+        "goodbye liveness_lost subscription_silent"
+    );
 }

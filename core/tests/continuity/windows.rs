@@ -279,7 +279,7 @@ fn a_mesh_that_stays_away_for_two_minutes_is_a_gap_though_another_carries() {
     world.progress(1, 0);
     world.time(12_000);
     world.down(1, CloseReason::Io);
-    world.time(131_500);
+    world.time_with_progress(131_500, &[0]);
     assert!(world.words(stream).is_empty());
     world.time(132_000);
     assert_eq!(world.words(stream), ["gap 10000..132000 lost"]);
@@ -303,7 +303,7 @@ fn a_holder_whose_mate_accepted_plainly_leaves_a_gap_up_to_that() {
     world.down(1, CloseReason::Io);
     world.time(15_000);
     world.accept(2);
-    world.time(140_000);
+    world.time_with_progress(140_000, &[0, 2]);
     let words = world.words(stream);
     assert_eq!(words, ["gap 10000..15000 lost"]);
 }

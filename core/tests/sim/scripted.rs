@@ -69,3 +69,14 @@ fn a_restart_loses_positions_and_keeps_the_identity() {
     rig.run_ms(1000);
     assert_eq!(rig.read(id), ["interrupted io", "gap expired", "fact 1"]);
 }
+
+#[test]
+fn no_subscriber_at_one_station_does_not_hide_topics_full_at_another() {
+    let mut rig = Rig::new(2);
+    rig.script(Script::default().refuse_publications(PublishRefusal::TopicsFull));
+    rig.publish();
+    assert_eq!(
+        rig.outcomes(),
+        [Outcome::Refused(PublishRefusal::TopicsFull)]
+    );
+}

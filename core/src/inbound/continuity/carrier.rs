@@ -119,6 +119,12 @@ impl<L> Carrier<L> {
         self.link.is_some()
     }
 
+    /// The number of promised publications still to come. `None` if no replay is running.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn replay_left(&self) -> Option<u64> {
+        self.replay.map(|replay| replay.remaining)
+    }
+
     pub(super) fn begin(now: Now, accepted: &Accepted<L>) -> Self
     where
         L: Copy,

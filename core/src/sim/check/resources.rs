@@ -7,8 +7,11 @@ use crate::sim::plan::Op;
 use crate::sim::run::Run;
 use crate::{Duration, Instant, MemoryReport, Outcome};
 
-/// How long a publication may stay unsettled.
+/// How long a publication may stay unsettled while no station answers anything.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a publication may stay unsettled in a backlog.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Run {
     /// Checks that each publication settles once, in time, and with a true outcome.
@@ -23,10 +26,17 @@ impl Run {
             let Some((at, outcome)) = made.settled.first().copied() else {
                 continue;
             };
-            let late = at > made.at.saturating_add(TIMEOUT + Duration::from_millis(1));
+            let mut deadline = made.at.saturating_add(TIMEOUT);
+            for answered in &client_run.answered_at {
+                if (made.at..=deadline).contains(answered) {
+                    deadline = answered.saturating_add(TIMEOUT);
+                }
+            }
+            let deadline = deadline.min(made.at.saturating_add(BACKLOG_TIMEOUT));
+            let late = at > deadline.saturating_add(Duration::from_millis(1));
             if late && !self.sleeps() {
                 found.add("tickets", || {
-                    format!("#{number} was settled after more than 5 s")
+                    format!("#{number} was settled after its deadline")
                 });
             }
             let admitted = || {
@@ -40,7 +50,9 @@ impl Run {
             let right = match outcome {
                 Outcome::Cancelled => made.cancelled,
                 Outcome::Routed { .. } | Outcome::NoSubscriber => admitted(),
-                Outcome::Unknown => self.fault_active(made.at, made.at.saturating_add(TIMEOUT)),
+                Outcome::Unknown => {
+                    self.fault_active(made.at, at.max(made.at.saturating_add(TIMEOUT)))
+                }
                 Outcome::Refused(_) => true,
             };
             if !right {
