@@ -3,6 +3,7 @@
 mod answers;
 mod commits;
 mod drops;
+mod fates;
 mod gap_windows;
 mod ledger;
 mod notice_cause;
@@ -127,6 +128,7 @@ impl Run {
             self.check_once(sub, &sorted, &mut found);
             self.check_order(sub, &sorted, &mut found);
             self.check_ledger(sub, &sorted, &index, &mut tally, &mut found);
+            self.check_fates(sub, &sorted, &mut found);
             self.check_unopened(sub, &sorted, &mut found);
             self.check_causes(sub, &sorted, &index, &mut found);
             self.check_windows(sub, &sorted, &mut found);

@@ -62,6 +62,8 @@ pub enum Sabotage {
     AdmitRevoked,
     /// A commit covers a drop that was not yet reported.
     CommitUntold,
+    /// A drop is counted twice.
+    DropTwice,
 }
 
 impl Sabotage {
@@ -90,6 +92,7 @@ impl Sabotage {
         Self::OpenLate,
         Self::AdmitRevoked,
         Self::CommitUntold,
+        Self::DropTwice,
     ];
 }
 
@@ -179,6 +182,9 @@ impl Saboteur {
             }
         }
         let changed = match told {
+            Notice::Dropped { .. } if self.is(Sabotage::DropTwice) => {
+                return [Some(notice(told.clone())), Some(notice(told))];
+            }
             Notice::Gap {
                 from,
                 to,

@@ -90,6 +90,11 @@ fn detects_a_ticket_that_settles_twice_or_never() {
 }
 
 #[test]
+fn detects_a_drop_that_is_counted_twice() {
+    caught(Sabotage::DropTwice, &["fates"]);
+}
+
+#[test]
 fn detects_a_leak() {
     caught(Sabotage::Leak, &["memory"]);
 }

@@ -267,6 +267,8 @@ impl Run {
         };
         let plan = &self.plan.nodes[self.nodes[self.node_of(sub)].plan];
         let patience = next.saturating_add(plan.order_timeout);
+        // Ending a subscription skips its open gaps at once.
+        let patience = this.ended.map_or(patience, |(end, _)| patience.min(end));
         for seq in (first..=last).take(MAX_CHECKED as usize) {
             if came(seq).is_some_and(|came| came > this.created && came < patience) {
                 return Err("it arrived in time");
