@@ -1,0 +1,114 @@
+//! `pub` publishes its input unchanged, or explains why it cannot.
+
+use crate::common::Station;
+use crate::site::{Site, utf16, windows};
+
+#[test]
+fn large_input_arrives_whole_or_is_refused() {
+    let mut site = Site::new();
+    site.write(
+        "big.toml",
+        "station.limits.publication_bytes = \"3MiB\"\nnode.max_frame = \"4MiB\"",
+    );
+    site.station = Station::start(&["--config", site.folder.join("big.toml").to_str().unwrap()]);
+    let sub = site.sub("--config big.toml --raw --count 2");
+    let fitting = vec![b'x'; (2 << 20) + 100_001];
+    for flags in ["--config big.toml --raw", "--config big.toml --lines"] {
+        for size in [5 << 20, (16 << 20) + 1] {
+            site.publish(flags, vec![b'y'; size])
+                .exits(2)
+                .logged("too large")
+                .logged("published 0");
+        }
+        site.publish(flags, &fitting).exits(0);
+    }
+    assert!(sub.exits(0).bytes() == fitting.repeat(2));
+}
+
+#[test]
+fn json_numbers_keep_their_values() {
+    let site = Site::new();
+    let bits = (1..20_000u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let mut floats: Vec<f64> = bits
+        .map(f64::from_bits)
+        .filter(|float| float.is_finite())
+        .collect();
+    floats.extend([5e-324, f64::MAX, 0.1, 1.5]);
+    let sub = site.sub("--count 2");
+    site.publish("--json", format!("[-0,-0.0,\"-0\",1e-0,-10]\n{floats:?}"))
+        .exits(0);
+    let out = sub.exits(0).out();
+    let (zeros, rest) = out.trim().split_once('\n').unwrap();
+    assert_eq!(zeros, "[0,-0.0,\"-0\",1.0,-10]");
+    let received = rest.trim_matches(['[', ']']).split(',');
+    assert!(received.map(|text| text.parse::<f64>().unwrap()).eq(floats));
+}
+
+#[test]
+fn marks_crlf_and_indentation_change_nothing_except_in_raw_input() {
+    let site = Site::new();
+    let sub = site.sub("--count 6");
+    site.publish("", windows("")).exits(0).logged("published 0");
+    site.publish("", windows("north\n") + &windows("south\n"))
+        .exits(0);
+    site.publish("--json", windows("{\n  \"a\": [\n    1\n  ]\n}\n2 3"))
+        .exits(0);
+    site.publish("--raw", windows("\n")).exits(0);
+    assert_eq!(
+        sub.exits(0).out(),
+        "north\nsouth\n{\"a\":[1]}\n2\n3\n{\"bytes\":\"efbbbf0d0a\"}\n"
+    );
+}
+
+#[test]
+fn utf16_is_named_and_nothing_is_published() {
+    let site = Site::new();
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        let marked = utf16("12\n34\n", order);
+        for (flags, input) in [
+            ("", &marked[..]),
+            ("--json --on-invalid skip", &marked),
+            ("", &marked[2..]),
+        ] {
+            site.publish(flags, input)
+                .exits(2)
+                .logged("UTF-16")
+                .logged("published 0");
+        }
+    }
+}
+
+#[test]
+fn an_invalid_line_stops_the_run_or_is_skipped_or_sent_as_bytes() {
+    let site = Site::new();
+    for (format, input, hex) in [
+        ("--lines", &b"1\n\xe9\n3\n"[..], "e9"),
+        ("--json", b"1\n{\n3\n", "7b"),
+    ] {
+        let sub = site.sub("--count 6");
+        let publish = |action| site.publish(&format!("{format} {action}"), input);
+        publish("")
+            .exits(2)
+            .logged("cannot publish line 2")
+            .logged("--on-invalid")
+            .logged("not sent 2");
+        publish("--on-invalid skip")
+            .exits(0)
+            .logged("line 2 skipped")
+            .logged(", skipped 1;");
+        publish("--on-invalid bytes")
+            .exits(0)
+            .logged(", sent as bytes 1;");
+        assert_eq!(
+            sub.exits(0).out(),
+            format!("1\n1\n3\n1\n{{\"bytes\":\"{hex}\"}}\n3\n")
+        );
+    }
+    site.publish("--json", "1\n[\n 2,\n x\n]\n")
+        .exits(2)
+        .logged("at line 4 column 2, near `x`");
+    site.publish("--on-invalid skip", "x".repeat(2 << 20) + "\nshort\n")
+        .exits(0)
+        .logged("published 1:")
+        .logged("skipped 1");
+}

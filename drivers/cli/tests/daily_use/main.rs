@@ -1,0 +1,15 @@
+//! The command as people use it: in pipes, under supervisors, and with files from other systems.
+#![cfg(target_os = "linux")]
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod clocks;
+mod files;
+mod first_steps;
+mod input;
+mod main_job;
+mod positions;
+mod signals;
+mod site;
+mod streams;
