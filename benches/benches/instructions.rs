@@ -1,4 +1,5 @@
-//! The instruction counts alone: `cargo bench -p tidings-benches --bench instructions --profile dist`.
+//! The instruction counts alone: `cargo bench -p tidings-benches --bench instructions --profile
+//! dist`.
 //!
 //! Runs itself under valgrind, one body at a time, and prints the same lines as the table.
 

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::topic::{Name, Tier, check_filter, check_topic, matches};
+use tidings::topic::{Tier, TopicName, check_filter, check_topic, matches};
 use tidings_fuzz::topic as model;
 
 fuzz_target!(|data: &[u8]| {
@@ -32,7 +32,7 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn name(text: &str) {
-    let parsed = Name::parse(text);
+    let parsed = TopicName::parse(text);
     let fault = parsed
         .err()
         .map(|fault| (fault.text(), fault.segment().map(|at| at.text())));
@@ -45,16 +45,16 @@ fn name(text: &str) {
     let (org, app) = (name.org().unwrap_or(""), name.app().unwrap_or(""));
     let (fact, hope) = match name.tier() {
         Tier::Realm => (
-            Name::realm_fact(realm, domain, last, version),
-            Name::realm_hope(realm, domain, last, version),
+            TopicName::realm_fact(realm, domain, last, version),
+            TopicName::realm_hope(realm, domain, last, version),
         ),
         Tier::Org => (
-            Name::org_fact(realm, org, domain, last, version),
-            Name::org_hope(realm, org, domain, last, version),
+            TopicName::org_fact(realm, org, domain, last, version),
+            TopicName::org_hope(realm, org, domain, last, version),
         ),
         Tier::App => (
-            Name::app_fact(realm, org, app, domain, last, version),
-            Name::app_hope(realm, org, app, domain, last, version),
+            TopicName::app_fact(realm, org, app, domain, last, version),
+            TopicName::app_hope(realm, org, app, domain, last, version),
         ),
         other => panic!("a tier this target does not know: {other:?}"),
     };

@@ -2,7 +2,7 @@
 
 use tidings::code::OutcomeCode;
 use tidings::crypto::Signer;
-use tidings::link::{Link, LinkSettings, Step};
+use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::pump::{LinkIo, Machine};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{
@@ -90,7 +90,9 @@ impl PeerLink {
             } else {
                 let signer = fake_signer(key_of(at));
                 match self.peer.handle_frame(now, body, &signer) {
-                    Ok(Step::Verified(_)) => self.peer.admit(&signer).expect("it waits for this"),
+                    Ok(HandshakeStep::Verified(_)) => {
+                        self.peer.admit(&signer).expect("it waits for this")
+                    }
                     Ok(_) => {}
                     Err(_) => return,
                 }

@@ -20,8 +20,8 @@ struct Forward(AtomicUsize);
 #[global_allocator]
 static HEAP: Forward = Forward(AtomicUsize::new(0));
 
-// SAFETY: every block lies inside the arena, is aligned as asked (the arena to 64, its offset to the layout's), and overlaps no other
-// because the offset only grows.
+// SAFETY: every block lies inside the arena, is aligned as asked (the arena to 64, its offset to
+// the layout's), and overlaps no other because the offset only grows.
 unsafe impl GlobalAlloc for Forward {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if layout.align() > 64 {

@@ -5,7 +5,7 @@ use tidings::crypto::{
 };
 use tidings::inbound::dedup::{self, Bucket, Dedup, NewEntry, buckets_for};
 use tidings::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult};
-use tidings::link::{Binding, Link, LinkSettings, Step};
+use tidings::link::{Binding, HandshakeStep, Link, LinkSettings};
 use tidings::ring::{ReadFrom, Ring};
 use tidings::wire::cbor::{SliceSink, check};
 use tidings::wire::object::{PUBLICATION_LABEL, sign_tbs, write_object};
@@ -66,7 +66,7 @@ struct Wire {
 
 impl Wire {
     /// Passes the output of `from` to `to` and returns the last frame's result.
-    fn carry(from: &mut Link, to: &mut Link, signer: &SecretKey) -> Option<Step> {
+    fn carry(from: &mut Link, to: &mut Link, signer: &SecretKey) -> Option<HandshakeStep> {
         let mut wire = Self {
             bytes: [0; 1024],
             len: 0,
@@ -110,15 +110,17 @@ fn handshake() -> bool {
     let (Ok(mut dialler), Ok(mut answerer)) = (dialled, accepted) else {
         return false;
     };
-    let opened = Wire::carry(&mut dialler, &mut answerer, &station) == Some(Step::Continue);
-    let challenged = Wire::carry(&mut answerer, &mut dialler, &node) == Some(Step::Continue);
+    let opened =
+        Wire::carry(&mut dialler, &mut answerer, &station) == Some(HandshakeStep::Continue);
+    let challenged =
+        Wire::carry(&mut answerer, &mut dialler, &node) == Some(HandshakeStep::Continue);
     let connected = Wire::carry(&mut dialler, &mut answerer, &station);
     opened
         && challenged
-        && matches!(connected, Some(Step::Verified(peer)) if peer.id == node.node_id())
+        && matches!(connected, Some(HandshakeStep::Verified(peer)) if peer.id == node.node_id())
         && answerer.admit(&station).is_ok()
         && matches!(Wire::carry(&mut answerer, &mut dialler, &node),
-            Some(Step::Established(peer)) if peer.id == station.node_id())
+            Some(HandshakeStep::Established(peer)) if peer.id == station.node_id())
         && dialler.is_up()
 }
 

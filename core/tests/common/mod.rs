@@ -10,7 +10,7 @@
 use bytes::BytesMut;
 use tidings::code::ObjectFault;
 use tidings::crypto::Signer;
-use tidings::link::{Link, LinkSettings, PROBE_EVERY_MAX, Step};
+use tidings::link::{HandshakeStep, Link, LinkSettings, PROBE_EVERY_MAX};
 use tidings::pump::Machine;
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::{
@@ -286,7 +286,7 @@ impl Far {
                     continue;
                 }
                 let step = self.link.handle_frame(now, &body, &*self.signer);
-                if let Step::Verified(_) = step.expect("an honest handshake") {
+                if let HandshakeStep::Verified(_) = step.expect("an honest handshake") {
                     self.link.admit(&*self.signer).expect("it was verified");
                 }
             }
@@ -298,7 +298,7 @@ impl Far {
     pub fn challenge(&mut self, machine: &mut dyn Machine, now: Now) {
         let opener = self.read(machine, now).remove(0);
         let step = self.link.handle_frame(now, &opener, &*self.signer);
-        assert_eq!(step, Ok(Step::Continue));
+        assert_eq!(step, Ok(HandshakeStep::Continue));
         let mut out = Vec::new();
         while self.link.poll_transmit(&mut out) {}
         assert_eq!(self.raw(machine, now, &out), Ok(Intake::Open));
