@@ -1,8 +1,6 @@
-//! `tidings bench`: facts at full speed through real sockets, counted at the other end.
+//! `tidings bench`: throughput and latency over real sockets. A run fails if any fact is missing.
 //!
-//! Decides: what is measured, and that a run in which anything went missing fails. Leaves to others: publishing (`publish.rs`), nodes and
-//! stations. Believes: the wall clock of both ends, for latencies; on one machine it is one clock. Bounded by: `--count`, five bytes of
-//! memory each; [`QUIET`] without a fact.
+//! Latency compares the wall clocks of both ends. The subscriber uses five bytes per fact.
 
 use std::time::Duration;
 
@@ -20,12 +18,12 @@ use crate::stderr::log;
 use crate::{keyfile, node};
 
 const TOPIC: &str = "bench/facts";
-/// So long without a fact, after the first, and the rest is missing.
+/// After the first fact, this much silence ends the run.
 const QUIET: Duration = Duration::from_secs(10);
-/// The most facts one run counts.
-const MOST: u64 = 100_000_000;
+/// The maximum number of facts per run.
+const MAX_COUNT: u64 = 100_000_000;
 
-/// Its number, of how many, when it was published in wall microseconds, and padding.
+/// The payload: index, total count, publication time in Unix microseconds, and padding.
 type Load = (u64, u64, u64, String);
 
 /// Runs `tidings bench`.
@@ -62,13 +60,13 @@ pub(crate) async fn run(command: BenchCommand) -> Result<Exit, Failure> {
             }
             log("waiting for tidings bench pub");
             let cpu = cpu();
-            let mut told = Told::default();
-            told.read(&mut facts, None).await?;
+            let mut measured = Measurements::default();
+            measured.read(&mut facts, None).await?;
             node::close(&node).await;
-            let mut rows = told.rows();
-            rows.extend(cpu_since(cpu, told.received));
+            let mut rows = measured.rows();
+            rows.extend(cpu_since(cpu, measured.received));
             show(&rows, json)?;
-            Ok(told.exit())
+            Ok(measured.exit())
         }
     }
 }
@@ -89,19 +87,19 @@ async fn pair(load: &LoadArgs, tls: bool) -> Result<Exit, Failure> {
     let carried = facts.carried(2, node::CONNECT_TIMEOUT).await;
     carried.map_err(|error| Failure::usage(format!("cannot subscribe: {error}. try again")))?;
     let cpu = cpu();
-    let mut told = Told::default();
+    let mut measured = Measurements::default();
     let (published, read) = tokio::join!(
         publish(&publisher, &args, load),
-        told.read(&mut facts, Some(load.count))
+        measured.read(&mut facts, Some(load.count))
     );
     let (spent, ledger) = published?;
     read?;
     let mut rows = vec![rate("published", ledger.published.get(), spent)];
-    rows.extend(told.rows());
+    rows.extend(measured.rows());
     rows.extend(cpu_since(cpu, ledger.published.get()));
     log(ledger.line());
     show(&rows, load.json)?;
-    Ok(ledger.exit().max(told.exit()))
+    Ok(ledger.exit().max(measured.exit()))
 }
 
 async fn station(tls: bool) -> Result<StationServer, Failure> {
@@ -123,14 +121,14 @@ fn subscribe(node: &Node, args: &NodeArgs, sources: Sources) -> Result<Subscript
 
 #[allow(
     clippy::disallowed_types,
-    reason = "latencies are finer than the core's milliseconds, and between processes"
+    reason = "latency needs microseconds from a clock that processes share"
 )]
 fn wall_micros() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |since| since.as_micros() as u64)
 }
 
-/// Publishes all of it and waits for every answer.
+/// Publishes all facts and waits for their outcomes.
 async fn publish(
     node: &Node,
     args: &NodeArgs,
@@ -167,15 +165,15 @@ async fn publish(
 
 fn not_ours() -> Failure {
     Failure::usage(format!(
-        "cannot count what came on {TOPIC}: it is not from bench pub. publish nothing else there"
+        "unexpected payload on {TOPIC}. only bench pub may publish there"
     ))
 }
 
-/// What a subscriber counted.
+/// The subscriber's measurements.
 #[derive(Default)]
-struct Told {
-    /// Which numbers came.
-    came: Vec<bool>,
+struct Measurements {
+    /// Whether each index was received.
+    seen: Vec<bool>,
     latencies: Vec<u32>,
     received: u64,
     twice: u64,
@@ -183,11 +181,11 @@ struct Told {
     spent: Duration,
 }
 
-impl Told {
-    /// Reads until all came, or none for [`QUIET`].
+impl Measurements {
+    /// Reads until all facts have arrived or [`QUIET`] passes without one.
     async fn read(&mut self, facts: &mut Subscription, of: Option<u64>) -> Result<(), Failure> {
         if let Some(of) = of {
-            self.came.resize(of as usize, false);
+            self.seen.resize(of as usize, false);
         }
         let mut began: Option<Instant> = None;
         let mut tick = interval(Duration::from_secs(1));
@@ -198,8 +196,8 @@ impl Told {
                 biased;
                 () = &mut shutdown => {
                     // Facts after the last one received may never have been published.
-                    let last = self.came.iter().rposition(|came| *came);
-                    self.came.truncate(last.map_or(0, |last| last + 1));
+                    let last = self.seen.iter().rposition(|seen| *seen);
+                    self.seen.truncate(last.map_or(0, |last| last + 1));
                     return Ok(());
                 }
                 _ = tick.tick() => {
@@ -218,7 +216,7 @@ impl Told {
                         let (number, of, sent, _) = load.map_err(|_| not_ours())?;
                         self.take(number, of, sent);
                         self.spent = began.elapsed();
-                        if self.received == self.came.len() as u64 {
+                        if self.received == self.seen.len() as u64 {
                             break;
                         }
                     }
@@ -231,7 +229,7 @@ impl Told {
                 },
             }
         }
-        // What comes once more would come about now.
+        // Wait briefly for duplicates.
         while let Ok(Some(item)) = timeout(Duration::from_millis(200), facts.next()).await {
             self.twice += u64::from(matches!(item, Item::Fact(_)));
         }
@@ -239,24 +237,24 @@ impl Told {
     }
 
     fn take(&mut self, number: u64, of: u64, sent: u64) {
-        if self.came.is_empty() {
-            self.came.resize(of.min(MOST) as usize, false);
+        if self.seen.is_empty() {
+            self.seen.resize(of.min(MAX_COUNT) as usize, false);
         }
         let place = usize::try_from(number).unwrap_or(usize::MAX);
-        match self.came.get_mut(place) {
-            Some(came) if !*came => {
-                *came = true;
+        match self.seen.get_mut(place) {
+            Some(seen) if !*seen => {
+                *seen = true;
                 self.received += 1;
                 let late = wall_micros().saturating_sub(sent);
                 self.latencies.push(u32::try_from(late).unwrap_or(u32::MAX));
             }
-            // Heard before, or of another run.
+            // A duplicate, or a fact from another run.
             _ => self.twice += 1,
         }
     }
 
     fn missing(&self) -> u64 {
-        self.came.len() as u64 - self.received
+        self.seen.len() as u64 - self.received
     }
 
     fn rows(&mut self) -> Vec<Row> {
@@ -284,7 +282,7 @@ impl Told {
     }
 }
 
-/// One figure of the result: its name, how much, of what.
+/// One result: name, value and unit.
 type Row = (&'static str, f64, &'static str);
 
 fn rate(name: &'static str, facts: u64, spent: Duration) -> Row {
@@ -292,7 +290,7 @@ fn rate(name: &'static str, facts: u64, spent: Duration) -> Row {
     (name, facts as f64 / seconds, "facts/s")
 }
 
-/// Processor time of this process for each fact, where the system tells it.
+/// This process's CPU time per fact, if the system reports it.
 fn cpu_since(before: Option<Duration>, facts: u64) -> Option<Row> {
     let spent = cpu()?.checked_sub(before?)?;
     let micros = spent.as_secs_f64() * 1e6 / facts.max(1) as f64;
@@ -302,7 +300,7 @@ fn cpu_since(before: Option<Duration>, facts: u64) -> Option<Row> {
 /// User and system time so far, in steps of 10 ms.
 fn cpu() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The name before it may hold spaces.
+    // The process name can contain spaces.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
     Some(Duration::from_millis(10 * (user + system)))

@@ -30,8 +30,8 @@ fn it_balances_on_one_screen_within_20_seconds() {
         "as_arrives: gap (expired)",
         "the sealed group changes its key",
         "40 sealed, 40 opened under 2 keys; without keys 40 unopened",
-        "40 published, 40 refused: no member, and in the clear",
-        "what was sealed 0 times",
+        "40 published, 40 refused: not a member, and unsealed",
+        "the secret 0 times",
     ] {
         assert!(text.contains(happened), "no {happened}: {text}");
     }
@@ -80,7 +80,7 @@ fn its_ledger_is_json_that_adds_up() {
 fn each_sabotage_is_found() {
     let runs = [
         ("drop", "is missing"),
-        ("dup", "came twice"),
+        ("dup", "arrived twice"),
         ("swap", "out of order"),
     ]
     .map(|(how, finding)| {

@@ -1,7 +1,4 @@
-//! The days the demonstration publishes.
-//!
-//! Decides: how a day travels and what counts as the same day. Leaves to others: where the data is from (`data/README.md`). Believes:
-//! no clock. Bounded by: the data set.
+//! The weather records that the demo publishes. `data/README.md` names their source.
 
 use serde_json::{Value, json};
 
@@ -48,12 +45,12 @@ impl Day {
     }
 }
 
-/// Every day, in order; lines that are no day are none.
+/// Parses all days in order, skipping other lines.
 pub(crate) fn days() -> Vec<Day> {
     CSV.lines().skip(1).filter_map(Day::parse).collect()
 }
 
-/// Which day a payload is: its place in `days`, or none when it is not exactly one of them.
+/// Returns the index of the day that exactly matches `payload`.
 pub(crate) fn which(days: &[Day], payload: &Value) -> Option<usize> {
     let date = payload.get("date")?.as_str()?;
     let at = days.binary_search_by(|day| day.date.cmp(date)).ok()?;
@@ -65,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_day_is_there_once_and_knows_itself() {
+    fn every_day_is_unique() {
         let days = days();
         assert_eq!(days.len(), 1461);
         assert_eq!(
@@ -78,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_day_is_no_day() {
+    fn an_altered_payload_matches_no_day() {
         let days = days();
         let mut payload = days[7].payload();
         payload["wind"] = json!(99.0);

@@ -1,7 +1,4 @@
-//! The demonstration's ledger: what each subscriber received, day by day, held against the data set.
-//!
-//! Decides: which days are accounted for, and by what. Leaves to others: the machines' counters; the one that is compared (superseded)
-//! has to agree with the payloads. Believes: publishers' times, for the windows of gaps. Bounded by: the days published.
+//! Compares each subscriber's deliveries and notices with the published data.
 
 use serde_json::{Value, json};
 use tidings::{Mode, Notice, WallMs};
@@ -12,27 +9,27 @@ use crate::format::count;
 /// One received fact.
 #[derive(Clone, Debug)]
 pub(crate) struct Received {
-    /// Which day; none when it is not exactly one of the data set.
+    /// The day's index, or `None` if the payload matches no day.
     pub(crate) day: Option<usize>,
     pub(crate) late: bool,
     pub(crate) published_at: WallMs,
-    /// Delivered since an interruption began, and published before it was over.
+    /// Whether the fact was published before an outage ended and delivered after it began.
     pub(crate) recovered: bool,
 }
 
-/// Everything one subscriber got.
+/// Everything one subscriber received.
 #[derive(Debug)]
 pub(crate) struct Account {
     pub(crate) mode: Mode,
     pub(crate) facts: Vec<Received>,
     pub(crate) notices: Vec<Notice>,
-    /// What the subscription itself counted as superseded.
+    /// The subscription's own count of superseded facts.
     pub(crate) superseded: u64,
-    /// When the last interruption is or was over, if all it held up is to come.
+    /// Facts published up to this time count as recovered.
     recovers_until: Option<WallMs>,
 }
 
-/// What became of the published days in one subscription.
+/// The totals for one subscription.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) name: &'static str,
@@ -52,7 +49,7 @@ pub(crate) struct Row {
     pub(crate) findings: Vec<String>,
 }
 
-/// What a mode is called on the command line.
+/// The mode's name on the command line.
 pub(crate) fn name(mode: Mode) -> &'static str {
     match mode {
         Mode::AsArrives => "as_arrives",
@@ -72,7 +69,7 @@ impl Account {
         }
     }
 
-    /// A fact came.
+    /// Records a fact.
     pub(crate) fn receive(&mut self, day: Option<usize>, late: bool, published_at: WallMs) {
         let recovered = self.recovers_until.is_some_and(|at| published_at < at);
         self.facts.push(Received {
@@ -83,7 +80,7 @@ impl Account {
         });
     }
 
-    /// A notice came at this date.
+    /// Records a notice received at wall time `now`.
     pub(crate) fn notice(&mut self, notice: Notice, now: u64) {
         match notice {
             Notice::Interrupted { .. } => self.recovers_until = Some(WallMs::new(u64::MAX)),
@@ -94,8 +91,8 @@ impl Account {
         self.notices.push(notice);
     }
 
-    /// Spoils what was received. Returns what was done, for the reader to compare with what is found.
-    pub(crate) fn spoil(&mut self, how: Sabotage) -> String {
+    /// Corrupts the record for `--sabotage` and returns a description of the change.
+    pub(crate) fn sabotage(&mut self, how: Sabotage) -> String {
         let at = self.facts.len() / 2;
         let Some(next) = self.facts.get(at + 1).cloned() else {
             return "nothing, too little was received".to_owned();
@@ -103,20 +100,20 @@ impl Account {
         match how {
             Sabotage::Drop => {
                 self.facts.remove(at);
-                format!("one received day taken away from {}", name(self.mode))
+                format!("one received day removed from {}", name(self.mode))
             }
             Sabotage::Dup => {
                 self.facts.insert(at + 1, next);
-                format!("one received day doubled in {}", name(self.mode))
+                format!("one received day duplicated in {}", name(self.mode))
             }
             Sabotage::Swap => {
                 self.facts.swap(at, at + 1);
-                format!("two received days exchanged in {}", name(self.mode))
+                format!("two received days swapped in {}", name(self.mode))
             }
         }
     }
 
-    /// Holds what was received against `published` days; `dates` names them.
+    /// Accounts for the first `published` days. `dates` labels them in findings.
     pub(crate) fn close(&self, published: usize, dates: &[&str]) -> Row {
         let mut row = Row {
             name: name(self.mode),
@@ -133,7 +130,7 @@ impl Account {
             if seen.replace(fact.published_at).is_some() {
                 row.twice += 1;
                 row.findings
-                    .push(format!("{}: {} came twice", row.name, dates[day]));
+                    .push(format!("{}: {} arrived twice", row.name, dates[day]));
                 continue;
             }
             row.delivered += 1;
@@ -145,7 +142,7 @@ impl Account {
             {
                 row.out_of_order += 1;
                 row.findings
-                    .push(format!("{}: {} came out of order", row.name, dates[day]));
+                    .push(format!("{}: {} arrived out of order", row.name, dates[day]));
             }
             newest = newest.max(Some(day));
         }
@@ -163,19 +160,19 @@ impl Account {
             } else {
                 row.silently_lost += 1;
                 row.findings.push(format!(
-                    "{}: {} is missing and no notice says so",
+                    "{}: {} is missing without a notice",
                     row.name, dates[day]
                 ));
             }
         }
         if row.altered > 0 {
             row.findings.push(format!(
-                "{}: {} facts are no day of the data set",
+                "{}: {} facts are not in the data set",
                 row.name,
                 count(row.altered)
             ));
         }
-        // What is missing in a gap may have been superseded as well.
+        // A day inside a gap may also have been superseded.
         let superseded = row.superseded..=row.superseded + row.in_gaps;
         if self.mode == Mode::LatestOnly && !superseded.contains(&self.superseded) {
             row.findings.push(format!(
@@ -188,7 +185,7 @@ impl Account {
         row
     }
 
-    /// Facts notices speak of without saying which.
+    /// The number of facts that notices count without identifying.
     fn uncounted(&self) -> u64 {
         let told = self.notices.iter().map(|notice| match notice {
             Notice::Conflict { count, .. } | Notice::Dropped { count, .. } => *count,
@@ -198,7 +195,7 @@ impl Account {
         told.fold(0, u64::saturating_add)
     }
 
-    /// Whether a notice names the day, which has the number after its place.
+    /// Whether a `Skipped` notice covers the day. Its sequence number is its index plus one.
     fn is_skipped(&self, day: usize) -> bool {
         let seq = day as u64 + 1;
         self.notices.iter().any(|notice| match notice {
@@ -207,7 +204,7 @@ impl Account {
         })
     }
 
-    /// Whether the day was published in the window of a gap: between its neighbours.
+    /// Whether a gap covers the day, judged by the times of its received neighbours.
     fn is_in_gap(&self, day: usize, seen: &[Option<WallMs>]) -> bool {
         let before = seen[..day].iter().rev().find_map(|at| *at);
         let after = seen[day..].iter().find_map(|at| *at);
@@ -268,8 +265,8 @@ mod tests {
         }
     }
 
-    fn numbering() -> tidings::Numbering {
-        tidings::Numbering {
+    fn numbering() -> tidings::SequenceId {
+        tidings::SequenceId {
             publisher: tidings::NodeId::new([1; 32]),
             topic: "demo/x".to_owned(),
             epoch: 1,
@@ -290,9 +287,9 @@ mod tests {
     #[test]
     fn every_sabotage_is_found() {
         for how in [Sabotage::Drop, Sabotage::Dup, Sabotage::Swap] {
-            let mut spoilt = account(Mode::Ordered, &[0, 1, 2, 3, 4, 5]);
-            spoilt.spoil(how);
-            let row = spoilt.close(6, &DATES);
+            let mut sabotaged = account(Mode::Ordered, &[0, 1, 2, 3, 4, 5]);
+            sabotaged.sabotage(how);
+            let row = sabotaged.close(6, &DATES);
             assert!(!row.balances(), "{how:?}");
             assert!(!row.findings.is_empty(), "{how:?}");
         }
@@ -347,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interruption_held_up_and_came_after_it_is_recovered() {
+    fn facts_delayed_by_an_outage_count_as_recovered() {
         let mut account = Account::new(Mode::Ordered);
         account.receive(Some(0), false, WallMs::new(1000));
         let interrupted = Notice::Interrupted {
@@ -355,7 +352,7 @@ mod tests {
             reason: tidings::code::CloseReason::Io,
         };
         account.notice(interrupted, 1014);
-        // Of the first station that is back, before the others answered.
+        // The first station to reconnect delivers before the others have answered.
         account.receive(Some(1), false, WallMs::new(1005));
         account.notice(Notice::Resumed { recovered: 2 }, 1015);
         account.receive(Some(2), false, WallMs::new(1010));

@@ -1,6 +1,6 @@
-//! What the demonstration shows: one screen, redrawn in place on a terminal, written once through elsewhere.
+//! The demo's output. A terminal also gets a progress block that is redrawn in place.
 //!
-//! Decides: every line of it; what is redrawn fits 40 columns, the rest 80. Leaves to others: the numbers. Believes: no clock. Bounded by: one screen.
+//! The progress block fits 40 columns, and all other lines fit 80.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::ledger::Row;
 use crate::blocking::Blocking;
 use crate::format::{self, count};
 
-/// How far everybody is.
+/// The current counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
     pub(crate) total: usize,
@@ -17,12 +17,12 @@ pub(crate) struct Progress {
     /// Facts delivered, by subscriber.
     pub(crate) delivered: Vec<(&'static str, usize)>,
     pub(crate) notices: usize,
-    /// Second copies thrown away by the subscribers.
+    /// Duplicates discarded by the subscribers.
     pub(crate) duplicates: u64,
     pub(crate) newest: String,
 }
 
-/// Where the demonstration is shown; nowhere with `--json`.
+/// The text output, which is disabled with `--json`.
 #[derive(Debug)]
 pub(crate) struct Screen {
     out: Option<io::Stdout>,
@@ -32,7 +32,7 @@ pub(crate) struct Screen {
 }
 
 const BAR: usize = 15;
-/// Lines that are redrawn are no wider: a narrower terminal would wrap them, and the cursor would miss.
+/// The maximum width of a redrawn line. A wrapped line would break cursor movement.
 const NARROW: usize = 39;
 
 impl Screen {
@@ -57,7 +57,7 @@ impl Screen {
         }
     }
 
-    /// The head: what runs where and how to join in.
+    /// Prints the header: the set-up and how to subscribe.
     pub(crate) fn open(
         &self,
         days: usize,
@@ -70,13 +70,13 @@ impl Screen {
             "tidings demo: {} days of Seattle weather, over real sockets on this machine\n\
              \x20 station A  {a}\n\
              \x20 station B  {b}  slowed by {slow_ms} ms, so that copies race\n\
-             \x20 station C  {c}  as_arrives has no other one\n\
+             \x20 station C  {c}  the only station of as_arrives\n\
              attach while it runs, in another terminal:\n{attach}\n",
             count(days as u64)
         ))
     }
 
-    /// How far it is, where lines can be redrawn.
+    /// Redraws the progress block on a terminal.
     pub(crate) fn show(&mut self, progress: &Progress) -> io::Result<()> {
         if !self.in_place {
             return Ok(());
@@ -85,13 +85,13 @@ impl Screen {
         self.write(&text)
     }
 
-    /// Something happened. [`Self::show`] follows.
-    pub(crate) fn tell(&mut self, after: Duration, what: &str) -> io::Result<()> {
+    /// Prints an event. Call [`Self::show`] afterwards.
+    pub(crate) fn announce(&mut self, after: Duration, what: &str) -> io::Result<()> {
         let text = self.erase();
         self.write(&format!("{text}{:>5.1} s  {what}\n", after.as_secs_f64()))
     }
 
-    /// Takes the redrawn block away.
+    /// Returns the escape sequence that erases the progress block.
     fn erase(&mut self) -> String {
         match std::mem::take(&mut self.drawn) {
             0 => String::new(),
@@ -106,7 +106,7 @@ impl Screen {
             lines.push(bar(name, *delivered, total));
         }
         lines.push(format!(
-            "  second copies {}, notices {}",
+            "  duplicates {}, notices {}",
             count(progress.duplicates),
             count(progress.notices as u64)
         ));
@@ -120,7 +120,7 @@ impl Screen {
         text
     }
 
-    /// The ledger and what to try next.
+    /// Prints the ledger and suggestions for next steps.
     pub(crate) fn close(
         &mut self,
         rows: &[Row],
@@ -147,7 +147,7 @@ impl Screen {
             );
         }
         text += &format!("  {answers}\n{sealed}");
-        // The rest of the screen is short: the first findings tell enough.
+        // Show only the first findings, so that the output fits one screen.
         let lost: u64 = rows.iter().map(|row| row.silently_lost).sum();
         for finding in findings.iter().take(2) {
             text += &format!("  found: {finding}\n");

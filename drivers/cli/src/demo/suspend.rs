@@ -1,9 +1,6 @@
-//! A thread of its own for a node that is suspended.
+//! A runtime thread that can be suspended.
 //!
-//! Decides: nothing. Leaves to others: when it sleeps and for how long. Believes: the thread's sleep. Bounded by: one nap at a time.
-//!
-//! While it sleeps nothing that runs on it moves: no socket is read, no timer fires, no clock is looked at. That is what a stopped process
-//! is, seen from its stations.
+//! A suspended node reads no socket and fires no timer. Its stations see it as a stopped process.
 
 use std::io;
 use std::time::Duration;
@@ -13,18 +10,18 @@ use tokio::sync::mpsc;
 
 use crate::signals::Shutdown;
 
-/// A runtime of one thread. It ends when this is dropped.
+/// A single-threaded runtime that stops on drop.
 #[derive(Debug)]
-pub(super) struct Napper {
+pub(super) struct SuspendableRuntime {
     handle: Handle,
-    naps: mpsc::Sender<Duration>,
+    suspender: mpsc::Sender<Duration>,
 }
 
-impl Napper {
+impl SuspendableRuntime {
     pub(super) fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
-        let (naps, mut due) = mpsc::channel(1);
+        let (suspender, mut due) = mpsc::channel(1);
         std::thread::Builder::new().spawn(move || {
             runtime.block_on(async {
                 while let Some(nap) = due.recv().await {
@@ -35,16 +32,16 @@ impl Napper {
                 }
             });
         })?;
-        Ok(Self { handle, naps })
+        Ok(Self { handle, suspender })
     }
 
-    /// Where to start what shall sleep.
+    /// Returns the handle for spawning tasks.
     pub(super) fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// What makes it sleep.
-    pub(super) fn naps(&self) -> mpsc::Sender<Duration> {
-        self.naps.clone()
+    /// Returns a sender that suspends the thread for the given duration.
+    pub(super) fn suspender(&self) -> mpsc::Sender<Duration> {
+        self.suspender.clone()
     }
 }

@@ -1,7 +1,5 @@
-//! A sealed group in the demonstration: its members, a reader without keys, an intruder, and somebody who looks at what the station gets.
-//!
-//! Decides: who knows what, and when the keys change. Leaves to others: sealing, opening and refusing, which are the core's. Believes: the host's date, for
-//! which key period it is, and the runtime's clock, for the pace. Bounded by: [`FACTS`] of each of two publishers, 5 s for the last of them.
+//! The demo's sealed group: members, a reader without keys, an intruder and a recording of the
+//! station's input.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,43 +12,43 @@ use tidings::{
     Delivery, Group, GroupId, Item, KeyPeriods, KeyQuestion, NodeId, Notice, Publish, RealmId,
     Source, Sources, Subscribe, WallMs,
 };
-use tidings_tokio::{Answers, Node, Reply, SharedKeys, Subscription, Table};
+use tidings_tokio::{Node, Reply, Resolver, SharedKeys, StaticResolver, Subscription};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::scene::{WITHIN, broken};
-use super::wire::Tap;
+use super::proxy::RecordingProxy;
+use super::setup::{WITHIN, broken};
 use crate::exit::Failure;
 use crate::format::{self, count};
 use crate::keyfile;
 
-/// A realm of its own, so that whoever attaches to the demonstration sees the weather alone.
+/// A separate realm, so that outside subscribers see only the weather.
 const REALM: &str = "vault";
 const PREFIX: &str = "vault/acme";
 const TOPIC: &str = "vault/acme/safe_v1";
-/// Facts that are sealed, and as many of the intruder's.
+/// The number of publications from the member, and from the intruder.
 const FACTS: u64 = 40;
-/// As often as keys may change at most.
+/// The shortest allowed key period.
 const ROTATION_MS: u64 = 60_000;
-/// What is sealed begins with it.
+/// The prefix of sealed payloads.
 const SECRET: &str = "the safe opens with";
-/// What the intruder says begins with it.
+/// The prefix of the intruder's payloads.
 const LIE: &str = "trust me, it opens with";
 
 fn realm() -> RealmId {
     RealmId::of_name(REALM)
 }
 
-/// Whoever has the group's secret, with the time so shifted that its keys change while somebody looks.
-struct Keeper {
-    table: Table,
+/// A key resolver whose clock is shifted so that a rotation happens during the demo.
+struct ShiftedKeys {
+    table: StaticResolver,
     keys: SharedKeys,
-    /// In ms; set before a group is joined.
+    /// The shift in milliseconds, set before any node joins the group.
     ahead: Arc<AtomicU64>,
 }
 
-impl Answers for Keeper {
+impl Resolver for ShiftedKeys {
     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
         let ahead = self.ahead.load(Ordering::Relaxed);
         let wall = WallMs::new(format::now()).saturating_add(ahead);
@@ -81,19 +79,19 @@ impl Answers for Keeper {
     }
 }
 
-/// What a reader got.
+/// A reader's deliveries and notices.
 #[derive(Debug, Default)]
-struct Got {
+struct Record {
     texts: Vec<String>,
-    /// Ids of the keys it was sealed under, as they changed.
+    /// The key ids seen, in order.
     keys: Vec<[u8; 8]>,
     unopened: u64,
     /// Notices of another kind.
     others: u64,
 }
 
-impl Got {
-    /// Whether a key is another than that of the last fact.
+impl Record {
+    /// Records a fact and returns whether the key changed.
     fn take(&mut self, fact: &Delivery) -> bool {
         self.texts.push(fact.decode().unwrap_or_default());
         let key = fact.seal_key_id().unwrap_or_default();
@@ -105,16 +103,16 @@ impl Got {
     }
 }
 
-/// A node with one subscription, and what it got.
+/// A node with one subscription and its record.
 struct Reader {
     node: Node,
-    got: Arc<Mutex<Got>>,
+    got: Arc<Mutex<Record>>,
     reading: JoinHandle<()>,
 }
 
 impl Reader {
-    fn start(node: Node, mut facts: Subscription, told: mpsc::Sender<String>) -> Self {
-        let got = Arc::new(Mutex::new(Got::default()));
+    fn start(node: Node, mut facts: Subscription, announcer: mpsc::Sender<String>) -> Self {
+        let got = Arc::new(Mutex::new(Record::default()));
         let book = Arc::clone(&got);
         let reading = tokio::spawn(async move {
             while let Some(item) = facts.next().await {
@@ -122,7 +120,7 @@ impl Reader {
                 match item {
                     Item::Fact(fact) if got.take(&fact) => {
                         let news = "the sealed group changes its key";
-                        told.try_send(news.to_owned()).ok();
+                        announcer.try_send(news.to_owned()).ok();
                     }
                     Item::Notice(notice) => match *notice {
                         Notice::Unopened { .. } => got.unopened += 1,
@@ -135,43 +133,46 @@ impl Reader {
         Self { node, got, reading }
     }
 
-    fn got(&self) -> MutexGuard<'_, Got> {
+    fn got(&self) -> MutexGuard<'_, Record> {
         lock(&self.got)
     }
 
-    async fn end(self) -> Got {
+    async fn end(self) -> Record {
         self.reading.abort();
         self.node.close().await;
         std::mem::take(&mut lock(&self.got))
     }
 }
 
-fn lock(got: &Mutex<Got>) -> MutexGuard<'_, Got> {
+fn lock(got: &Mutex<Record>) -> MutexGuard<'_, Record> {
     got.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Everybody of it.
-pub(super) struct Vault {
+/// The running nodes.
+pub(super) struct SealedGroup {
     publisher: Node,
     group: GroupId,
-    /// When its keys change, in ms as the host's date has it.
+    /// The time of the key rotation, in Unix milliseconds.
     change: u64,
     intruder: Node,
     member: Reader,
     outsider: Reader,
-    tap: Tap,
+    tap: RecordingProxy,
 }
 
-impl Vault {
-    /// Starts everybody at one station, whose `address` names its identity. The keys change when some of `pace` is over.
+impl SealedGroup {
+    /// Connects all nodes to one station, whose `address` includes its id. The key rotates partway
+    /// through `pace`.
     pub(super) async fn open(
         address: &str,
         pace: Duration,
-        told: mpsc::Sender<String>,
+        announcer: mpsc::Sender<String>,
     ) -> Result<Self, Failure> {
         let (id, at) = address.rsplit_once('@').unwrap_or(("tcp://", address));
         let at = at.parse().map_err(|error| broken(&error))?;
-        let tap = Tap::lay(at).await.map_err(|error| broken(&error))?;
+        let tap = RecordingProxy::start(at)
+            .await
+            .map_err(|error| broken(&error))?;
         let tapped = format!("{id}@{}", tap.address());
 
         let secret = keyfile::random_seed()?;
@@ -180,8 +181,8 @@ impl Vault {
             .map_err(|error| broken(&error))?;
         let ahead = Arc::new(AtomicU64::new(0));
         let key = keyfile::throwaway()?;
-        let table = Table::new().member(realm(), key.node_id());
-        let keeper = || Keeper {
+        let table = StaticResolver::new().member(realm(), key.node_id());
+        let shifted_keys = || ShiftedKeys {
             table: table.clone(),
             keys: keys.clone(),
             ahead: Arc::clone(&ahead),
@@ -190,25 +191,25 @@ impl Vault {
         let run = |builder: tidings_tokio::NodeBuilder| builder.start().map_err(|e| broken(&e));
 
         let publisher = start(key, &tapped).map_err(|error| broken(&error))?;
-        let publisher = run(publisher.answers(keeper()))?;
+        let publisher = run(publisher.answers(shifted_keys()))?;
         let intruder = start(keyfile::throwaway()?, &tapped).map_err(|error| broken(&error))?;
         let intruder = run(intruder)?;
         let member = start(keyfile::throwaway()?, address).map_err(|error| broken(&error))?;
-        let member = run(member.answers(keeper()))?;
+        let member = run(member.answers(shifted_keys()))?;
         let outsider = start(keyfile::throwaway()?, address).map_err(|error| broken(&error))?;
         let outsider = run(outsider.answers(table))?;
         for node in [&publisher, &intruder, &member, &outsider] {
             let connected = node.connected(1, WITHIN).await;
             connected.map_err(|error| broken(&error))?;
         }
-        // From here on it goes fast.
+        // Schedule the rotation after the slow part of the set-up.
         let change = format::now() + pace.mul_f64(0.4).as_millis() as u64 + 300;
         ahead.store(ROTATION_MS - change % ROTATION_MS, Ordering::Relaxed);
         let group = join(&publisher)?;
         let opened = subscribe(&member, wanted().group(join(&member)?)).await?;
         let closed = subscribe(&outsider, wanted()).await?;
-        let member = Reader::start(member, opened, told.clone());
-        let outsider = Reader::start(outsider, closed, told);
+        let member = Reader::start(member, opened, announcer.clone());
+        let outsider = Reader::start(outsider, closed, announcer);
         Ok(Self {
             publisher,
             group,
@@ -220,13 +221,13 @@ impl Vault {
         })
     }
 
-    /// Publishes, both of them, within most of `pace`, and says what came of it.
+    /// Runs both publishers over most of `pace` and returns the results.
     pub(super) async fn play(self, pace: Duration) -> Result<Report, Failure> {
         let began = Instant::now();
         for n in 0..FACTS {
             let share = n as f64 / FACTS as f64;
             tokio::time::sleep_until(began + pace.mul_f64(0.8 * share)).await;
-            // However long the pace: half of it under one key, half under the next.
+            // Publish half under each key, at any pace.
             while n == FACTS / 2 && format::now() <= self.change {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -237,7 +238,7 @@ impl Vault {
             }
         }
         let deadline = Instant::now() + WITHIN;
-        // One whose lookup is not over is refused for being in the clear.
+        // While the intruder's lookup is pending, its publications are refused as unsealed.
         let refused = || -> u64 {
             let status = self.member.node.status();
             let sources = status.sources.refused.iter().map(|(_, count)| *count);
@@ -297,7 +298,7 @@ fn said(head: &str, n: u64) -> Result<Publish, Failure> {
     Publish::new(realm(), TOPIC, &text(head, n)).map_err(|error| broken(&error))
 }
 
-/// How often a text stands in these bytes.
+/// Counts the occurrences of `text`.
 fn times(bytes: &[u8], text: &str) -> u64 {
     let windows = bytes.windows(text.len());
     windows
@@ -307,20 +308,20 @@ fn times(bytes: &[u8], text: &str) -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-/// What came of it.
+/// The results of the sealed group.
 #[derive(Debug)]
 pub(super) struct Report {
-    /// What the member read.
+    /// The payloads that the member decrypted.
     opened: Vec<String>,
-    /// Under so many keys, one after the other.
+    /// The number of keys used.
     keys: u64,
-    /// What the reader without keys was told it cannot read.
+    /// `Unopened` notices at the reader without keys.
     unopened: u64,
     read_without_keys: u64,
     others: u64,
-    /// Of the intruder's, by the member.
+    /// The intruder's publications that the member refused.
     refused: u64,
-    /// What the station was sent by both publishers, and how often it holds the topic, what was sealed, and what was not.
+    /// The bytes sent to the station. The fields below count texts found in them.
     bytes: u64,
     topics: u64,
     secrets: u64,
@@ -328,28 +329,28 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// What is not as it must be.
+    /// Lists the failed expectations.
     pub(super) fn findings(&self) -> Vec<String> {
         let expected = (0..FACTS).map(|n| text(SECRET, n));
         let rules = [
             (
                 expected.eq(self.opened.iter().cloned()),
-                "a member did not open all, in order and nothing else",
+                "the member did not receive exactly the sealed facts, in order",
             ),
             (self.keys >= 2, "its key did not change"),
             (
                 self.unopened == FACTS && self.read_without_keys == 0,
-                "a reader without keys was not told of each fact once",
+                "a reader without keys did not get one notice per fact",
             ),
-            (self.others == 0, "its readers were told of something else"),
+            (self.others == 0, "a reader got an unexpected notice"),
             (
                 self.refused == FACTS,
                 "the intruder was not refused each time",
             ),
-            (self.secrets == 0, "the station could read it"),
+            (self.secrets == 0, "the station saw a plaintext payload"),
             (
                 self.topics > 0 && self.lies > 0,
-                "the station did not see what is in the clear",
+                "the station did not see the unencrypted data",
             ),
         ];
         let broken = rules.iter().filter(|(holds, _)| !holds);
@@ -363,8 +364,8 @@ impl Report {
         let opened = count(self.opened.len() as u64);
         format!(
             "  sealed group  {} sealed, {opened} opened under {} keys; without keys {} unopened\n\
-             \x20 intruder      {} published, {} refused: no member, and in the clear\n\
-             \x20 station A     of {} bytes: the topic {} times, what was sealed {} times\n",
+             \x20 intruder      {} published, {} refused: not a member, and unsealed\n\
+             \x20 station A     of {} bytes: the topic {} times, the secret {} times\n",
             count(FACTS),
             count(self.keys),
             count(self.unopened),

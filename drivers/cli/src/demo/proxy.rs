@@ -1,7 +1,4 @@
-//! A link that can be cut, and one that can be looked at: relays between nodes and a station.
-//!
-//! Decides: nothing; bytes pass as they are. Leaves to others: when it is cut (`trouble`), what follows (the node and its station).
-//! Believes: no clock. Bounded by: one connection at a time where it can be cut; 1 MiB of what is looked at.
+//! TCP proxies between nodes and a station, for cutting and recording links.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,24 +9,24 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-/// It ends when this is dropped.
+/// A proxy for one connection at a time. It stops on drop.
 #[derive(Debug)]
-pub(super) struct Wire {
+pub(super) struct Proxy {
     address: SocketAddr,
     cut: Arc<Notify>,
     relay: AbortHandle,
 }
 
-impl Wire {
-    /// Lays a wire to a station.
-    pub(super) async fn lay(to: SocketAddr) -> io::Result<Self> {
+impl Proxy {
+    /// Starts a proxy to a station.
+    pub(super) async fn start(to: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let cut = Arc::new(Notify::new());
         let told = Arc::clone(&cut);
         let relay = tokio::spawn(async move {
             loop {
-                // A connection that fails at either end is dialled again by its node.
+                // The node reconnects after any failure.
                 let Ok((mut near, _)) = listener.accept().await else {
                     tokio::task::yield_now().await;
                     continue;
@@ -52,37 +49,37 @@ impl Wire {
         })
     }
 
-    /// Where its node dials.
+    /// The address to dial.
     pub(super) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What cuts it, as often as it is told.
+    /// Each notification cuts the current connection.
     pub(super) fn cutter(&self) -> Arc<Notify> {
         Arc::clone(&self.cut)
     }
 }
 
-impl Drop for Wire {
+impl Drop for Proxy {
     fn drop(&mut self) {
         self.relay.abort();
     }
 }
 
-/// Bytes that are kept of what is looked at.
-const MOST_SEEN: usize = 1 << 20;
+/// The maximum number of recorded bytes.
+const MAX_RECORDED: usize = 1 << 20;
 
-/// A wire on which all that nodes send to their station is seen. It ends when this is dropped.
+/// A proxy that records the bytes sent to the station. It stops on drop.
 #[derive(Debug)]
-pub(super) struct Tap {
+pub(super) struct RecordingProxy {
     address: SocketAddr,
     seen: Arc<Mutex<Vec<u8>>>,
     relay: AbortHandle,
 }
 
-impl Tap {
-    /// Lays one to a station.
-    pub(super) async fn lay(to: SocketAddr) -> io::Result<Self> {
+impl RecordingProxy {
+    /// Starts a recording proxy to a station.
+    pub(super) async fn start(to: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let seen = Arc::new(Mutex::new(Vec::new()));
@@ -103,19 +100,19 @@ impl Tap {
         })
     }
 
-    /// Where its nodes dial.
+    /// The address to dial.
     pub(super) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What the station was sent so far.
+    /// Returns the recorded bytes.
     pub(super) fn seen(&self) -> Vec<u8> {
         let seen = self.seen.lock();
         seen.unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-impl Drop for Tap {
+impl Drop for RecordingProxy {
     fn drop(&mut self) {
         self.relay.abort();
     }
@@ -143,6 +140,6 @@ async fn look(near: TcpStream, far: TcpStream, seen: Arc<Mutex<Vec<u8>>>) {
 
 fn keep(seen: &Mutex<Vec<u8>>, read: &[u8]) {
     let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-    let room = MOST_SEEN.saturating_sub(seen.len()).min(read.len());
+    let room = MAX_RECORDED.saturating_sub(seen.len()).min(read.len());
     seen.extend_from_slice(&read[..room]);
 }

@@ -1,7 +1,4 @@
-//! Who takes part in the demonstration: three stations, a publisher's node, and three subscribers that keep what they get.
-//!
-//! Decides: who connects to whom, and when everybody has had enough. Leaves to others: what is published, what goes wrong, and the
-//! judgement. Believes: the runtime's clock, for waiting. Bounded by: 5 s to start, 5 s for the last copies, the days received.
+//! Starts and stops the demo's stations, publisher and subscribers.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,54 +11,55 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::data::{self, Day};
+use super::faults::{self, Faults, RestartableStation};
 use super::ledger::{self, Account};
-use super::nap::Napper;
+use super::proxy::Proxy;
 use super::screen::Progress;
-use super::trouble::{self, Mortal, Trouble};
-use super::wire::Wire;
+use super::suspend::SuspendableRuntime;
 use super::{REALM, SLOWED_BY};
 use crate::exit::{Exit, Failure};
 use crate::signals::Shutdown;
 use crate::{format, keyfile};
 
-/// How long a link, and the last copies, may take.
+/// The timeout for connecting and for the final deliveries.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
 
-/// Everybody who takes part.
-pub(super) struct Scene {
+/// The running stations and nodes.
+pub(super) struct Setup {
     stations: [StationServer; 2],
     /// Where each of the three stations listens.
     addresses: [String; 3],
     pub(super) publisher: Node,
     subscribers: Vec<Subscriber>,
     days: Arc<Vec<Day>>,
-    /// What a subscriber's link and thread are made of, until the end.
-    _wire: Wire,
-    _napper: Napper,
+    /// Keep the proxy and the suspendable thread alive.
+    _proxy: Proxy,
+    _suspendable: SuspendableRuntime,
 }
 
-/// What was counted beside the ledger.
+/// Counters reported with the ledger.
 pub(super) struct Totals {
     pub(super) duplicates: u64,
 }
 
-impl Scene {
-    /// Starts everybody and waits until its stations carry every subscription. What can be broken is handed out, with what is told of it.
-    pub(super) async fn set(
+impl Setup {
+    /// Starts everything and waits until all subscriptions are accepted. Also returns the fault
+    /// injector.
+    pub(super) async fn start(
         days: &Arc<Vec<Day>>,
-    ) -> Result<(Self, Trouble, mpsc::Receiver<String>), Failure> {
+    ) -> Result<(Self, Faults, mpsc::Receiver<String>), Failure> {
         let any = "127.0.0.1:0";
-        let a = trouble::station(keyfile::throwaway()?, any, Duration::ZERO).await?;
-        let b = trouble::station(keyfile::throwaway()?, any, SLOWED_BY).await?;
-        let c = Mortal::start().await?;
-        let wire = Wire::lay(a.local_addr())
+        let a = faults::station(keyfile::throwaway()?, any, Duration::ZERO).await?;
+        let b = faults::station(keyfile::throwaway()?, any, SLOWED_BY).await?;
+        let c = RestartableStation::start().await?;
+        let proxy = Proxy::start(a.local_addr())
             .await
             .map_err(|error| broken(&error))?;
-        let napper = Napper::start().map_err(|error| broken(&error))?;
+        let suspendable = SuspendableRuntime::start().map_err(|error| broken(&error))?;
         let all = [a.address(), b.address(), c.server.address()];
         let publisher = node(&all)?;
         let from = publisher.id();
-        let cuttable = format!("tcp://{}@{}", a.id(), wire.address());
+        let cuttable = format!("tcp://{}@{}", a.id(), proxy.address());
         let [at_a, at_b, at_c] = all.clone();
         let ordered = Subscriber::start(
             vec![at_a, at_b.clone()],
@@ -69,8 +67,8 @@ impl Scene {
             Mode::Ordered,
             Arc::clone(days),
         );
-        // All that it is runs on a thread that will sleep.
-        let ordered = napper.handle().spawn(ordered).await;
+        // This node runs entirely on the suspendable thread.
+        let ordered = suspendable.handle().spawn(ordered).await;
         let ordered = ordered.map_err(|error| broken(&error))??;
         let latest = Subscriber::start(
             vec![cuttable, at_b],
@@ -85,25 +83,25 @@ impl Scene {
             .connected(all.len(), WITHIN)
             .await
             .map_err(|error| broken(&error))?;
-        let (told, tells) = mpsc::channel(16);
-        let trouble = Trouble {
-            cut: wire.cutter(),
-            naps: napper.naps(),
-            told,
-            mortal: c,
+        let (announcer, events) = mpsc::channel(16);
+        let faults = Faults {
+            cut: proxy.cutter(),
+            suspender: suspendable.suspender(),
+            announcer,
+            restartable: c,
         };
         let addresses =
-            [&a, &b, &trouble.mortal.server].map(|one| format!("tcp://{}", one.local_addr()));
-        let scene = Self {
+            [&a, &b, &faults.restartable.server].map(|one| format!("tcp://{}", one.local_addr()));
+        let setup = Self {
             stations: [a, b],
             addresses,
             publisher,
             subscribers,
             days: Arc::clone(days),
-            _wire: wire,
-            _napper: napper,
+            _proxy: proxy,
+            _suspendable: suspendable,
         };
-        Ok((scene, trouble, tells))
+        Ok((setup, faults, events))
     }
 
     pub(super) fn addresses(&self) -> &[String; 3] {
@@ -116,7 +114,7 @@ impl Scene {
         a.address()
     }
 
-    /// The line with which somebody else can listen in.
+    /// The command that subscribes to the demo from another terminal.
     pub(super) fn attach(&self) -> String {
         let [address, ..] = self.addresses();
         let line = format!("sub 'demo/**' --from open --station {address}");
@@ -153,20 +151,20 @@ impl Scene {
         }
     }
 
-    /// What subscribers were told since the last time, of what interrupted them.
+    /// Returns the outage notices received since the last call.
     pub(super) fn news(&mut self) -> Vec<String> {
         let mut news = Vec::new();
         for one in &mut self.subscribers {
             let account = lock(&one.account);
-            for notice in account.notices.iter().skip(one.told) {
+            for notice in account.notices.iter().skip(one.shown) {
                 news.extend(headline(ledger::name(one.mode), notice));
             }
-            one.told = account.notices.len();
+            one.shown = account.notices.len();
         }
         news
     }
 
-    /// Waits until everybody is carried again, has the last day and nothing more comes, 5 s at most.
+    /// Waits up to 5 s until every subscriber has reconnected, has the last day and is idle.
     pub(super) async fn settle(&self, published: usize) {
         let deadline = Instant::now() + WITHIN;
         let state = || -> (bool, usize, u64) {
@@ -208,8 +206,11 @@ impl Scene {
         }
     }
 
-    /// Ends everybody and hands over what each subscriber got.
-    pub(super) async fn strike(self, mortal: Option<Mortal>) -> (Vec<Account>, Totals) {
+    /// Stops everything and returns the subscribers' records.
+    pub(super) async fn shutdown(
+        self,
+        restartable: Option<RestartableStation>,
+    ) -> (Vec<Account>, Totals) {
         let mut accounts = Vec::new();
         let mut totals = Totals { duplicates: 0 };
         for subscriber in self.subscribers {
@@ -218,7 +219,7 @@ impl Scene {
         }
         self.publisher.close().await;
         let stations = self.stations.into_iter();
-        for station in stations.chain(mortal.map(|mortal| mortal.server)) {
+        for station in stations.chain(restartable.map(|restartable| restartable.server)) {
             station.close().await;
         }
         (accounts, totals)
@@ -230,17 +231,17 @@ fn node(addresses: &[String]) -> Result<Node, Failure> {
     for address in addresses {
         builder = builder.station(address).map_err(|error| broken(&error))?;
     }
-    // Nothing of a node that sleeps is to go on elsewhere.
+    // A suspended node must not keep working on other threads.
     let builder = builder.verify_threads(0);
     builder.start().map_err(|error| broken(&error))
 }
 
-/// A notice of an interruption as a short line; none for the others, which are counted.
+/// Summarises an outage notice. Returns `None` for other notices.
 fn headline(name: &str, notice: &Notice) -> Option<String> {
     let what = match notice {
         Notice::Interrupted { reason, .. } => format!("interrupted ({reason})"),
         Notice::Resumed { recovered } => {
-            // Each station counts all it had; the ledger counts what came of that.
+            // This count includes duplicates from several stations. The ledger counts deliveries.
             format!("resumed, {} replayed", format::count(*recovered))
         }
         Notice::Gap { reason, .. } => format!("gap ({reason})"),
@@ -256,13 +257,13 @@ pub(super) fn broken(error: &dyn std::fmt::Display) -> Failure {
     )
 }
 
-/// One node with one subscription, and what came.
+/// A node with one subscription and its record.
 struct Subscriber {
     mode: Mode,
     node: Node,
     stations: usize,
     /// Notices shown so far.
-    told: usize,
+    shown: usize,
     account: Arc<Mutex<Account>>,
     stop: Arc<Notify>,
     reader: JoinHandle<Subscription>,
@@ -318,7 +319,7 @@ impl Subscriber {
             mode,
             node,
             stations: stations.len(),
-            told: 0,
+            shown: 0,
             account,
             stop,
             reader,
@@ -329,15 +330,15 @@ impl Subscriber {
         lock(&self.account)
     }
 
-    /// Second copies its node threw away.
+    /// The number of duplicates that the node discarded.
     fn duplicates(&self) -> u64 {
         self.node.status().faults.of(ObjectFault::Duplicate)
     }
 
-    /// Ends it and hands over what it got.
+    /// Stops the node and returns its record.
     async fn end(self) -> Account {
         self.stop.notify_one();
-        // A reader that failed leaves what it had received before.
+        // The record remains valid if the reader task failed.
         let status = self
             .reader
             .await

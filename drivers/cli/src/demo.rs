@@ -1,17 +1,15 @@
-//! `tidings demo`: three stations, a publisher and three subscribers over real sockets, outages, a sealed group beside them, and a ledger made from what was
-//! received.
+//! `tidings demo`: three stations, a publisher, three subscribers and a sealed group over loopback.
 //!
-//! Decides: the pace. Leaves to others: the network (the tokio driver), what goes wrong (`trouble`), the judgement (`ledger`), the looks
-//! (`screen`). Believes: the runtime's clock, for the pace. Bounded by: one data set, `--seconds`, and 10 s for the last outage and copies.
+//! The demo injects outages and then accounts for every published record.
 
 mod data;
+mod faults;
 mod ledger;
-mod nap;
-mod scene;
+mod proxy;
 mod screen;
-mod trouble;
-mod vault;
-mod wire;
+mod sealed_group;
+mod setup;
+mod suspend;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,70 +28,70 @@ use crate::signals::Shutdown;
 use crate::stderr::log;
 use data::Day;
 use ledger::Row;
-use scene::{Scene, broken};
 use screen::Screen;
-use vault::{Report, Vault};
+use sealed_group::{Report, SealedGroup};
+use setup::{Setup, broken};
 
 const REALM: &str = "demo";
 const TOPIC: &str = "demo/noaa/weather/seattle/day_v1";
 const SLOWED_BY: Duration = Duration::from_millis(40);
-/// How often the publisher has its turn and the screen is redrawn.
+/// The interval for publishing and redrawing.
 const TICK: Duration = Duration::from_millis(40);
 
 /// Runs `tidings demo`.
 pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     let days = Arc::new(data::days());
-    let (mut scene, trouble, tells) = Scene::set(&days).await?;
+    let (mut setup, faults, events) = Setup::start(&days).await?;
     let screen = Screen::new(args.json);
     let began = Instant::now();
-    let mut told = Told {
+    let mut view = View {
         screen,
         failed: None,
         began,
-        tells,
+        events,
     };
-    let opened = told.screen.open(
+    let opened = view.screen.open(
         days.len(),
-        scene.addresses(),
+        setup.addresses(),
         SLOWED_BY.as_millis(),
-        &scene.attach(),
+        &setup.attach(),
     );
-    told.keep(opened);
+    view.keep(opened);
 
     let pace = Duration::from_secs(args.seconds);
-    let vault = Vault::open(&scene.station(), pace, trouble.told.clone()).await?;
-    let mut vault = tokio::spawn(vault.play(pace));
-    let mut trouble = tokio::spawn(trouble.make(pace));
-    let node = scene.publisher.clone();
+    let sealed_group = SealedGroup::open(&setup.station(), pace, faults.announcer.clone()).await?;
+    let mut sealed_group = tokio::spawn(sealed_group.play(pace));
+    let mut faults = tokio::spawn(faults.inject(pace));
+    let node = setup.publisher.clone();
     let mut publisher = Publisher {
         node: &node,
         days: &days,
         published: 0,
         pending: Vec::new(),
     };
-    Shutdown::cancels(play(&mut publisher, &mut scene, &mut told, pace))
+    Shutdown::cancels(play(&mut publisher, &mut setup, &mut view, pace))
         .await
         .transpose()?;
     let published = publisher.published;
-    // Nobody looks any more, or all of it is to be seen.
-    let (mortal, sealed) = if told.failed.is_some() {
-        trouble.abort();
-        vault.abort();
+    // Stop early if the user interrupted or the output failed.
+    let (restartable, sealed) = if view.failed.is_some() {
+        faults.abort();
+        sealed_group.abort();
         (None, None)
     } else {
-        let mortal = told.until(&mut trouble, &mut scene, published).await?;
-        let sealed = Shutdown::cancels(told.until(&mut vault, &mut scene, published)).await;
-        vault.abort();
-        (Some(mortal), sealed.transpose()?)
+        let restartable = view.until(&mut faults, &mut setup, published).await?;
+        let sealed = Shutdown::cancels(view.until(&mut sealed_group, &mut setup, published)).await;
+        sealed_group.abort();
+        (Some(restartable), sealed.transpose()?)
     };
     let outcomes = publisher.settle().await;
-    scene.settle(published).await;
-    told.look(&mut scene, published);
+    setup.settle(published).await;
+    view.refresh(&mut setup, published);
 
-    let (mut accounts, totals) = scene.strike(mortal).await;
-    let spoilt = args
+    let (mut accounts, totals) = setup.shutdown(restartable).await;
+    let sabotaged = args
         .sabotage
-        .and_then(|how| Some(accounts.first_mut()?.spoil(how)));
+        .and_then(|how| Some(accounts.first_mut()?.sabotage(how)));
     let dates: Vec<&str> = days.iter().map(|day| day.date).collect();
     let rows: Vec<Row> = accounts
         .iter()
@@ -117,7 +115,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
             "routed": outcomes.routed,
             "second_copies_dropped": totals.duplicates,
             "seconds": began.elapsed().as_secs_f64(),
-            "sabotage": spoilt,
+            "sabotage": sabotaged,
             "subscribers": rows.iter().map(Row::json).collect::<Vec<_>>(),
             "sealed": sealed.as_ref().map(Report::json),
             "findings": findings,
@@ -127,20 +125,20 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         print(&format!("{ledger:#}\n"))?;
     } else {
         let answers = format!(
-            "{} routed of {} published, {} second copies dropped, {}",
+            "{} routed of {} published, {} duplicates dropped, {}",
             format::count(outcomes.routed),
             format::count(published as u64),
             format::count(totals.duplicates),
             format::duration(began.elapsed()),
         );
-        let next = next_steps(spoilt.as_deref());
+        let next = next_steps(sabotaged.as_deref());
         let sealed = sealed.as_ref().map_or_else(String::new, Report::lines);
-        let closed = told
+        let closed = view
             .screen
             .close(&rows, &sealed, &answers, &findings, &next);
-        told.keep(closed);
+        view.keep(closed);
     }
-    match told.failed {
+    match view.failed {
         Some(error) => output_failed(&error),
         None if balances => Ok(Exit::Done),
         None => {
@@ -155,81 +153,81 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     }
 }
 
-fn next_steps(spoilt: Option<&str>) -> String {
+fn next_steps(sabotaged: Option<&str>) -> String {
     let program = format::program();
-    match spoilt {
-        Some(spoilt) => format!("sabotage: {spoilt}\n"),
+    match sabotaged {
+        Some(sabotaged) => format!("sabotage: {sabotaged}\n"),
         None => format!("try next: {program} demo --sabotage drop; {program} explain gap\n"),
     }
 }
 
-/// The screen, and the first failure to write to it: the run goes on without a reader, and says so at its end.
-struct Told {
+/// The screen and its first write error, which is reported when the run ends.
+struct View {
     screen: Screen,
     failed: Option<std::io::Error>,
     began: Instant,
-    /// What goes wrong.
-    tells: mpsc::Receiver<String>,
+    /// Messages about injected faults.
+    events: mpsc::Receiver<String>,
 }
 
-impl Told {
+impl View {
     fn keep(&mut self, written: std::io::Result<()>) {
         if let (Err(error), None) = (written, &self.failed) {
             self.failed = Some(error);
         }
     }
 
-    /// Shows it until a task is done.
+    /// Updates the screen until the task finishes.
     async fn until<T>(
         &mut self,
         task: &mut JoinHandle<Result<T, Failure>>,
-        scene: &mut Scene,
+        setup: &mut Setup,
         published: usize,
     ) -> Result<T, Failure> {
         loop {
             tokio::select! {
                 done = &mut *task => return done.map_err(|error| broken(&error))?,
-                () = tokio::time::sleep(TICK) => self.look(scene, published),
+                () = tokio::time::sleep(TICK) => self.refresh(setup, published),
             }
         }
     }
 
-    /// Shows what happened since the last time, and how far everybody is.
-    fn look(&mut self, scene: &mut Scene, published: usize) {
+    /// Shows new events and the current progress.
+    fn refresh(&mut self, setup: &mut Setup, published: usize) {
         let after = self.began.elapsed();
-        let told = std::iter::from_fn(|| self.tells.try_recv().ok());
-        let news: Vec<String> = told.chain(scene.news()).collect();
+        let view = std::iter::from_fn(|| self.events.try_recv().ok());
+        let news: Vec<String> = view.chain(setup.news()).collect();
         for what in &news {
-            let written = self.screen.tell(after, what);
+            let written = self.screen.announce(after, what);
             self.keep(written);
         }
-        let written = self.screen.show(&scene.progress(published));
+        let written = self.screen.show(&setup.progress(published));
         self.keep(written);
     }
 }
 
-/// Publishes at the pace and shows it, until all is published or nobody looks any more.
+/// Publishes at a steady rate and updates the screen, until finished or interrupted.
 async fn play(
     publisher: &mut Publisher<'_>,
-    scene: &mut Scene,
-    told: &mut Told,
+    setup: &mut Setup,
+    view: &mut View,
     pace: Duration,
 ) -> Result<(), Failure> {
     let began = Instant::now();
     let mut tick = tokio::time::interval(TICK);
-    while publisher.published < publisher.days.len() && told.failed.is_none() {
+    while publisher.published < publisher.days.len() && view.failed.is_none() {
         tick.tick().await;
         let share = began.elapsed().as_secs_f64() / pace.as_secs_f64();
         let due = (publisher.days.len() as f64 * share).ceil() as usize;
         publisher
             .publish_until(due.min(publisher.days.len()))
             .await?;
-        told.look(scene, publisher.published);
+        view.refresh(setup, publisher.published);
     }
     Ok(())
 }
 
-/// What the stations answered.
+/// Counts of publish outcomes.
 struct Outcomes {
     routed: u64,
 }
@@ -243,7 +241,7 @@ struct Publisher<'a> {
 }
 
 impl Publisher<'_> {
-    /// Publishes so that `due` days are out.
+    /// Publishes until `due` days have been sent.
     async fn publish_until(&mut self, due: usize) -> Result<(), Failure> {
         while let Some(day) = self.days[..due].get(self.published) {
             let mut request = Publish::new(RealmId::of_name(REALM), TOPIC, &day.payload())
@@ -263,7 +261,7 @@ impl Publisher<'_> {
         Ok(())
     }
 
-    /// Waits for every answer; each comes within 5 s.
+    /// Waits for all outcomes.
     async fn settle(self) -> Outcomes {
         let mut routed = 0;
         for pending in self.pending {

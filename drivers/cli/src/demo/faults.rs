@@ -1,7 +1,4 @@
-//! What goes wrong in the demonstration: a link is cut, a node sleeps, a station dies and is started again.
-//!
-//! Decides: when, as shares of the time publishing takes. Leaves to others: what the nodes make of it. Believes: the runtime's clock.
-//! Bounded by: three troubles.
+//! The demo's faults: a cut link, a suspended node and a station restart.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,24 +10,24 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::scene::broken;
+use super::setup::broken;
 use crate::exit::Failure;
 use crate::signals::Shutdown;
 use crate::{format, keyfile};
 
-/// Long enough for two probes to be missed and for a while after.
-const NAP: Duration = Duration::from_millis(4500);
+/// Longer than two missed probes.
+const SUSPENSION: Duration = Duration::from_millis(4500);
 const DOWN: Duration = Duration::from_millis(700);
-/// How often the stations ask their nodes whether they are there.
+/// The stations' keepalive interval.
 const PROBE: Duration = Duration::from_secs(1);
 
-/// A station that can die and come back at its place, under its key, with nothing of what it knew.
-pub(super) struct Mortal {
+/// A station that restarts with the same address and key, but no state.
+pub(super) struct RestartableStation {
     seed: Zeroizing<[u8; 32]>,
     pub(super) server: StationServer,
 }
 
-impl Mortal {
+impl RestartableStation {
     pub(super) async fn start() -> Result<Self, Failure> {
         let seed = keyfile::random_seed()?;
         let server = station(SecretKey::from_seed(*seed), "127.0.0.1:0", Duration::ZERO).await?;
@@ -44,7 +41,7 @@ impl Mortal {
     }
 }
 
-/// A station of the demonstration.
+/// Starts a station.
 pub(super) async fn station(
     key: SecretKey,
     listen: &str,
@@ -57,48 +54,51 @@ pub(super) async fn station(
     builder.start().await.map_err(|error| broken(&error))
 }
 
-/// What there is to break.
-pub(super) struct Trouble {
+/// The targets of the faults.
+pub(super) struct Faults {
     pub(super) cut: Arc<Notify>,
-    pub(super) naps: mpsc::Sender<Duration>,
-    pub(super) mortal: Mortal,
-    /// What happens, for people.
-    pub(super) told: mpsc::Sender<String>,
+    pub(super) suspender: mpsc::Sender<Duration>,
+    pub(super) restartable: RestartableStation,
+    /// Messages for the screen.
+    pub(super) announcer: mpsc::Sender<String>,
 }
 
-impl Trouble {
-    /// Makes all of it within about the time publishing takes, and gives the station back.
-    pub(super) async fn make(mut self, pace: Duration) -> Result<Mortal, Failure> {
+impl Faults {
+    /// Injects the faults over roughly `pace` and returns the restarted station.
+    pub(super) async fn inject(mut self, pace: Duration) -> Result<RestartableStation, Failure> {
         let began = Instant::now();
         // A signal cancels the faults that have not begun. A killed station is still restarted.
         let at =
             |share: f64| Shutdown::cancels(tokio::time::sleep_until(began + pace.mul_f64(share)));
         if at(0.12).await.is_none() {
-            return Ok(self.mortal);
+            return Ok(self.restartable);
         }
         self.cut.notify_waiters();
-        self.tell("latest_only is cut from station A");
+        self.announce("latest_only is cut from station A");
         if at(0.2).await.is_none() {
-            return Ok(self.mortal);
+            return Ok(self.restartable);
         }
-        let woken = Instant::now() + NAP;
-        self.naps.try_send(NAP).ok();
-        self.tell(&format!("ordered sleeps for {}", format::duration(NAP)));
+        let woken = Instant::now() + SUSPENSION;
+        self.suspender.try_send(SUSPENSION).ok();
+        self.announce(&format!(
+            "ordered sleeps for {}",
+            format::duration(SUSPENSION)
+        ));
         if at(0.72).await.is_none() {
-            return Ok(self.mortal);
+            return Ok(self.restartable);
         }
-        let address = self.mortal.server.local_addr();
-        self.mortal.server.kill().await;
-        self.tell("station C is killed");
+        let address = self.restartable.server.local_addr();
+        self.restartable.server.kill().await;
+        self.announce("station C is killed");
         tokio::time::sleep(DOWN).await;
-        self.mortal.start_again(address).await?;
-        self.tell("station C is back, with nothing kept");
+        self.restartable.start_again(address).await?;
+        self.announce("station C restarts with empty state");
         Shutdown::cancels(tokio::time::sleep_until(woken)).await;
-        Ok(self.mortal)
+        Ok(self.restartable)
     }
 
-    fn tell(&self, what: &str) {
-        // Nobody has to look.
-        self.told.try_send(what.to_owned()).ok();
+    fn announce(&self, what: &str) {
+        // Drop the message if the screen is not reading.
+        self.announcer.try_send(what.to_owned()).ok();
     }
 }
