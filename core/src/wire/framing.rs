@@ -88,13 +88,11 @@ pub fn next_frame(buffered: &[u8], cap: u32) -> Result<FrameSplit<'_>, FrameFaul
 /// Returns the first frame's body and the remaining bytes, if the frame is complete and within
 /// `cap`.
 #[cfg(feature = "alloc")]
-#[inline(always)]
 pub(crate) fn whole_frame(buffered: &[u8], cap: u32) -> Option<(&[u8], &[u8])> {
-    let (prefix, after) = buffered.split_first_chunk::<PREFIX>()?;
-    let length = u32::from_be_bytes(*prefix);
-    after
-        .split_at_checked(length as usize)
-        .filter(|_| length <= cap)
+    match next_frame(buffered, cap).ok()? {
+        FrameSplit::Frame { body, taken } => Some((body, buffered.get(taken..)?)),
+        FrameSplit::More(_) => None,
+    }
 }
 
 /// Reserves a length prefix in `out`. Append the body, then pass the returned mark to
