@@ -11,9 +11,6 @@ use crate::delivery::Delivery;
 use crate::time::WallMs;
 use crate::{NodeId, action::StationRef};
 
-// Temporary, until the client and the simulator use the new name.
-pub(crate) use SequenceId as Numbering;
-
 /// One item of a subscription's stream.
 #[derive(Debug)]
 #[non_exhaustive]
