@@ -116,31 +116,30 @@ fn a_publication_waits_for_room_and_none_is_lost() {
     let station = station();
     let node = node(2, &station.address());
     let mut facts = subscribe(&node, open("loops/room"));
-    // Exceed the publish window without waiting for outcomes.
-    let mut pending = Vec::new();
-    let mut waited = 0;
-    for n in 0..2000 {
-        let request = numbered("loops/room", n);
-        match node.try_publish(request) {
-            Ok(one) => pending.push(one),
-            Err(refused) => {
-                assert_eq!(refused.reason, Refusal::WouldBlock);
-                waited += 1;
-                let outcome = node.publish(refused.request).unwrap();
-                assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
+    let routed = Outcome::Routed { subscribers: 1 };
+    let mut next = 0;
+    while next < 2000 {
+        let (first, mut pending) = (next, Vec::new());
+        // The station cannot answer while its lock is held, so the window always fills.
+        let refused = station.with(|_, _| {
+            loop {
+                let result = node.try_publish(numbered("loops/room", next));
+                next += 1;
+                match result {
+                    Ok(one) => pending.push(one),
+                    Err(refused) => break refused,
+                }
             }
+        });
+        assert_eq!(refused.reason, Refusal::WouldBlock);
+        assert_eq!(node.publish(refused.request).unwrap(), routed);
+        for one in pending {
+            assert_eq!(one.wait(), routed);
         }
-        while facts.status().unwrap().queued > 100 {
-            // Take one snapshot, because more may arrive between two calls.
-            let status = facts.status().unwrap();
-            let first = status.delivered - status.queued as u64;
-            assert_eq!(number(&fact(&mut facts)), first);
+        for n in first..next {
+            assert_eq!(number(&fact(&mut facts)), n);
         }
     }
-    for one in pending {
-        assert_eq!(one.wait(), Outcome::Routed { subscribers: 1 });
-    }
-    assert!(waited > 0, "the window was full at times");
 }
 
 #[test]

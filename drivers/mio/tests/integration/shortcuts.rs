@@ -34,11 +34,14 @@ fn the_first_segment_names_the_realm() {
 }
 
 #[test]
-fn a_refused_subscription_is_an_error_with_the_reason() {
+fn a_refused_subscription_is_reported_on_both_sides() {
     let mut limits = StationLimits::default();
     limits.subscribed_realms = 1;
+    let (sender, reports) = mpsc::channel();
     let station = station("tcp", |settings| {
-        settings.configure(|config| config.limits(limits))
+        settings
+            .configure(|config| config.limits(limits))
+            .on_report(move |report| sender.send(report.code).unwrap_or_default())
     });
     let node = Node::connect(&station.address()).unwrap();
     let _first = node.subscribe_to("other/a", Sources::Open).unwrap();
@@ -46,6 +49,10 @@ fn a_refused_subscription_is_an_error_with_the_reason() {
     assert!(
         matches!(second, Err(NodeError::StationRefused(_))),
         "{second:?}"
+    );
+    assert_eq!(
+        reports.recv_timeout(PATIENCE),
+        Ok(DiagnosticCode::RegistrationRefused)
     );
 }
 

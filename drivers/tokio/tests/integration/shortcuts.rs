@@ -40,11 +40,14 @@ async fn the_first_segment_names_the_realm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refused_subscription_is_an_error_with_the_reason() {
+async fn a_refused_subscription_is_reported_on_both_sides() {
     let mut limits = StationLimits::default();
     limits.subscribed_realms = 1;
+    let (sender, reports) = mpsc::channel();
     let station = station("tcp", |settings| {
-        settings.configure(|config| config.limits(limits))
+        settings
+            .configure(|config| config.limits(limits))
+            .on_report(move |report| sender.send(report.code).unwrap_or_default())
     })
     .await;
     let node = Node::connect(&station.address()).await.unwrap();
@@ -55,6 +58,10 @@ async fn a_refused_subscription_is_an_error_with_the_reason() {
     assert!(
         matches!(second, Err(NodeError::StationRefused(_))),
         "{second:?}"
+    );
+    assert_eq!(
+        reports.recv_timeout(PATIENCE),
+        Ok(DiagnosticCode::RegistrationRefused)
     );
 }
 
