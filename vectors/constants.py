@@ -101,6 +101,10 @@ class K:
     detail_max = 256
     interest_bytes = 16
     id_low = 1
+    flow_control = 1
+    subscribe_answer_ms = 30_000
+    publish_answer_ms = 30_000
+    stream_silence_ms = 30_000
 
     # Section 11: committed positions.
     untold_ranges = 16

@@ -81,6 +81,7 @@ VARIANTS = {
     "interest": (
         ("empty", {"add": []}),
         ("filters", {"add": [{"realm": REALM, "filter": "a/**"}], "remove": [HASHED, {"realm": REALM, "filter": "a/*/c"}]}),
+        ("filter_without_wildcards", {"add": [{"realm": REALM, "filter": TOPIC}]}),
         ("later", {"to_version": 9, "from_version": 8}),
     ),
     "opener": (("to_255", {"last": 255}), ("beyond_ours", {"first": 2, "last": 9})),

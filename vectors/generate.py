@@ -8,13 +8,16 @@ import gen_frames
 import gen_handshake
 import gen_keys
 import gen_links
+import gen_node
 import gen_objects
 import gen_order
 import gen_outcomes
 import gen_resume
 import gen_rfc
 import gen_seal
+import gen_seal_limits
 import gen_sources
+import gen_station
 import gen_topics
 import worked
 
@@ -41,6 +44,9 @@ FAMILIES = (
     gen_resume.resume,
     gen_continuity.family,
     gen_sources.family,
+    gen_seal_limits.family,
+    gen_station.family,
+    gen_node.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,
 )

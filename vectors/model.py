@@ -10,9 +10,12 @@ import model_keys
 import model_resume
 import model_frames as frames
 import model_links
+import model_node
 import model_outcomes
 import model_seal
+import model_seal_limits
 import model_sources
+import model_station
 import model_wire as wire
 from constants import K
 from model_cbor import Refused, walk
@@ -157,6 +160,7 @@ def codes(entry):
 
 
 TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_flow.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
+TRACES |= {"station": model_station.Station, "node": model_node.Node}
 
 FAMILIES = {
     "cbor": cbor,
@@ -164,6 +168,7 @@ FAMILIES = {
     "objects": objects,
     "publications": publications,
     "seal": model_seal.family,
+    "seal_limits": model_seal_limits.family,
     "keys": model_keys.family,
     "topics": topics,
     "frames": read_frames,

@@ -9,7 +9,7 @@ import model_wire
 from constants import K
 
 # Families that answer quickly stand first.
-ORDER = ("ids", "positions", "topics", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "backoff", "outcomes", "codes", "keys", "seal", "handshake", "objects", "publications", "cbor")
+ORDER = ("ids", "positions", "topics", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "backoff", "outcomes", "node", "codes", "keys", "seal", "handshake", "objects", "publications", "station", "cbor")
 
 # The inputs of traces that are constants of an implementation: family, key of `config`.
 CONFIG = (
@@ -27,6 +27,9 @@ CONFIG = (
     ("backoff", "station"),
     ("resume", "items"),
     ("resume", "bytes"),
+    ("station", "publication_bytes"),
+    ("station", "topics"),
+    ("station", "ones_per_link"),
     ("continuity", "slots"),
     ("sources", "max_publishers"),
     ("sources", "held_per_key"),

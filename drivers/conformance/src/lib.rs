@@ -34,6 +34,7 @@ const FAMILIES: &[(&str, Runner)] = &[
     ("keys", wire::keys::run),
     ("links", traces::links::run),
     ("liveness", traces::liveness::run),
+    ("node", traces::node::run),
     ("objects", wire::objects::run),
     ("order", traces::order::run),
     ("outcomes", traces::outcomes::run),
@@ -44,7 +45,9 @@ const FAMILIES: &[(&str, Runner)] = &[
     ("rfc/rfc8949", wire::cbor::run),
     ("ring", traces::ring::run),
     ("seal", wire::seal::run),
+    ("seal_limits", wire::seal::item_limit),
     ("sources", traces::sources::run),
+    ("station", traces::station::run),
     ("topics", wire::topics::run),
 ];
 

@@ -3,10 +3,13 @@
 pub(crate) mod backoff;
 pub(crate) mod continuity;
 pub(crate) mod dedup;
+mod exchange;
 pub(crate) mod links;
 pub(crate) mod liveness;
+pub(crate) mod node;
 pub(crate) mod order;
 pub(crate) mod outcomes;
 pub(crate) mod resume;
 pub(crate) mod ring;
 pub(crate) mod sources;
+pub(crate) mod station;

@@ -1,7 +1,8 @@
-//! `seal`: sealing and opening payloads, and sealed publications.
+//! `seal` and `seal_limits`: sealing and opening payloads, and sealed publications.
 
 use serde_json::{Value, json};
 use tidings::crypto::{PeriodKey, Profile, Seal, SealContext, Subkey};
+use tidings::wire::cbor::Writer;
 use tidings::wire::{Body, Publication};
 use tidings::{NodeId, RealmId, WallMs};
 
@@ -104,4 +105,26 @@ fn event(entry: &Value) -> Result<Value> {
         ensure!(encoded == bytes, "sealing again gives different bytes");
     }
     Ok(json!({ "key_id": hex(sealed.key_id), "payload": hex(payload) }))
+}
+
+/// Builds a publication at the item limit and opens it. The payload is sealed directly, so that no
+/// check on the publisher's side interferes.
+pub(crate) fn item_limit(entry: &Value) -> Result<Value> {
+    let (template, zeros) = (entry.bytes("hex")?, entry.size("zeros")?);
+    let template = Publication::parse(&template, Profile::ED25519)?;
+    let (mut sealed, context) = template.sealed().ok_or("is not sealed")?;
+    let subkey = subkey(entry, &context)?;
+    let (mut ct, mut bytes) = (Vec::new(), Vec::new());
+    Writer::new(&mut ct).array(zeros);
+    ct.resize(ct.len() + zeros, 0);
+    let (nonce, tag) = subkey.seal(&context, &entry.array("entropy")?, &mut ct)?;
+    ct.extend(tag);
+    (sealed.ct, sealed.nonce) = (&ct, &nonce);
+    draft(&template, Body::Sealed(sealed)).sign(&key_of(template.publisher)?, &mut bytes)?;
+    let (publication, _) = Publication::open(&bytes, Profile::ED25519)?;
+    let payload = publication.unseal(&subkey, &mut ct);
+    Ok(json!({
+        "publication_hash": publication.hash().to_string(),
+        "payload_bytes": payload.map_err(|_| refused("tag_invalid"))?.len(),
+    }))
 }

@@ -1,0 +1,34 @@
+//! Frame input and output in the format of the `station` and `node` families.
+
+use serde_json::Value;
+use tidings::Now;
+use tidings::pump::Machine;
+use tidings::wire::Frame;
+
+use crate::entry::{Error, Fields, Result, without_nulls};
+use crate::peer::{Peer, decode, framed};
+use crate::wire::frames::fields;
+
+/// Sends the step's body. If that ends the link, the `goodbye` appears in the step's output.
+pub(super) fn send(machine: &mut dyn Machine, peer: Option<&mut Peer>, step: &Value) -> Result<()> {
+    let peer = peer.ok_or("the link is not up")?;
+    match peer.send_bytes(machine, step.now()?, &framed(&step.bytes("hex")?)) {
+        Err(Error::Refused(_)) => Ok(()),
+        other => other,
+    }
+}
+
+/// Reads the machine's frames, except those whose timing is its own choice.
+pub(super) fn receive(machine: &mut dyn Machine, peer: &Peer, now: Now) -> Result<Vec<Value>> {
+    let mut out = Vec::new();
+    for body in peer.receive(machine, now)? {
+        let frame = decode(&body)?;
+        if !matches!(frame, Frame::Ping(_) | Frame::Progress(_)) {
+            let mut fields = fields(&frame)?;
+            fields["frame_type"] = frame.frame_type().into();
+            fields["publication"] = Value::Null;
+            out.push(without_nulls(fields));
+        }
+    }
+    Ok(out)
+}

@@ -1,0 +1,38 @@
+//! `node`: the frames that a whole client sends to its one station.
+
+use serde_json::{Value, json};
+use tidings::{ClientConfig, RealmId, Sources, Subscribe};
+
+use super::exchange::{receive, send};
+use crate::entry::{Fields, Result, at, key};
+use crate::peer::{self, Peer, advance};
+use crate::publish_rig::request;
+
+pub(crate) fn run(entry: &Value) -> Result<Value> {
+    let config = &entry["config"];
+    let (realm, filter) = (RealmId::new(config.array("realm")?), config.text("filter")?);
+    let mut client = peer::client(ClientConfig::new(key(1)), 1, [3; 32], at(0))?;
+    client.subscribe(at(0), Subscribe::new(realm, filter, Sources::Open))?;
+    let (mut station, mut frames) = (None, 0);
+    entry.each_step(|step| {
+        let now = step.now()?;
+        advance(&mut client, now)?;
+        match step.kind(&["connect", "disconnect", "hex", "publish", "timeout"])? {
+            "connect" => station = Some(Peer::station(&mut client, now, 0)?),
+            "disconnect" => station
+                .take()
+                .ok_or("the link is not up")?
+                .disconnect(&mut client, now)?,
+            "hex" => send(&mut client, station.as_mut(), step)?,
+            "publish" => _ = client.publish(now, request(step.int("publish")?))?,
+            _ => {}
+        }
+        let out = match &station {
+            Some(peer) => receive(&mut client, peer, now)?,
+            None => Vec::new(),
+        };
+        frames += out.len();
+        step.check("out", out)
+    })?;
+    Ok(json!({ "frames": frames }))
+}

@@ -1,0 +1,182 @@
+"""station.json: the frames with which a station answers its nodes."""
+
+from cast import ALICE, BOB, NOW, OTHER, publication
+from family import Family
+from gen_frames import OPENING
+from model_cbor import enc
+from model_station import Json
+from script import Script, body
+
+ROUTED, UNWANTED = "published routed", "published no_subscriber"
+FORGED = {"signature": ALICE.sign(b"another message")}
+
+
+class StationScript(Script):
+    """Alice publishes, and Bob subscribes."""
+
+    def __init__(self, family: Family, capabilities: int = 0, **config: object) -> None:
+        defaults = {"publication_bytes": 1024, "topics": 100, "ones_per_link": 64, "gateways": []}
+        super().__init__(family, {**defaults, **config})
+        self.last_id = 0
+        self.step({"connect": "alice", "seed": 1, "capabilities": capabilities})
+        self.step({"connect": "bob", "seed": 2, "capabilities": 0})
+
+    def subscribe(self, pattern: str = "**", position: str = "0:0") -> int:
+        self.last_id += 1
+        request = body("subscribe", id=self.last_id, filter=pattern)
+        self.step({"from": "bob", "hex": request}, f"subscribed {position}")
+        return self.last_id
+
+    def unsubscribe(self, number: int) -> None:
+        self.step({"from": "bob", "hex": body("unsubscribe", id=number)})
+
+    def publish(self, signed: Json, *wanted: str, route: str = "all", **more: bool) -> None:
+        self.last_id += 1
+        request = body("publish", id=self.last_id, route=route, publication=signed)
+        self.step({"from": "alice", "hex": request, **more}, *wanted)
+
+
+def family() -> Family:
+    f = Family("station", "WIRE.md sections 3.1 and 9: the frames that a station sends.")
+    for add in (directions, order_of_checks, copies, limits, runs):
+        add(f)
+    return f
+
+
+def directions(f: Family) -> None:
+    for kinds, wanted in (
+        (["subscribe"], ["subscribed 0:0"]),
+        (["publish"], [UNWANTED]),
+        (["ping"], ["pong"]),
+        (["unsubscribe", "pong", "goodbye", "put_record"], []),
+        (
+            ["subscribed", "refused", "published", "event", "progress", "skipped"],
+            ["goodbye unknown_id"],
+        ),
+        (["interest", "interest_wanted", *OPENING], ["goodbye unexpected_frame"]),
+    ):
+        for kind in kinds:
+            s = StationScript(f)
+            s.step({"from": "alice", "hex": body(kind)}, *wanted)
+            s.save(f"{kind}_from_a_node")
+
+
+def order_of_checks(f: Family) -> None:
+    """Each publication has two faults, and the answer names the first."""
+    old = NOW - 1_000_000
+    for first, second, signed in (
+        ("too_large", "malformed", publication(payload=bytes(1024), seq=0)),
+        ("malformed", "alg_mismatch", publication(seq=0, alg="other")),
+        ("alg_mismatch", "not_the_publisher", publication(BOB, alg="other")),
+        ("bad_key_form", "not_the_publisher", publication(BOB) | {"key": BOB.key[:31]}),
+        ("not_the_publisher", "route_mismatch", publication(BOB, one=1)),
+        ("not_the_publisher", "key_id_mismatch", publication(publisher=OTHER.id)),
+        ("not_the_publisher", "signature_invalid", publication(BOB) | FORGED),
+        ("route_mismatch", "a_small_order_key", publication(one=1) | {"key": bytes(32)}),
+        ("route_mismatch", "signature_invalid", publication(one=1) | FORGED),
+        ("bad_key_form", "key_id_mismatch", publication() | {"key": bytes(32)}),
+        ("key_id_mismatch", "signature_invalid", publication() | {"key": BOB.key}),
+        ("signature_invalid", "expired", publication(published_at=old) | FORGED),
+    ):
+        s = StationScript(f)
+        s.publish(signed, f"published {first}")
+        s.save(f"{first}_before_{second}")
+
+    s = StationScript(f, topics=1)
+    s.subscribe()
+    s.publish(publication(), ROUTED, "event 1")
+    s.publish(publication(topic="b", published_at=old), "published expired")
+    s.publish(publication(topic="b", published_at=NOW + 300_001), "published not_yet_valid")
+    s.save("freshness_before_topics_full")
+
+    # The unread pong keeps Alice's link open while the station drains.
+    s = StationScript(f)
+    s.step({"from": "alice", "hex": body("ping"), "stalled": True})
+    s.step({"drain": True, "stalled": True})
+    goodbyes = ["goodbye draining"] * 2
+    s.publish(publication(payload=bytes(1024)), "pong", "published draining", *goodbyes)
+    s.save("draining_before_too_large")
+
+    s = StationScript(f, gateways=[ALICE.id.hex()])
+    s.publish(publication(BOB) | FORGED, "published signature_invalid")
+    s.publish(publication(BOB), UNWANTED)
+    s.save("a_gateway_publishes_for_others")
+
+
+def copies(f: Family) -> None:
+    for route, signed, event in (
+        ("all", publication(), "event 1"),
+        ("one", publication(one=1), "event"),
+    ):
+        s = StationScript(f)
+        s.publish(signed, UNWANTED, route=route)
+        s.subscribe()
+        s.publish(publication(seq=2), ROUTED, "event 1")
+        s.publish(signed, UNWANTED, route=route)
+        s.save(f"a_copy_stays_no_subscriber_{route}")
+
+        s = StationScript(f)
+        subscription = s.subscribe()
+        s.publish(signed, ROUTED, event, route=route)
+        s.publish(signed, ROUTED, route=route)
+        s.unsubscribe(subscription)
+        s.publish(signed, ROUTED, route=route)
+        s.save(f"a_copy_stays_routed_and_is_not_delivered_{route}")
+
+    s = StationScript(f)
+    s.subscribe()
+    s.publish(publication() | FORGED, "published signature_invalid")
+    s.publish(publication(), ROUTED, "event 1")
+    s.publish(publication(), "published route_mismatch", route="one")
+    s.publish(publication() | FORGED, ROUTED)
+    s.save("a_copy_is_recognised_after_the_route_and_before_the_signature")
+
+
+def limits(f: Family) -> None:
+    largest = publication(payload=bytes(700))
+    s = StationScript(f, publication_bytes=len(enc(largest)))
+    s.publish(largest, UNWANTED)
+    s.publish(publication(seq=2, payload=bytes(701)), "published too_large")
+    s.save("the_size_limit_counts_bytes_of_the_object")
+
+    for capabilities, topics_full, queue_full in (
+        (1, "topics_full", "queue_full"),
+        (0, "dedup_full", "dedup_full"),
+        (1 << 52, "dedup_full", "dedup_full"),
+    ):
+        s = StationScript(f, capabilities, topics=2)
+        first = s.subscribe("a")
+        s.subscribe("b/*")
+        s.publish(publication(topic="a"), ROUTED, "event 1")
+        s.publish(publication(topic="b/1"), ROUTED, "event 2")
+        s.publish(publication(topic="b/2"), f"published {topics_full}")
+        s.publish(publication(topic="c"), UNWANTED)
+        s.unsubscribe(first)
+        s.wait(120_000)
+        s.publish(publication(topic="b/2"), ROUTED, "event 4")
+        s.save(f"topics_full_then_a_retry_with_capabilities_{capabilities:x}")
+
+        s = StationScript(f, capabilities, ones_per_link=1)
+        s.subscribe()
+        second = publication(one=1, seq=2)
+        s.publish(publication(one=1), route="one", stalled=True)
+        s.publish(second, ROUTED, f"published {queue_full}", "event", route="one")
+        s.publish(second, ROUTED, "event", route="one")
+        s.save(f"queue_full_then_a_retry_with_capabilities_{capabilities:x}")
+
+
+def runs(f: Family) -> None:
+    for name, idle_ms, other_filter, position in (
+        ("a_run_lasts_while_a_filter_is_recorded", 119_999, False, "0:1"),
+        ("a_run_ends_with_its_last_recording", 120_000, False, "1:0"),
+        ("another_filter_keeps_the_run", 120_000, True, "0:2"),
+    ):
+        s = StationScript(f)
+        subscription = s.subscribe("a")
+        if other_filter:
+            s.subscribe("b")
+        s.publish(publication(topic="a"), ROUTED, "event 1")
+        s.unsubscribe(subscription)
+        s.wait(idle_ms)
+        s.subscribe("a", position)
+        s.save(name)
