@@ -135,6 +135,7 @@ class K:
     latest_takeover_facts = 3
     latest_takeover_ms = 10_000
     guess_jump = 10_000
+    guess_restart_facts = 3
     ring_slack = 0
     ring_first = 1
     resume_linger_ms = 120_000

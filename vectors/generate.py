@@ -5,6 +5,7 @@ import gen_cbor
 import gen_continuity
 import gen_flow
 import gen_frames
+import gen_guess
 import gen_handshake
 import gen_keys
 import gen_links
@@ -39,7 +40,7 @@ FAMILIES = (
     gen_topics.codes,
     gen_flow.dedup,
     gen_order.family,
-    gen_flow.guess,
+    gen_guess.family,
     gen_flow.ring,
     gen_resume.resume,
     gen_continuity.family,

@@ -6,6 +6,7 @@ An outcome is {"expect": …} or {"refuse": reason, …}. Plain lists and linear
 import ed25519
 import model_continuity
 import model_flow
+import model_guess
 import model_keys
 import model_resume
 import model_frames as frames
@@ -159,7 +160,7 @@ def codes(entry):
     raise Refused("not_in_the_table")
 
 
-TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_flow.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
+TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_guess.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
 
 FAMILIES = {

@@ -1,4 +1,4 @@
-"""Naive dedup, order, guess and ring: plain lists, linear search, one step at a time.
+"""Naive dedup, order and ring: plain lists, linear search, one step at a time.
 
 Each machine takes the steps of a trace and answers what came out of each. `README.md` says what the traces assume.
 """
@@ -259,40 +259,6 @@ class Order:
     def newer(self, epoch, seq, at):
         self.newest, self.newest_heard, self.lower = (epoch, seq), at, None
         self.fact(epoch, seq, False)
-
-
-class Guess:
-    """Publications without an epoch: which numbering of its publisher a number belongs to."""
-
-    def __init__(self, config):
-        self.timeout_ms = config["timeout_ms"]
-        self.kept = []  # numbering, when it began, highest number, when it was heard last
-        self.numberings = 0
-
-    def step(self, step):
-        seq, at = step["offer"]["seq"], step["at_ms"]
-        one = self.find(seq, at)
-        if one is None:
-            if len(self.kept) == K.order_epochs:
-                self.kept.remove(min(self.kept, key=lambda one: one["heard"]))
-            one = {"numbering": self.numberings, "began": at, "starts_at_1": seq == 1, "highest": seq}
-            self.kept.append(one)
-            self.numberings += 1
-        one["highest"], one["heard"] = max(one["highest"], seq), at
-        one["starts_at_1"] = one["starts_at_1"] or seq == 1
-        return {"out": one["numbering"]}
-
-    def find(self, seq, at):
-        """The latest numbering whose next number is near, or one that still hears its first facts."""
-        latest_first = sorted(self.kept, key=lambda one: -one["numbering"])
-        first_facts = [one for one in latest_first if at - one["began"] < self.timeout_ms and not one["starts_at_1"]]
-        for one in latest_first:
-            if one not in first_facts and abs(seq - (one["highest"] + 1)) <= K.guess_jump:
-                return one
-        return first_facts[0] if first_facts else None
-
-    def counters(self):
-        return {"numberings": self.numberings}
 
 
 class Ring:

@@ -148,7 +148,7 @@ fn play_guess(entry: &Value, fire_timer: bool) -> Result<Value> {
         ..LaneConfig::default()
     });
     // A guess shows when the fact leaves the lane, so each fact carries its step.
-    let (mut delivered, mut highest) = (0, 0);
+    let (mut delivered, mut conflicts, mut highest) = (0, 0, 0);
     let mut drain = |lane: &mut HeapLane<&Value>| -> Result<()> {
         while let Some(item) = lane.poll() {
             if let LaneItem::Fact { epoch, item, .. } = item {
@@ -166,14 +166,22 @@ fn play_guess(entry: &Value, fire_timer: bool) -> Result<Value> {
             lane.handle_timeout(now);
             drain(&mut lane)?;
         }
-        match lane.offer(now, offer(now, 0, step["offer"].int("seq")?), step) {
+        let mut offer = offer(now, 0, step["offer"].int("seq")?);
+        if let Some(expires_at) = step["offer"].optional_int("expires_at")? {
+            offer.until = WallMs::new(expires_at);
+        }
+        match lane.offer(now, offer, step) {
+            OfferResult::Conflict(_) => {
+                conflicts += 1;
+                step.check("out", Value::Null)
+            }
             OfferResult::Taken => drain(&mut lane),
             other => unknown("result", other),
         }
     })?;
     lane.handle_timeout(at(END));
     drain(&mut lane)?;
-    let offered = entry.list("steps")?.len();
+    let offered = entry.list("steps")?.len() - conflicts;
     ensure!(delivered == offered, "delivers {delivered} of {offered}");
     Ok(json!({ "numberings": highest }))
 }
