@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Writes every family of vectors, and the worked bytes of WIRE.md section 12. Running it twice changes nothing."""
 
+import gen_backlog
 import gen_cbor
 import gen_continuity
 import gen_flow
@@ -12,7 +13,6 @@ import gen_links
 import gen_node
 import gen_objects
 import gen_order
-import gen_outcomes
 import gen_resume
 import gen_rfc
 import gen_seal
@@ -35,7 +35,7 @@ FAMILIES = (
     gen_handshake.family,
     gen_links.liveness,
     gen_links.backoff,
-    gen_outcomes.family,
+    gen_backlog.family,
     gen_topics.positions,
     gen_topics.codes,
     gen_flow.dedup,

@@ -4,6 +4,7 @@ A link is what its station has not answered, and what of that its socket has not
 """
 
 from constants import K
+from model_backlog import Backlog
 
 
 class Outcomes:
@@ -26,6 +27,7 @@ class Outcomes:
         getattr(self, what)(step[what], step)
         for station in sorted(self.links):
             link = self.links[station]
+            link["backlog"].update(self.now, link["open"])
             while link["waiting"] and not link["stalled"]:
                 ticket = link["waiting"].pop(0)
                 self.counts["written"] += 1
@@ -45,7 +47,7 @@ class Outcomes:
         self.place()
 
     def up(self, station, _):
-        self.links[station] = {"open": [], "waiting": [], "stalled": False}
+        self.links[station] = {"open": [], "waiting": [], "stalled": False, "backlog": Backlog()}
         self.place()
 
     def down(self, station, _):
@@ -69,16 +71,17 @@ class Outcomes:
     # Publications.
 
     def with_room(self):
-        """Stations whose links have room: fewest unanswered first, then in their order."""
-        return [station for _, station in sorted((len(link["open"]), station) for station, link in self.links.items() if len(link["open"]) < self.window)]
+        """Stations whose links have room: responsive first, then fewest unanswered, then in their order."""
+        return [station for *_, station in sorted((link["backlog"].is_unresponsive(self.now), len(link["open"]), station) for station, link in self.links.items() if len(link["open"]) < self.window)]
 
     def publish(self, route, _):
         if not self.links:
             self.counts["no_station"] += 1
             self.out.append({"refused": "no_station"})
             return
-        wanted = 1 if route == "one" else min(self.replication, len(self.links))
         room = self.with_room()
+        usable = [station for station, link in self.links.items() if station in room or not link["backlog"].is_unresponsive(self.now)]
+        wanted = 1 if route == "one" else min(self.replication, len(usable or self.links))
         if len(room) < wanted or len(self.open) >= self.tickets:
             self.counts["blocked"] += 1
             self.out.append({"refused": "would_block"})
@@ -87,7 +90,7 @@ class Outcomes:
         self.used[route] += 1
         ticket = self.counts["published"]
         self.seq[ticket] = self.used[route]
-        self.open[ticket] = {"route": route, "asked": [], "had": [], "wanting": 0, "best": ["unknown"], "until": self.now + K.publish_patience_ms}
+        self.open[ticket] = {"route": route, "asked": [], "had": [], "wanting": 0, "best": ["unknown"], "created": self.now, "until": self.now + K.publish_patience_ms}
         self.out.append({"ticket": ticket})
         for station in room[:wanted]:
             self.hand(ticket, station)
@@ -112,6 +115,9 @@ class Outcomes:
 
     def answer(self, to, step):
         station, ticket = to
+        for other in self.open.values():
+            if station in other["asked"] and self.links[station]["backlog"].extends_deadlines(ticket):
+                other["until"] = min(self.now + K.publish_patience_ms, other["created"] + K.backlog_patience_ms)
         self.links[station]["open"].remove(ticket)
         if ticket in self.open:
             one = self.open[ticket]
@@ -121,6 +127,8 @@ class Outcomes:
         self.place()
 
     def rank(self, outcome):
+        if outcome[-1] in ("topics_full", "queue_full"):
+            return K.outcome_order.split().index("no_subscriber"), 1
         return K.outcome_order.split().index(outcome[0]), outcome[1] if outcome[0] == "routed" else 0
 
     def look(self, ticket):
