@@ -5,7 +5,7 @@ mod common;
 use common::{Fact, Far, Node, TOPIC, asked, at, client, numbers, open, realm, signer, station};
 use tidings::code::{CloseReason, DiagnosticCode, ObjectFault};
 use tidings::sim::{entropy, fake_signer};
-use tidings::topic::{Name, NameFault};
+use tidings::topic::{NameFault, TopicName};
 use tidings::{
     Answer, Binding, ClientConfig, ClientLimits, Intake, LinkEvent, Misuse, Now, Publish, Refusal,
     Sources, Station, StationConfig, StationLimits, StationRef, Subscribe, Verification, WallMs,
@@ -245,7 +245,7 @@ fn a_dial_that_completes_after_close_is_discarded() {
 
 #[test]
 fn a_name_has_a_version_from_1_on_and_its_parts_are_read_back() {
-    let app = |version| Name::app_fact("weather", "acme", "app", "days", "measured", version);
+    let app = |version| TopicName::app_fact("weather", "acme", "app", "days", "measured", version);
     assert_eq!(app(0), Err(NameFault::Version));
     let name = app(7).expect("a name");
     let parts = (name.realm(), name.domain(), name.version());

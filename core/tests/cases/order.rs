@@ -223,3 +223,15 @@ fn br_34_numbers_beyond_the_wire_are_malformed() {
     node.seq(at(2), 0, 1);
     assert_eq!(node.words(), ["1"]);
 }
+
+#[test]
+fn the_status_counts_only_undelivered_facts_as_held() {
+    for (mode, expected) in [(Mode::Ordered, (1, 2)), (Mode::AsArrives, (3, 0))] {
+        let mut node = Node::new(1, open().mode(mode));
+        for seq in [1, 3, 6] {
+            node.seq(at(1), 0, seq);
+        }
+        let status = node.client.subscription(node.stream).expect("open");
+        assert_eq!((status.delivered, status.held), expected);
+    }
+}

@@ -243,12 +243,12 @@ fn br_58_a_second_copy_is_a_duplicate_and_a_ciphertext_moved_elsewhere_does_not_
 
 #[test]
 fn scheme_1_is_decrypted_if_the_build_supports_it() {
-    use tidings::crypto::{PeriodKey, Place, SEAL_SCHEME_1, Subkey1};
+    use tidings::crypto::{AesSubkey, PeriodKey, SEAL_SCHEME_1, SealContext};
     use tidings::wire::{self, Body, Draft, Sealed};
     let mut member = Member::new(SealPolicy::Preferred);
     let publisher = id_of(&*member.node.publisher);
     let fact = Fact::numbered(1);
-    let place = Place {
+    let place = SealContext {
         realm: super::common::realm(),
         topic: TOPIC,
         publisher,
@@ -257,7 +257,7 @@ fn scheme_1_is_decrypted_if_the_build_supports_it() {
         published_at: fact.published_at,
         key_id: key_id(0),
     };
-    let subkey = Subkey1::derive(&PeriodKey::new(key_id(0), [1; 32]), &publisher);
+    let subkey = AesSubkey::derive(&PeriodKey::new(key_id(0), [1; 32]), &publisher);
     let mut ct = wire::to_payload(&77u64).expect("a number");
     let tag = subkey.seal(&place, &[5; 12], &mut ct).expect("it seals");
     ct.extend_from_slice(&tag);
