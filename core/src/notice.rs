@@ -58,6 +58,7 @@ pub enum Notice {
     /// - It was dropped before its signature was checked. Its number is then also `Skipped`,
     ///   because a forgery must not be able to hide a gap.
     /// - A copy arrives after its `Dropped` or `Skipped` notice.
+    /// - Its lane's reorder buffer has no room to record the number.
     /// - It has no epoch, and its publisher has no lane yet.
     /// - The subscription no longer remembers it. A subscription remembers 4,096 drops, and 1,024
     ///   runs of numbers from publishers without a lane.

@@ -58,6 +58,12 @@ impl ActiveLane {
         self.machine.edges() != [None; 2]
     }
 
+    /// Whether the lane still expects an earlier number of this epoch.
+    pub(super) fn has_gap_before(&self, epoch: u64, seq: u64) -> bool {
+        let mut edges = self.machine.edges().into_iter().flatten();
+        edges.any(|(tracked, edge)| tracked == epoch && seq.saturating_sub(edge) > 1)
+    }
+
     /// Stops waiting for these numbers, as far as the lane has room to record them.
     pub(super) fn pass_over(&mut self, now: Now, epoch: u64, numbers: impl Iterator<Item = u64>) {
         for seq in numbers {

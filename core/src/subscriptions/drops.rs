@@ -19,8 +19,17 @@ const REASONS: usize = DropReason::ALL.len();
 #[derive(Debug)]
 struct Entry {
     publication: u64,
-    /// The reason and the serial number of the report that counts it. `None` once withdrawn.
-    counted_in: Option<(DropReason, u32)>,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// The report with this reason and serial number counts the publication.
+    Counted(DropReason, u32),
+    /// A copy is waiting, and its fate is still open.
+    Withdrawn,
+    /// A copy was delivered, refused or skipped.
+    Settled,
 }
 
 /// The current report for one reason.
@@ -64,7 +73,7 @@ impl Drops {
         self.next_slot = (slot + 1) % RECENT_DROPS;
         let entry = Entry {
             publication,
-            counted_in: None,
+            state: State::Withdrawn,
         };
         if slot < recent.len() {
             let oldest = key(recent, slot as u32);
@@ -78,9 +87,14 @@ impl Drops {
         slot
     }
 
-    pub(super) fn is_counted(&self, publication: u64) -> bool {
+    pub(super) fn is_accounted_for(&self, publication: u64) -> bool {
         self.find(publication)
-            .is_some_and(|slot| self.recent[slot].counted_in.is_some())
+            .is_some_and(|slot| self.recent[slot].state != State::Withdrawn)
+    }
+
+    pub(super) fn is_withdrawn(&self, publication: u64) -> bool {
+        self.find(publication)
+            .is_some_and(|slot| self.recent[slot].state == State::Withdrawn)
     }
 
     /// Counts a publication. Returns the previous notice for the same reason if it was overdue.
@@ -96,18 +110,26 @@ impl Drops {
         let slot = self
             .find(publication)
             .unwrap_or_else(|| self.insert(publication));
-        self.recent[slot].counted_in = Some((reason, self.tallies[reason as usize].serial));
+        self.recent[slot].state = State::Counted(reason, self.tallies[reason as usize].serial);
         notice
     }
 
     /// Takes back the count of a publication, unless its notice has been issued.
     pub(super) fn withdraw(&mut self, publication: u64) {
         if let Some(slot) = self.find(publication)
-            && let Some((reason, serial)) = self.recent[slot].counted_in
+            && let State::Counted(reason, serial) = self.recent[slot].state
             && self.tallies[reason as usize].serial == serial
         {
             self.tallies[reason as usize].withdrawn += 1;
-            self.recent[slot].counted_in = None;
+            self.recent[slot].state = State::Withdrawn;
+        }
+    }
+
+    /// Like `withdraw`, for a publication whose fate is final. Later copies do not count.
+    pub(super) fn settle(&mut self, publication: u64) {
+        if let Some(slot) = self.find(publication) {
+            self.withdraw(publication);
+            self.recent[slot].state = State::Settled;
         }
     }
 

@@ -138,7 +138,7 @@ impl Stream {
         self.change(cx, HeapQueue::collapse_oldest)
     }
 
-    /// Counts a dropped publication. Returns false if a copy of it is already counted.
+    /// Counts a dropped publication. Returns false if a copy of it is already accounted for.
     pub(super) fn record_drop(
         &mut self,
         cx: &mut Context<'_>,
@@ -146,7 +146,7 @@ impl Stream {
         publisher: &NodeId,
         publication: u64,
     ) -> bool {
-        if self.drops.is_counted(publication) {
+        if self.drops.is_accounted_for(publication) {
             return false;
         }
         cx.host.count_drop(reason);

@@ -113,6 +113,10 @@ impl Subscriber {
         if cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
+        // A small reorder buffer skips a gap at once, so discarded numbers go first if possible.
+        if !fact.offer.anycast && lane.has_gap_before(epoch, seq) {
+            lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+        }
         let was_new = !lane.has_position() && lane.machine.poll_timeout().is_none();
         match lane.offer(cx.now, fact) {
             // The lane reports a conflict itself.
@@ -132,8 +136,8 @@ impl Subscriber {
                 return false;
             }
         }
-        self.stream.drops.withdraw(fact.id);
-        // Only a lane with an open gap has a timer.
+        self.stream.drops.settle(fact.id);
+        // In a new sequence, the gap shows only now, as a timer.
         if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
             let discarded = self.discarded.take_before(fact);
             // A lane that joins its sequence at this fact expects no earlier number.
@@ -149,16 +153,25 @@ impl Subscriber {
     }
 
     /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.
-    /// Returns false if a copy of the fact is already counted as lost.
+    /// Returns false if a copy of the fact is already accounted for.
     pub(super) fn discard(
         &mut self,
         cx: &mut Context<'_>,
         fact: &Fact,
         reason: Option<DropReason>,
     ) -> bool {
+        // After an early eviction from the duplicate table, only the lane recognises a copy.
+        if fact.offer.copy_possible
+            && self
+                .lanes
+                .is_reported(&fact.key, fact.offer.epoch, fact.offer.seq)
+            && !self.stream.drops.is_withdrawn(fact.id)
+        {
+            return false;
+        }
         let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);
         let Some(reason) = reason.filter(|_| !skipped) else {
-            self.stream.drops.withdraw(fact.id);
+            self.stream.drops.settle(fact.id);
             return true;
         };
         self.stream

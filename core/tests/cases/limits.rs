@@ -79,6 +79,33 @@ fn a_fact_beyond_a_limit_is_reported_once() {
 }
 
 #[test]
+fn a_copy_of_a_delivered_fact_is_no_loss_at_a_full_duplicate_table() {
+    let config = config(|l| (l.dedup_entries, l.order_max_buffer) = (8, 4));
+    let mut node = Node::with(config, 1, open());
+    node.seq(at(1), 0, 1);
+    // Anycast entries evict the first fact and cannot be evicted themselves. A publisher may fill
+    // half of the table and one entry more.
+    for seq in 1..=6 {
+        node.fact(
+            at(1),
+            0,
+            Fact {
+                one: true,
+                ..Fact::numbered(seq)
+            },
+        );
+    }
+    node.time(at(2000));
+    assert_eq!(
+        node.words().join(", "),
+        "1, 1, 2, 3, 4, 5, dropped dedup_full 1"
+    );
+    node.seq(at(2000), 0, 1);
+    node.time(at(4000));
+    assert_eq!(node.words(), [""; 0]);
+}
+
+#[test]
 fn no_publication_is_signed_with_an_epoch_beyond_the_wire_limit() {
     let mut node = Node::with(config(|_| {}).last_epoch((1 << 53) - 2), 1, open());
     assert_eq!(publish(&mut node, "a"), None);

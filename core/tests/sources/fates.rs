@@ -98,8 +98,8 @@ fn a_late_copy_does_not_reduce_the_count_of_a_later_notice() {
 
 #[test]
 fn facts_that_overflow_the_hold_are_not_skipped_as_well() {
-    for last in [70, 3000] {
-        let mut rig = Rig::new();
+    for (last, buffer) in [(70, 1024), (3000, 1024), (70, 1)] {
+        let mut rig = Rig::with(1, |limits| limits.order_max_buffer = buffer);
         send(&mut rig, 0, (1..=last).chain(1..=last));
         resolve(&mut rig, 1, admitted());
         send(&mut rig, 2, [last + 1]);
