@@ -101,8 +101,7 @@ fn a_refused_publication_of_the_stations_own_uses_no_number() {
         request.ttl(secs(0))
     };
     assert_eq!(station.publish(at(0), own(1)).ok(), Some(1));
-    // The one entry there is may be reused for what comes after; another publisher's, which may
-    // not, takes its place first.
+    // A publication without an epoch takes the only entry, and cannot be evicted.
     let mut writer = Far::dial(&mut station, at(0), signer(7));
     let unnumbered = Fact {
         epoch: None,

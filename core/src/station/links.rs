@@ -315,7 +315,8 @@ impl Links {
         }
     }
 
-    /// Chooses the first subscription whose link can queue an anycast publication of `length` bytes.
+    /// Chooses the first subscription whose link can queue an anycast publication of `length`
+    /// bytes.
     pub(super) fn choose_anycast(
         &self,
         candidates: impl Iterator<Item = (LinkId, u64)>,

@@ -284,8 +284,8 @@ impl Station {
     /// station publishes on at most `limits.topics` different topics.
     ///
     /// # Errors
-    /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has reached
-    /// its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
+    /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has
+    /// reached its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
     pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
         let now = self.advance_clock(now);
         self.publish_own(now, &request)

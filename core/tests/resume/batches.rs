@@ -101,7 +101,7 @@ fn fact(world: &World, topic: &'static str, value: u64, ttl_ms: u32) -> Fact<'st
 const LONG: &str = "weather/acme/app/a_topic_whose_name_is_so_long_that_a_fact_of_it_is_as_long_as_the_shortest_frame_that_a_side_may_announce_says/b_v1";
 
 #[test]
-fn a_link_that_offers_room_is_handed_what_one_that_offers_none_is_handed_frame_by_frame() {
+fn batched_output_equals_unbatched_output() {
     let mut lent = 0;
     for seed in 0..40 {
         let mut dice = Dice(seed);

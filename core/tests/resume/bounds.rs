@@ -30,13 +30,13 @@ fn topics_whose_publications_have_all_expired_make_room_and_raise_the_floor_of_w
         world.wait(340_000);
         world.read(&mut far);
     }
-    // The last of them go for one that is still to come.
+    // The last expired topics make room for a new one.
     world.publish_on("other/x", Some(3_600_000));
     assert_eq!(world.station.status().topics, 1);
     assert_eq!(world.counter("topics_refused"), 0);
     world.read(&mut far);
     world.unsubscribe(&mut far, id);
-    // What has gone with its topic is known all the same.
+    // The floor outlives the closed topics.
     for (offset, outcome) in [
         (15, ResumeOutcome::Expired { oldest: 21 }),
         (19, ResumeOutcome::Expired { oldest: 21 }),
@@ -46,13 +46,13 @@ fn topics_whose_publications_have_all_expired_make_room_and_raise_the_floor_of_w
         assert_eq!(told.2, outcome, "after {offset}");
         world.unsubscribe(&mut far, told.0);
     }
-    // A closed topic that never was this filter's raises nothing.
+    // Closing a topic does not affect filters that do not match it.
     let told = world.subscribe(&mut far, "other/x", after(position, 0));
     assert_eq!(told.2, ResumeOutcome::Resumed { count: 1 });
 }
 
 #[test]
-fn what_nobody_holds_any_more_makes_room_for_a_topic_somebody_holds_and_is_counted() {
+fn a_lingering_filter_gives_way_to_a_subscribed_topic() {
     let mut world = world(3);
     let mut guest = world.reader(3);
     let mut left = Vec::new();
@@ -74,7 +74,7 @@ fn what_nobody_holds_any_more_makes_room_for_a_topic_somebody_holds_and_is_count
 }
 
 #[test]
-fn topics_that_are_held_are_never_given_up_for_another() {
+fn unread_topics_are_never_evicted() {
     let mut world = world(2);
     let mut far = world.reader(2);
     world.subscribe(&mut far, "weather/*", None);
@@ -86,7 +86,7 @@ fn topics_that_are_held_are_never_given_up_for_another() {
 }
 
 #[test]
-fn a_guest_with_many_filters_cuts_its_own_realms_lingers_short_and_is_counted() {
+fn lingering_filters_beyond_the_limit_end_early() {
     let mut world = world(10);
     let mut guest = world.reader(3);
     for n in 0..50 {
@@ -99,7 +99,7 @@ fn a_guest_with_many_filters_cuts_its_own_realms_lingers_short_and_is_counted() 
     let (id, position, ..) = world.subscribe(&mut far, "weather/a", None);
     world.unsubscribe(&mut far, id);
     let told = world.subscribe(&mut far, "weather/a", Some(position));
-    // Lingering cut short takes its offsets; this one's is still recorded.
+    // The evictions advanced the offset, but this filter is still recorded.
     assert!(
         matches!(told.2, ResumeOutcome::Resumed { count: 0 }),
         "{told:?}"

@@ -39,7 +39,7 @@ fn br_44_a_lag_of_exactly_the_ring_replays_in_full_and_one_more_expires() {
             }
             world.unsubscribe(&mut far, id);
         }
-        // The position that came with the refusal is one that is never refused.
+        // The position in an `expired` answer can always be resumed from.
         let (_, live, outcome, _) =
             world.subscribe(&mut far, TOPIC, after(position, u64::MAX >> 11));
         assert_eq!(outcome, ResumeOutcome::Expired { oldest });
@@ -126,7 +126,7 @@ fn a_replay_of_several_topics_comes_oldest_first_and_goes_over_into_live_reading
     assert_eq!(world.frame(&far), Some(told));
     assert_eq!(world.frame(&far), Some(Got::Event(2)));
     assert_eq!(world.frame(&far), Some(Got::Event(3)));
-    // While it replays, more comes: on a topic that is read, and on one that did not exist.
+    // During the replay, publications arrive on existing topics and on a new one.
     world.publish_on("weather/b", None);
     world.publish_on("weather/d", None);
     world.publish_on("weather/a", None);
@@ -171,7 +171,7 @@ fn an_interest_records_for_two_minutes_after_its_last_holder_and_lets_a_topic_st
     let (id, _, outcome, read) = world.subscribe(&mut far, "weather/*", Some(position));
     assert_eq!(outcome, ResumeOutcome::Resumed { count: 2 });
     assert_eq!(read, events(1..=2));
-    // The two minutes begin anew, and nothing is left after them.
+    // The linger time restarts, and all state is gone after it.
     world.unsubscribe(&mut far, id);
     world.wait(119_999);
     assert_eq!(world.station.status().topics, 2);
@@ -262,7 +262,7 @@ fn what_has_expired_counts_as_given_up_at_the_old_end_and_in_the_middle() {
 }
 
 #[test]
-fn what_the_byte_budget_took_raises_the_floor_of_interests_above_it_and_of_no_other() {
+fn a_budget_eviction_affects_only_matching_filters() {
     let length = Fact::numbered(1).sign(&signer(7)).len() + 16;
     let mut limits = StationLimits::default();
     limits.publication_bytes = length;
@@ -309,12 +309,12 @@ fn a_live_reader_that_was_overwritten_is_told_once_and_its_position_is_behind_th
     ];
     expected.extend(events(7..=10));
     assert_eq!(read, expected);
-    // A resume from behind the loss does not tell it again.
+    // A resume from after the loss does not report it again.
     world.unsubscribe(&mut far, id);
     let (id, _, outcome, _) = world.subscribe(&mut far, TOPIC, after(position, 6));
     assert_eq!(outcome, ResumeOutcome::Resumed { count: 4 });
     assert_eq!((world.counter("skips"), world.counter("skipped")), (1, 6));
-    // Nor is one told whose reader was level.
+    // The expiry of publications that were already read is no loss.
     world.wait(901_000);
     world.read(&mut far);
     world.unsubscribe(&mut far, id);
@@ -323,7 +323,7 @@ fn a_live_reader_that_was_overwritten_is_told_once_and_its_position_is_behind_th
 }
 
 #[test]
-fn ages_hold_a_suspend_in_which_mono_stood_still_and_a_wall_that_was_stepped() {
+fn ages_allow_for_suspensions_and_clock_steps() {
     let suspended = (Now::new(at(100).mono, at(60_100).wall), (60_100, 100));
     let stepped = (
         Now::new(at(9000).mono, START.saturating_sub(500)),
@@ -334,7 +334,7 @@ fn ages_hold_a_suspend_in_which_mono_stood_still_and_a_wall_that_was_stepped() {
         let mut far = world.reader(2);
         world.subscribe(&mut far, TOPIC, None);
         world.publish(10);
-        // The last four are read, and the six before them were given up.
+        // The last four are read, and the first six were evicted.
         let _done = world.station.handle_timeout(now);
         let read = got(&far.read(&mut world.station, now));
         let count = 6;
@@ -343,7 +343,7 @@ fn ages_hold_a_suspend_in_which_mono_stood_still_and_a_wall_that_was_stepped() {
 }
 
 #[test]
-fn ages_count_from_when_a_link_takes_bytes_again_once_the_station_was_told() {
+fn an_empty_write_updates_the_time_for_ages() {
     let mut world = World::new(4);
     let mut far = world.reader(2);
     world.subscribe(&mut far, TOPIC, None);
@@ -430,7 +430,7 @@ fn a_replay_tells_where_it_is_every_ten_seconds_and_shares_its_link_turn_by_turn
 }
 
 #[test]
-fn a_reader_that_replays_holds_no_publisher_until_it_has_been_level() {
+fn a_replay_causes_no_backpressure() {
     let mut world = World::new(10);
     let mut far = world.reader(2);
     let (id, position, ..) = world.subscribe(&mut far, TOPIC, None);
@@ -468,7 +468,7 @@ fn a_reader_that_replays_holds_no_publisher_until_it_has_been_level() {
 }
 
 #[test]
-fn a_ring_two_fifths_full_for_a_reader_is_told_once_a_minute() {
+fn a_slow_subscriber_raises_one_warning_per_minute() {
     let mut world = World::new(10);
     let mut far = world.reader(2);
     world.subscribe(&mut far, TOPIC, None);
@@ -525,7 +525,7 @@ fn one_node_opens_a_quarter_of_the_realms_whatever_links_it_has_and_others_have_
     assert_eq!(open(2, "c", 1), full(2));
     assert_eq!(open(2, "pinned", 1), None);
     assert_eq!(open(3, "c", 1), None);
-    // One that is open is everybody's.
+    // Any node may subscribe in a realm that is already open.
     assert_eq!(open(2, "c", 1), None);
     for (key, name) in [(3, "d"), (4, "e"), (4, "f"), (5, "g"), (5, "h")] {
         assert_eq!(open(key, name, 1), None);

@@ -37,8 +37,7 @@ pub(crate) fn events(offsets: impl IntoIterator<Item = u64>) -> Vec<Got> {
     offsets.into_iter().map(Got::Event).collect()
 }
 
-/// A station with rings of a few publications, a link that publishes, and as many that read as are
-/// wanted.
+/// A station with small rings, one publisher and any number of subscribers.
 pub(crate) struct World {
     pub(crate) station: Station,
     pub(crate) writer: Far,
@@ -73,12 +72,12 @@ impl World {
     pub(crate) fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
         move_to(&mut self.station, at(self.now_ms));
-        // What is written has the time of the last input.
+        // Outgoing frames use the time of the last input.
         let turn = self.station.handle_timeout(at(self.now_ms));
         assert_eq!(turn, tidings::Turn::Done);
     }
 
-    /// Publishes at once, whoever waits for the answer. How long the object is.
+    /// Publishes without waiting for the answer. Returns the length of the object.
     pub(crate) fn publish_on(&mut self, topic: &str, ttl_ms: Option<u32>) -> usize {
         self.publish_fact(&Fact {
             topic,
@@ -88,7 +87,7 @@ impl World {
         })
     }
 
-    /// The same for a fact with the next number.
+    /// Publishes the given fact. Returns the length of the object.
     pub(crate) fn publish_fact(&mut self, fact: &Fact<'_>) -> usize {
         self.published += 1;
         let object = fact.sign(&signer(7));
@@ -122,7 +121,7 @@ impl World {
         id
     }
 
-    /// Subscribes and answers what the station said first, and the id.
+    /// Subscribes. Returns the id, the station's answer and the frames after it.
     pub(crate) fn subscribe(
         &mut self,
         far: &mut Far,
@@ -150,7 +149,7 @@ impl World {
         counter(&self.station.status().counters, name)
     }
 
-    /// One frame a link writes, and no more.
+    /// Reads at most one frame.
     pub(crate) fn frame(&mut self, far: &Far) -> Option<Got> {
         let mut out = Vec::new();
         let transmit = self.station.poll_transmit(far.id, &mut out)?;

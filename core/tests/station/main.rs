@@ -65,8 +65,7 @@ fn small(ring_items: usize) -> (Net, usize, usize, usize) {
 #[test]
 fn a_reader_that_never_reads_changes_neither_what_another_gets_nor_when() {
     let run = |with_sleeper: bool| {
-        // Half a ring is more than is published: pacing, which holds publishers for a moment, is
-        // shown elsewhere.
+        // The ring is large enough that back-pressure never applies.
         let (mut net, station, publisher, reader) = small(40_000);
         let sleeper = net.client(ClientConfig::new(fake_signer(3)), &[station]);
         net.run_for(secs(1));
@@ -134,7 +133,7 @@ fn an_overwritten_reader_is_told_exactly_how_many_it_lost() {
                 assert!(from <= to, "{notice:?}");
                 *count
             }
-            // The numbers of what the station skipped are missing to the order as well.
+            // The client also reports the missing sequence numbers.
             Notice::Skipped { .. } => 0,
             other => panic!("{other:?}"),
         })
@@ -158,7 +157,7 @@ fn an_overwritten_reader_is_told_exactly_how_many_it_lost() {
 }
 
 #[test]
-fn a_publisher_that_waits_is_paced_by_the_slowest_honest_reader_and_nobody_can_hold_it() {
+fn a_stalled_subscriber_delays_a_publisher_only_briefly() {
     let (mut net, _, publisher, reader) = small(100);
     net.socket_bytes(512);
     let stream = subscribe(
@@ -168,7 +167,7 @@ fn a_publisher_that_waits_is_paced_by_the_slowest_honest_reader_and_nobody_can_h
     );
     let began = net.now().mono;
     let mut number = 0;
-    // The reader sleeps: publications are answered until half a ring waits for it.
+    // The subscriber is not reading. Answers stop when it is half a ring behind.
     while number < 300 && net.now().mono.saturating_since(began) < ms(900) {
         match publish(&mut net, publisher, number) {
             Ok(()) => number += 1,
@@ -182,7 +181,7 @@ fn a_publisher_that_waits_is_paced_by_the_slowest_honest_reader_and_nobody_can_h
         "answered {answered}: half a ring and what is on its way"
     );
     assert!(answered >= 50);
-    // Nobody holds it: after a second it is answered all the same, and for half a minute after.
+    // After one second, the topic is exempt from back-pressure for 30 s.
     net.run_for(secs(2));
     while number < 600 {
         if publish(&mut net, publisher, number).is_ok() {
@@ -350,7 +349,7 @@ fn a_station_publishes_facts_of_its_own() {
             1
         );
     }
-    // Whoever calls a machine beside its links looks at its actions as well.
+    // The network picks up the actions that `publish` queued.
     net.run_for(secs(1));
     assert_eq!(facts(&net.items(reader, stream)), [0, 1, 2, 3, 4]);
 }
