@@ -1,7 +1,7 @@
 //! Recognises publications that the station has already admitted.
 //!
 //! Each publication has an entry until it expires. A full table evicts entries early if they lie
-//! in a contiguous range of sequence numbers, because the range then identifies their copies.
+//! in a contiguous range of sequence numbers, because the range then keeps their copies out.
 
 use sha2::{Digest, Sha256};
 
@@ -28,10 +28,6 @@ const MAX_SUBSCRIBERS: u64 = u64::MAX / NUMBER_LIMIT;
 struct AdmittedRange {
     first: u64,
     last: u64,
-    /// From this number to `last`, either all publications were routed or none was.
-    uniform_from: u64,
-    /// The lowest subscriber count among those publications.
-    subscribers: u64,
 }
 
 impl AdmittedRange {
@@ -39,19 +35,13 @@ impl AdmittedRange {
         (self.first..=self.last).contains(&seq)
     }
 
-    fn add(&mut self, seq: u64, subscribers: u64) {
-        if seq + 1 == self.first {
+    fn add(&mut self, seq: u64) {
+        if self.last != 0 && seq == self.last + 1 {
+            self.last = seq;
+        } else if seq + 1 == self.first {
             self.first = seq;
         } else if seq > self.last {
-            let contiguous = self.last != 0 && seq == self.last + 1;
-            if !contiguous {
-                self.first = seq;
-            }
-            if !contiguous || (subscribers == 0) != (self.subscribers == 0) {
-                (self.uniform_from, self.subscribers) = (seq, subscribers);
-            }
-            self.subscribers = self.subscribers.min(subscribers);
-            self.last = seq;
+            (self.first, self.last) = (seq, seq);
         }
     }
 }
@@ -60,8 +50,11 @@ impl AdmittedRange {
 pub(super) enum Lookup {
     New(Fingerprint),
     /// A copy, with a lower bound on the subscribers that the original reached. The bound is zero
-    /// only if it reached none. `None` if that outcome has been evicted.
-    Copy(Option<u64>),
+    /// only if it reached none.
+    Copy(u64),
+    /// The sequence number was admitted, but its entry is evicted. This is either a copy or a
+    /// different publication from a cloned publisher, so the station can only refuse it.
+    Evicted,
 }
 
 /// The keys under which a new publication will be remembered.
@@ -100,7 +93,9 @@ impl Duplicates {
         let signature = self.entries.signature_key(publisher, publication.signature);
         let copy = |entry| {
             let found = self.entries.entry(entry);
-            Lookup::Copy(found.map(|(_, mark)| mark / NUMBER_LIMIT))
+            found.map_or(Lookup::Evicted, |(_, mark)| {
+                Lookup::Copy(mark / NUMBER_LIMIT)
+            })
         };
         if let Some(entry) = self.entries.check_signature(signature) {
             return Ok(copy(entry));
@@ -119,8 +114,7 @@ impl Duplicates {
             && let Some(range) = self.ranges.value_mut(sequence)
             && range.contains(publication.seq)
         {
-            let known = publication.seq >= range.uniform_from;
-            return Ok(Lookup::Copy(known.then_some(range.subscribers)));
+            return Ok(Lookup::Evicted);
         }
         Ok(Lookup::New(Fingerprint {
             hash,
@@ -155,7 +149,7 @@ impl Duplicates {
             self.entries.commit(now, entry)?;
         }
         if let Some(range) = self.ranges.value_mut(entry.tag) {
-            range.add(publication.seq, subscribers);
+            range.add(publication.seq);
         }
         Ok(())
     }
@@ -210,7 +204,7 @@ mod tests {
             (60, 60..=60),
             (55, 60..=60),
         ] {
-            range.add(seq, 1);
+            range.add(seq);
             assert!((1..70).filter(|seq| range.contains(*seq)).eq(expected));
         }
     }

@@ -140,9 +140,12 @@ impl Station {
         self.schedule_sweep(now);
         let fingerprint = match lookup.map_err(|fault| self.count_fault(fault))? {
             Lookup::New(fingerprint) => fingerprint,
+            Lookup::Evicted => {
+                self.faults.add(ObjectFault::Duplicate);
+                return Err(self.dedup_full());
+            }
             Lookup::Copy(subscribers) => {
                 self.faults.add(ObjectFault::Duplicate);
-                let subscribers = subscribers.ok_or_else(|| self.dedup_full())?;
                 return Ok(Admitted {
                     subscribers,
                     topic: None,

@@ -109,16 +109,20 @@ fn a_copy_gets_the_outcome_of_the_original() {
 }
 
 #[test]
-fn a_copy_of_an_evicted_entry_never_gets_a_false_outcome() {
+fn a_sequence_number_whose_entry_was_evicted_is_refused() {
     let mut rig = Rig::new(|limits| limits.dedup_entries = 1);
-    for seq in [1, 2, 1] {
-        assert_eq!(rig.publish(1, Fact::numbered(seq)), "no_subscriber 0");
-    }
     rig.subscribe(2, TOPIC);
-    for seq in [3, 4, 3] {
+    for seq in [1, 2, 2] {
         assert_eq!(rig.publish(1, Fact::numbered(seq)), "routed 1");
     }
-    assert_eq!(rig.publish(1, Fact::numbered(2)), "dedup_full Some(1)");
+    // The station cannot tell a copy from a clone's different publication.
+    for value in [1, 99] {
+        let fact = Fact {
+            value,
+            ..Fact::numbered(1)
+        };
+        assert_eq!(rig.publish(1, fact), "dedup_full Some(1)");
+    }
     assert_eq!(rig.read(2), ["event 1", "event 2"]);
 }
 
