@@ -39,7 +39,7 @@ impl Verdict {
 pub struct Line {
     /// The goal's number.
     pub goal: u8,
-    /// What was measured.
+    /// The name of the measurement.
     pub what: String,
     /// The formatted result.
     pub figure: String,

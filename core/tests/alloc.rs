@@ -231,7 +231,7 @@ fn a_refusal_takes_no_allocation() {
     for seq in 1..=COUNTED {
         let now = second(seq);
         world.event(now, &object(1, seq));
-        // Forged, from somebody else, too old, and not a publication at all.
+        // A forged publication, one from another publisher, an expired one and a malformed one.
         let mut forged = object(1, seq + 1);
         forged.iter_mut().rev().take(64).for_each(|byte| *byte = 7);
         assert_eq!(world.event(now, &forged), (0, 0));

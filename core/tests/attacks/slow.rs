@@ -162,7 +162,7 @@ fn a_byte_now_and_then_wins_no_time_in_a_handshake() {
 }
 
 /// ```text
-/// node > station: a handshake as it should be, then a frame of a hundred bytes, one byte each second
+/// node > station: a valid handshake, then a frame of 100 bytes at one byte per second
 /// station ends it: frame_timeout, 30 s after the first byte of that frame
 /// ```
 #[test]

@@ -119,8 +119,8 @@ impl Sealing {
     }
 }
 
-/// Selects the group for a topic or filter: the one in `--group`, or else the longest matching prefix.
-/// A file named on the command line must contain a match. A `configured` file need not.
+/// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
+/// prefix. A file named on the command line must contain a match. A `configured` file need not.
 pub(crate) fn choose(
     args: &SealArgs,
     configured: Option<&Path>,

@@ -31,7 +31,7 @@ fn resident(process: u32) -> u64 {
 /// The processor time of a process, in ticks of 10 ms.
 fn ticks(process: u32) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
-    // The name before it may hold spaces; user and system time are the 12th and 13th field after it.
+    // The process name may contain spaces. User and system time are fields 12 and 13 after it.
     let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
     let times = fields.skip(11).take(2);
     times.map(|field| field.parse::<u64>().unwrap()).sum()

@@ -24,7 +24,7 @@ const MAX_QUEUED: usize = 1024;
 /// use tidings::{KeyPeriods, KeyQuestion};
 /// use tidings_common::{Resolver, Reply, StaticResolver};
 ///
-/// /// Asks a table that is slow, such as one behind a network, and asks it several questions at once.
+/// /// Runs several lookups at once in a slow table, such as a remote one.
 /// struct Slow(StaticResolver);
 ///
 /// impl Resolver for Slow {

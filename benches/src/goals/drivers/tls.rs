@@ -14,7 +14,7 @@ const HANDSHAKES: u32 = 200;
 /// Frames per sample.
 const FRAMES: usize = 4_000;
 
-/// What one connection and one frame cost.
+/// The cost of one connection and of one frame.
 #[derive(Debug)]
 pub(super) struct Cost {
     /// A handshake at the dialler and at the station.

@@ -20,7 +20,7 @@ struct Run {
     expiry_before: WallMs,
 }
 
-/// What a lane knows about restarts, in addition to the edges of its epochs.
+/// A lane's evidence of restarts, in addition to the edges of its epochs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RestartEvidence {
     run: Option<Run>,

@@ -1,8 +1,8 @@
 //! Files from the release at commit 8aa17a3 must open in every later version.
 //!
 //! That release's command wrote the files in `v1/`, except `sources.toml`, which it only reads. The
-//! expected values are the ones it printed. Never regenerate these files. Their keys are public test
-//! data. `scripts/compatibility.py` also runs the released command against this one.
+//! expected values are the ones it printed. Never regenerate these files. Their keys are public
+//! test data. `scripts/compatibility.py` also runs the released command against this one.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]

@@ -1,4 +1,4 @@
-//! What a new user types first.
+//! The first commands that a new user runs.
 
 use std::io::Write;
 use std::net::TcpStream;
