@@ -135,7 +135,7 @@
 //! when its peer does not read the answers it asked for.
 //!
 //! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
-//! [`StationLimits::read_bytes`]. It also does so while a publication would overrun a subscriber. It also does so while a publication would overrun a subscriber.
+//! [`StationLimits::read_bytes`]. It also does so while a publication would overrun a subscriber.
 //!
 //! # Building blocks
 //!
