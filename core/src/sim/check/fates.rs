@@ -71,6 +71,18 @@ impl Run {
         }
     }
 
+    /// Whether a fact's first copy may have been dropped, and that drop withdrawn by a later copy.
+    /// With large limits, only a lookup or the clock can drop a fact.
+    pub(super) fn may_be_second_copy(&self, sub: usize, number: u32) -> bool {
+        let this = &self.subs[sub];
+        let may_drop = this.looked_up.is_some() || self.stale.contains(&(this.client_run, number));
+        may_drop
+            && self
+                .copies(sub)
+                .get(&number)
+                .is_some_and(|copies| copies.count > 1)
+    }
+
     /// Returns the copies of each publication that matches a subscription's filter.
     fn copies(&self, sub: usize) -> BTreeMap<u32, Copies> {
         let this = &self.subs[sub];

@@ -331,7 +331,11 @@ impl Run {
             let (at, _) = self.subs[sub].items[*place];
             let again = self.may_be_unreported(sub, of, seq) || self.was_refused(sub, of, seq, at);
             let caused = below || skipped || older || given_up || again;
-            if *late && !caused && sorted.conflicts.is_empty() {
+            if *late
+                && !caused
+                && sorted.conflicts.is_empty()
+                && !self.may_be_second_copy(sub, *number)
+            {
                 found.add("cause", || {
                     format!(
                         "q{sub} got {} marked late without a cause",
