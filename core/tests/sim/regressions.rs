@@ -5,6 +5,26 @@ use tidings::sim::{Options, drawn, run};
 
 const SEEDS: &[(u64, u64, &str)] = &[
     (
+        957,
+        0xa23c_7cb7_a000_836a,
+        "a station has evicted the seq that a cloned publisher reuses",
+    ),
+    (
+        2930,
+        0x08fa_4127_39ea_a7aa,
+        "more facts are dropped than the reorder buffer can record",
+    ),
+    (
+        4996,
+        0x35e9_2a7b_7ed6_ae3b,
+        "a copy of a delivered fact finds the dedup table full",
+    ),
+    (
+        18296,
+        0x7b4a_d9e5_1599_64ed,
+        "a second copy withdraws a drop and is delivered late",
+    ),
+    (
         32,
         0xf70b_29a2_bdb8_3758,
         "a station at its topic limit must refuse a subscribed topic",

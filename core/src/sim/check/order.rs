@@ -111,6 +111,14 @@ impl Run {
                 continue;
             }
             let (at, _) = self.subs[sub].items[*place];
+            // A withdrawn drop leaves no notice, so its second copy must fill the hole.
+            let is_filled = |missing: u64| {
+                sorted.facts.iter().any(|(_, other, late)| {
+                    *late
+                        && self.place_of(*other) == Some((numbering, missing))
+                        && self.may_be_second_copy(sub, *other)
+                })
+            };
             let told = |missing: u64| {
                 came_late.contains(&(numbering, missing))
                     || sorted.skipped.iter().any(|(told, of, first, last)| {
@@ -121,6 +129,7 @@ impl Run {
                         .iter()
                         .any(|(told, of, seq)| told < place && *of == numbering && *seq == missing)
                     || self.was_refused(sub, numbering, missing, at)
+                    || is_filled(missing)
                     || self.may_be_unreported(sub, numbering, missing)
                     || killed && self.was_stale(sub, numbering, missing)
             };

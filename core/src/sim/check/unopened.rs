@@ -59,9 +59,11 @@ impl Run {
                 fails || sleeps || group_keys.comes_late(plan.skew) || self.clocks_may_differ()
             }
             UnopenedReason::UnknownPeriod => {
-                // With room for one key, the next period evicts the current one.
-                let evicts = self.client_limits(self.node_of(sub)).group_periods == 1;
-                fails || evicts || self.clocks_may_differ()
+                // With room for one key, the next period evicts the current one. With room for one
+                // request, a second missing period cannot be requested.
+                let limits = self.client_limits(self.node_of(sub));
+                let at_limit = limits.group_periods == 1 || limits.group_pulls == 1;
+                fails || at_limit || self.clocks_may_differ()
             }
             UnopenedReason::PeriodExpired => self.clocks_may_differ(),
             UnopenedReason::NotAuthorized | UnopenedReason::TagInvalid => false,
