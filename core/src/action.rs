@@ -22,7 +22,7 @@ use crate::time::Instant;
 use crate::wire::{Object, object::PUBLICATION_LABEL};
 use crate::{AskId, GroupId, LinkId, NodeId, RealmId, SubscriptionId, Ticket};
 
-/// The index of a station in the client's configuration.
+/// The index of a station in a client's configuration, or a station's reference to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StationRef(pub u16);
 

@@ -192,6 +192,12 @@ impl Client {
         Ok(())
     }
 
+    /// Ends every subscription as in [`unsubscribe`](Self::unsubscribe), and returns their number.
+    pub fn unsubscribe_all(&mut self, now: Now) -> usize {
+        self.advance_clock(now);
+        self.with_subscriptions(|all, host| all.end_all(host, EndReason::Unsubscribed))
+    }
+
     /// Returns the next item of a stream. The handle is invalid after `Ended`.
     pub fn poll_item(&mut self, subscription: SubscriptionId) -> Option<Item> {
         let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription))?;

@@ -8,7 +8,7 @@ use crate::code::{ObjectFault, UnopenedReason};
 use crate::crypto::{OpenError, PeriodKey, Profile, Subkey};
 use crate::time::WallMs;
 use crate::wire::{self, Body, PayloadError, Publication, Via};
-use crate::{NodeId, PublicationHash, RealmId};
+use crate::{NodeId, PublicationHash, RealmId, StationRef};
 
 /// A verified, wanted, readable publication. Cloning shares its bytes.
 #[derive(Clone)]
@@ -26,6 +26,7 @@ pub struct Delivery {
     has_epoch: bool,
     anycast: bool,
     via: Via,
+    station: StationRef,
     pub(crate) late: bool,
     /// The position in the subscription's queue.
     pub(crate) place: u64,
@@ -58,7 +59,7 @@ pub(crate) fn range_in(outer: &[u8], inner: &[u8]) -> Range<u32> {
 
 impl Delivery {
     /// Copies the publication, because a slice would keep the whole read buffer alive.
-    pub(crate) fn copied(publication: &Publication<'_>, via: Via) -> Self {
+    pub(crate) fn copied(publication: &Publication<'_>, via: Via, station: StationRef) -> Self {
         let (payload, seal) = match publication.body {
             Body::Payload(payload) => (payload, None),
             Body::Sealed(sealed) => {
@@ -81,6 +82,7 @@ impl Delivery {
             has_epoch: publication.epoch.is_some(),
             anycast: publication.one,
             via,
+            station,
             late: false,
             place: 0,
             seal,
@@ -149,6 +151,13 @@ impl Delivery {
     /// Returns how this copy reached the station that forwarded it.
     pub fn via(&self) -> Via {
         self.via
+    }
+
+    /// Returns the station that delivered this copy, as an index into the client's configuration.
+    ///
+    /// It is taken from the authenticated link, so neither a publisher nor a station can forge it.
+    pub fn station(&self) -> StationRef {
+        self.station
     }
 
     /// Returns whether the publication arrived after its sequence number was skipped.

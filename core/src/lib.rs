@@ -272,6 +272,7 @@ pub use request::{Group, Publish, Sources, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
-    RingWarning, Station, StationConfig, StationLink, StationStatus, ValidStationConfig,
+    DeadLetter, DeadLetterReason, PeerStatus, RealmInfo, RingWarning, Station, StationConfig,
+    StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };
 pub use time::{Duration, Instant, Now, WallMs, soonest};

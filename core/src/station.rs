@@ -1,6 +1,6 @@
 //! The relay between publishers and subscribers.
 //!
-//! [`Station`] coordinates six parts. Each part owns its state and its timers, and knows neither
+//! [`Station`] coordinates the parts below. Each owns its state and its timers, and knows neither
 //! the station nor another part.
 //!
 //! | Part | Owns |
@@ -10,19 +10,30 @@
 //! | [`TopicLogs`] | retained publications, and each subscription's cursor in them |
 //! | [`Duplicates`] | the publications that were already admitted |
 //! | [`Backpressure`] | publishers that wait for slow subscribers |
+//! | [`Mesh`] | peers, their claims and the publications retained for them |
+//! | [`PendingAnswers`] | subscriptions that wait for the peers |
+//! | [`Rotation`] | the anycast pointers in a mesh |
+//! | [`DeadLetters`] | input that reached nobody |
 //! | [`Reports`] | diagnostics for the operator |
 //!
-//! `input` dispatches incoming frames to `subscribe` and `publish`, which call the parts in order.
+//! `input` dispatches frames to `subscribe`, `publish` and `peering`, which call the parts.
 
+mod anycast;
 mod backpressure;
 mod config;
+mod dead_letters;
 mod duplicates;
 mod input;
 mod links;
 mod logs;
+mod mesh;
+mod peering;
+mod pending;
 mod publish;
 mod realms;
+mod registry;
 mod reports;
+mod rotation;
 mod round_robin;
 mod shares;
 mod status;
@@ -33,12 +44,19 @@ use alloc::vec::Vec;
 
 use self::backpressure::Backpressure;
 pub use self::config::{StationConfig, ValidStationConfig};
+use self::dead_letters::DeadLetters;
+pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 use self::duplicates::Duplicates;
 use self::links::Links;
 use self::logs::TopicLogs;
+use self::mesh::Mesh;
+use self::pending::PendingAnswers;
 use self::realms::Realms;
+pub use self::registry::{RealmInfo, TopicInfo};
 use self::reports::Reports;
-pub use self::status::{StationLink, StationStatus};
+use self::rotation::Rotation;
+pub use self::status::{PeerStatus, StationLink, StationStatus};
+use self::types::Queue;
 pub use self::types::RingWarning;
 use crate::action::{Action, LinkEvent, Transmit, Turn};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
@@ -68,6 +86,10 @@ struct Counts {
     anycasts_unrouted: u64,
     dedup_full: u64,
     links_refused: u64,
+    peer_claims_dropped: u64,
+    peer_events_received: u64,
+    peer_events_sent: u64,
+    peer_holes: u64,
     publications_refused: u64,
     replayed: u64,
     resumed: u64,
@@ -84,6 +106,10 @@ struct Counts {
 /// that falls out of the ring receives `skipped` with the exact count. A returning subscriber
 /// resumes from its position, or learns that the position has expired.
 ///
+/// Stations that list each other as [peers](StationConfig::peer) form a mesh. Each forwards the
+/// publications of its own nodes to the interested peers, and replays them after a short outage.
+/// Subscribers receive a gap for anything else. Stations in one process share no state.
+///
 /// Timers use the monotonic clock, and publications expire by the wall clock.
 /// [`StationLimits`](crate::StationLimits) bounds every table.
 #[derive(Debug)]
@@ -98,6 +124,10 @@ pub struct Station {
     logs: TopicLogs,
     duplicates: Duplicates,
     backpressure: Backpressure,
+    mesh: Mesh,
+    pending: PendingAnswers,
+    rotation: Rotation,
+    dead_letters: DeadLetters,
     reports: Reports,
     verifier: Verifier,
     /// The sequence numbers of the station's own publications.
@@ -116,14 +146,18 @@ impl Station {
         let (signer, limits) = (&config.signer.0, &config.limits);
         entropy.top_up(b"station");
         let mut rng = seed.fork("station");
-        Self {
-            id: NodeId::of_key(signer.profile().name(), &signer.public_key()),
+        let mut station = Self {
+            id: config.id(),
             now,
             links: Links::new(&config),
             realms: Realms::new(limits, &config.pinned, &mut entropy),
             logs: TopicLogs::new(limits),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             backpressure: Backpressure::new(limits.ring_items),
+            mesh: Mesh::new(now, &config, seed),
+            pending: PendingAnswers::default(),
+            rotation: Rotation::default(),
+            dead_letters: DeadLetters::new(limits.dead_letters),
             reports: Reports::default(),
             verifier: Verifier::new(signer.profile(), limits.publishers, &mut rng),
             sequences: Sequences::new(0, None, limits.topics),
@@ -134,7 +168,11 @@ impl Station {
             sweep_deadline: None,
             entropy,
             config,
+        };
+        for peer in core::mem::take(&mut station.config.peers) {
+            station.insert_peer(now, peer);
         }
+        station
     }
 
     /// The identity of the station.
@@ -167,17 +205,23 @@ impl Station {
     /// Reports that a transport has come up or ended.
     ///
     /// # Errors
-    /// On [`Misuse::TooManyLinks`], the driver closes the transport. [`Misuse::LocalNotAllowed`],
-    /// [`Misuse::NotDialled`] and [`Misuse::DeadHandle`] indicate a bug in the driver.
+    /// The driver closes the transport on [`Misuse::TooManyLinks`], and on [`Misuse::NotDialled`]
+    /// for a peer that is no longer needed. Other errors indicate a bug in the driver.
     pub fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse> {
         let now = self.advance_clock(now);
         match event {
-            LinkEvent::Up { dialled, .. } if dialled.is_some() => Err(Misuse::NotDialled),
+            LinkEvent::Up {
+                dialled: Some(peer),
+                binding,
+            } => self.handle_dialled(now, peer, binding),
             LinkEvent::Up { binding, .. } => self.accept(now, binding),
             LinkEvent::Down { link, reason } => {
                 self.stop_link(now, link, Ending::Remote(reason));
                 let removed = self.links.connections.remove(link);
-                removed.map(|_| link).ok_or(Misuse::DeadHandle)
+                if let Some(peer) = removed.ok_or(Misuse::DeadHandle)?.state.dialled {
+                    self.mesh.dialler.handle_down(now, peer, None, false);
+                }
+                Ok(link)
             }
         }
     }
@@ -223,11 +267,19 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
+        let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {
             return false;
         };
-        // An ordinary disconnect is not reported.
-        if code != DiagnosticCode::LinkDown || matches!(ending, Ending::Error(_)) {
+        if let Some(peer) = peer {
+            if self.mesh.detach(now, peer, link) {
+                self.remove_queue(Queue::Feed(peer));
+                if ending.reason() != CloseReason::Replaced && !self.draining {
+                    self.report_peer(now, peer, code, reason);
+                }
+            }
+        } else if code != DiagnosticCode::LinkDown || matches!(ending, Ending::Error(_)) {
+            // A node's ordinary disconnect is not reported.
             self.reports.record(now, code, reason);
         }
         true
@@ -243,6 +295,7 @@ impl Station {
             return;
         }
         self.draining = true;
+        self.mesh.dialler.close();
         self.drain_deadline = Some(now.mono.saturating_add(DRAIN_TIMEOUT));
         for link in self.links.ids() {
             self.close_if_flushed(now, link);
@@ -264,6 +317,7 @@ impl Station {
     pub fn close(&mut self, now: Now) {
         let now = self.advance_clock(now);
         self.draining = true;
+        self.mesh.dialler.close();
         for link in self.links.ids() {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
@@ -274,6 +328,14 @@ impl Station {
         self.links
             .poll_action()
             .or_else(|| self.reports.poll_action())
+            .or_else(|| self.mesh.poll_dial())
+    }
+
+    /// Returns the oldest dead letter. No action announces one, so poll after draining the actions.
+    ///
+    /// The station keeps at most `limits.dead_letters` of them, each for ten minutes.
+    pub fn poll_dead_letter(&mut self) -> Option<DeadLetter> {
+        self.dead_letters.pop()
     }
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
@@ -282,12 +344,20 @@ impl Station {
     /// appends several events if `out` has spare capacity.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         self.links.poll_transmit(link, out, |state, out| {
-            let realm_offset = |realm: &_| self.realms.offset(realm);
-            let on_read = |topic| {
-                if self.backpressure.is_active(topic) && !state.topics_read.contains(&topic) {
-                    state.topics_read.push(topic);
+            let mut on_read = |queue| {
+                if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
+                    state.queues_read.push(queue);
                 }
             };
+            if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
+                on_read(Queue::Feed(peer));
+                let (body, more) = self.mesh.write(peer, state.max_object, out);
+                state.feed_ready = more;
+                self.counts.peer_events_sent += u64::from(body.is_some());
+                return body;
+            }
+            let realm_offset = |realm: &_| self.realms.offset(realm);
+            let on_read = |topic| on_read(Queue::Topic(topic));
             let writer = self.logs.writer(self.now, state.max_object, out);
             writer.write(&mut state.turns, realm_offset, on_read)
         })
@@ -296,8 +366,11 @@ impl Station {
     /// Reports that the transport accepted `bytes`. This can release waiting publishers.
     pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
         let now = self.advance_clock(now);
-        for topic in self.links.handle_written(now, link, bytes) {
-            self.release_publishers(topic);
+        for queue in self.links.handle_written(now, link, bytes) {
+            self.release_publishers(queue);
+        }
+        if bytes > 0 {
+            self.mesh.retry_anycasts(&mut self.links);
         }
         if self.draining {
             self.close_if_flushed(now, link);
@@ -318,6 +391,7 @@ impl Station {
                 return Turn::More;
             }
             handler(self, now);
+            self.update_mesh(now);
             handled += 1;
         }
         Turn::Done
@@ -329,6 +403,8 @@ impl Station {
             (self.drain_deadline, Self::drain_timeout),
             (self.links.poll_timeout(), Self::links_timeout),
             (self.realms.poll_timeout(), Self::realms_timeout),
+            (self.mesh.poll_timeout(), Self::mesh_timeout),
+            (self.pending.poll_timeout(), Self::pending_timeout),
             (self.logs.poll_timeout(), Self::logs_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),
             (self.reports.poll_timeout(), Self::reports_timeout),
@@ -363,7 +439,8 @@ impl Station {
     }
 
     fn backpressure_timeout(&mut self, now: Now) {
-        let released = self.backpressure.handle_timeout(now.mono, &mut self.logs);
+        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let released = self.backpressure.handle_timeout(now.mono, lag);
         self.resume_publishers(released);
     }
 
@@ -375,8 +452,13 @@ impl Station {
         self.logs.expire(now.wall);
         self.duplicates.sweep(now);
         self.verifier.sweep();
+        self.dead_letters.sweep(now.mono);
         self.sweep_deadline = None;
-        if self.logs.bytes() > 0 || !self.duplicates.is_empty() || !self.verifier.is_empty() {
+        if self.logs.bytes() > 0
+            || !self.duplicates.is_empty()
+            || !self.verifier.is_empty()
+            || !self.dead_letters.is_empty()
+        {
             self.schedule_sweep(now);
         }
     }

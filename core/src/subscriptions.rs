@@ -101,10 +101,13 @@ impl Subscriptions {
         }
     }
 
-    pub(crate) fn end_all(&mut self, host: &mut dyn Host, reason: EndReason) {
+    /// Ends the open subscriptions, and returns their number.
+    pub(crate) fn end_all(&mut self, host: &mut dyn Host, reason: EndReason) -> usize {
+        let open = self.open.len();
         for id in self.subscribers.handles() {
             self.end(host, id, reason);
         }
+        open
     }
 
     /// Returns each ended subscription once, so that the owner can stop feeding it.

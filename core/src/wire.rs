@@ -18,9 +18,9 @@ mod publication;
 #[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{
-    Challenge, Connect, Event, Frame, Goodbye, Hello, Interest, InterestEntries, InterestEntry,
-    MAX_DETAIL, Opener, Phase, Position, Progress, Publish, Published, Refused, ResumeOutcome,
-    Role, Route, Skipped, Subscribe, Subscribed, VERSION, Via,
+    Challenge, Connect, Event, FeedOpen, Frame, Goodbye, Hello, Interest, InterestAck,
+    InterestEntries, InterestEntry, MAX_DETAIL, Opener, Phase, Position, Progress, Publish,
+    Published, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, Subscribed, VERSION, Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,

@@ -87,8 +87,10 @@ impl Client {
         {
             return Ok(());
         }
+        let link = self.links.connections.get(origin.link);
+        let station = link.ok_or(ObjectFault::Unmatched)?.state.station;
         let incoming = || Incoming {
-            delivery: Delivery::copied(publication, via),
+            delivery: Delivery::copied(publication, via, station),
             fingerprint,
             origin,
         };

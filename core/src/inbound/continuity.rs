@@ -135,7 +135,12 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
                 .carriers()
                 .any(|carrier| carrier.mesh == mesh && carrier.is_waited_for());
             self.slots.as_mut()[index] = Some(before.resume(&accepted));
-            self.clear_gaps(&mesh);
+            // The replay does not reach back before this station first carried the subscription.
+            self.clear_gaps(&mesh, |other| {
+                other.station == before.station
+                    || other.gap_reported
+                    || before.covers_since <= other.uncovered_from
+            });
             if let Some(interruption) = self.interruption.as_mut().filter(|_| waited) {
                 interruption.recovered = interruption
                     .recovered
@@ -155,7 +160,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             true => GapReason::Expired,
             false => GapReason::Lost,
         };
-        self.clear_gaps(&mesh);
+        self.clear_gaps(&mesh, |_| true);
         if interruption.is_some() {
             self.close();
         }
@@ -512,10 +517,10 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         with_gaps.fold(None, |since, carrier| earliest(since, Some(carrier.level)))
     }
 
-    /// Clears the gaps of a mesh.
-    fn clear_gaps(&mut self, mesh: &[u8; 32]) {
+    /// Clears the gaps of a mesh that are `covered`.
+    fn clear_gaps(&mut self, mesh: &[u8; 32], covered: impl Fn(&Carrier<L>) -> bool) {
         for carrier in self.slots.as_mut().iter_mut().flatten() {
-            carrier.has_gap &= carrier.mesh != *mesh;
+            carrier.has_gap &= carrier.mesh != *mesh || !covered(carrier);
         }
     }
 

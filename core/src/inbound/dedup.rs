@@ -243,6 +243,14 @@ where
         Some((slot.tag, slot.seq))
     }
 
+    /// Replaces the opaque `seq` of an entry.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn set_seq(&mut self, entry: EntryRef, seq: u64) {
+        if self.slot(entry).is_some() {
+            self.slots.as_mut()[entry.index as usize].seq = seq;
+        }
+    }
+
     /// Records a verified publication. An existing entry is returned unchanged.
     ///
     /// The entry lives until the wall clock has passed `until` **and** its remaining lifetime has

@@ -56,6 +56,20 @@ pub struct StationLimits {
     /// The longest publication object, in bytes. Default 1,048,000. A longer one is refused with
     /// `too_large`.
     pub publication_bytes: usize,
+    /// Peers in the mesh: at most 1000. Default 64. The links that the station dials to its peers
+    /// may exceed `links`.
+    pub peers: usize,
+    /// Topics and filters that one peer may claim. Default 32,768. A further claim is dropped and
+    /// reported. Its subscribers receive a gap every 10 s until the claim fits.
+    pub claims_per_peer: usize,
+    /// Publications retained for one peer. Default 100,000. If the peer misses an evicted one, all
+    /// its subscribers receive a gap.
+    pub peer_ring_items: usize,
+    /// Bytes retained for one peer, in addition to `ring_bytes`. Default 64 MiB.
+    pub peer_ring_bytes: usize,
+    /// Unread dead letters. Default 256. A further one replaces the oldest. With 0, dead letters
+    /// are only counted.
+    pub dead_letters: usize,
 }
 
 impl Default for StationLimits {
@@ -76,6 +90,11 @@ impl Default for StationLimits {
             ones_per_link: 64,
             read_bytes: 64 << 20,
             publication_bytes: 1_048_000,
+            peers: 64,
+            claims_per_peer: 32_768,
+            peer_ring_items: 100_000,
+            peer_ring_bytes: 64 << 20,
+            dead_letters: 256,
         }
     }
 }
@@ -116,7 +135,20 @@ impl StationLimits {
         let waiting = self.links.saturating_mul(self.publish_window);
         let topic = sum(&[(1, 2048 + 2 * TOPIC), (self.ring_items, 160)]);
         let realms = self.subscribed_realms.saturating_add(pinned);
+        let peer = sum(&[
+            (1, link),
+            // Unacknowledged and unsent `interest` frames.
+            (1, 3 << 20),
+            (self.answers, 16 * 1024),
+            (self.claims_per_peer, 16 * 256),
+            // This station's claims at the peer, with their delayed answers and holes.
+            (subscriptions.saturating_add(self.topics), 2048),
+            (self.peer_ring_items, 64),
+            (1, self.peer_ring_bytes),
+        ]);
         sum(&[
+            (self.peers, peer),
+            (self.dead_letters, 6 * 1024),
             (1, 12 * FLOOR + DEDUP_COUNTERS),
             (self.links, link),
             (subscriptions, 1024 + TOPIC),

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
-pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
+pub(crate) use self::table::{Connections, LinkAction, MESH, PendingOutput};
 use super::transit::TransitTime;
 pub(crate) use super::transit::{BlindTime, prompt};
 #[cfg(feature = "sim")]

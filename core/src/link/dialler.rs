@@ -23,7 +23,7 @@ pub(crate) enum DialState {
     Connected(LinkId),
     /// The next attempt starts at this time.
     Waiting(Instant),
-    /// The dialler is closed and makes no further attempt.
+    /// The station is removed or the dialler is closed, so no attempt follows.
     Closed,
 }
 
@@ -33,6 +33,7 @@ pub(crate) struct ConfiguredStation {
     /// The identity that the station must prove. `None` accepts any station.
     expected: Option<NodeId>,
     backoff: Backoff,
+    removed: bool,
     established_at: Option<Instant>,
     pub(crate) state: DialState,
     /// When the last dial or wait began.
@@ -72,28 +73,70 @@ impl Dialler {
         seed: Seed,
         actions: &mut impl Extend<Action>,
     ) -> Self {
-        let stations = expected
-            .iter()
-            .enumerate()
-            .map(|(n, expected)| ConfiguredStation {
-                expected: *expected,
-                backoff: Backoff::new(seed.fork(&alloc::format!("redial {n}"))),
-                established_at: None,
-                state: DialState::Dialling,
-                since: now,
-                links: 0,
-                last_end: None,
-                last_error: None,
-                dial_failure: None,
-            });
-        let dialler = Self {
-            stations: stations.collect(),
+        let mut dialler = Self {
+            stations: Vec::with_capacity(expected.len()),
             retries: Deadlines::default(),
             dials_failed: 0,
             closed: false,
         };
-        actions.extend(dialler.iter().map(|(station, _)| Action::Dial { station }));
+        let added = expected.iter().filter_map(|id| dialler.add(now, *id, seed));
+        actions.extend(added.map(|station| Action::Dial { station }));
         dialler
+    }
+
+    /// Adds a station, for which the caller queues a `Dial`. `None` if no reference is free.
+    pub(crate) fn add(
+        &mut self,
+        now: Now,
+        expected: Option<NodeId>,
+        seed: Seed,
+    ) -> Option<StationRef> {
+        let is_free = |old: &ConfiguredStation| old.removed && old.state == DialState::Closed;
+        let n = self
+            .stations
+            .iter()
+            .position(is_free)
+            .unwrap_or(self.stations.len());
+        let station = StationRef(n.try_into().ok()?);
+        let added = ConfiguredStation {
+            expected,
+            backoff: Backoff::new(seed.fork(&alloc::format!("redial {n}"))),
+            removed: false,
+            established_at: None,
+            state: DialState::Dialling,
+            since: now,
+            links: 0,
+            last_end: None,
+            last_error: None,
+            dial_failure: None,
+        };
+        match self.get_mut(station) {
+            Some(free) => *free = added,
+            None => self.stations.push(added),
+        }
+        Some(station)
+    }
+
+    /// Stops dialling a station, and returns its link for the caller to close.
+    ///
+    /// The reference becomes free when the driver has finished with it. `undialled` means that the
+    /// driver has not received the last `Dial`.
+    pub(crate) fn remove(&mut self, station: StationRef, undialled: bool) -> Option<LinkId> {
+        let found = self.stations.get_mut(usize::from(station.0))?;
+        found.removed = true;
+        match found.state {
+            DialState::Waiting(at) => self.retries.cancel(Some(at), station),
+            DialState::Dialling if undialled => {}
+            _ => return found.link(),
+        }
+        found.state = DialState::Closed;
+        None
+    }
+
+    /// Whether a link to this station is still needed.
+    pub(crate) fn is_wanted(&self, station: StationRef) -> bool {
+        let found = self.stations.get(usize::from(station.0));
+        !self.closed && found.is_some_and(|found| !found.removed)
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (StationRef, &ConfiguredStation)> {
@@ -181,7 +224,7 @@ impl Dialler {
         let Some(found) = self.stations.get_mut(usize::from(station.0)) else {
             return;
         };
-        if self.closed {
+        if self.closed || found.removed {
             found.state = DialState::Closed;
             return;
         }

@@ -168,7 +168,11 @@ mod tests {
 
     #[test]
     fn every_limit_is_varied() {
-        assert_covered(STATION, "links ring_items subscriptions_per_link");
+        assert_covered(
+            STATION,
+            "links ring_items subscriptions_per_link peers claims_per_peer peer_ring_items \
+             peer_ring_bytes dead_letters",
+        );
         assert_covered(
             CLIENT,
             "links lanes resting_lanes dedup_entries held_bytes queue_capacity order_max_buffer \

@@ -1,17 +1,19 @@
-//! Slows the publishers of a topic down to the pace of its slowest live subscriber.
+//! Slows the publishers of a queue down to the pace of its slowest live subscriber.
+//!
+//! A queue is the ring of a topic or the feed of a peer. A peer counts as one subscriber.
 //!
 //! 1. While a subscriber is more than half a ring behind, answers are *delayed*. Publishers then
 //!    stop when their windows are full.
 //! 2. The windows together can exceed the ring. A publication that would overwrite an unsent one
 //!    is therefore *deferred*: it stays in the read buffer, and its link is not read.
 //!
-//! Both waits are limited. If a subscriber stalls, the topic is exempt for a while, and that
+//! Both waits are limited. If a subscriber stalls, the queue is exempt for a while, and that
 //! subscriber receives `skipped`.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::types::{SubscriberLag, TopicId};
+use super::types::{Queue, SubscriberLag};
 use crate::LinkId;
 use crate::deadlines::Deadlines;
 use crate::time::{Duration, Instant, soonest};
@@ -24,7 +26,7 @@ const MAX_DEFERRAL: Duration = Duration::from_secs(3);
 const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
 /// The interval at which deferred links retry.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a topic is exempt from back-pressure after a subscriber has stalled it.
+/// How long a queue is exempt from back-pressure after a subscriber has stalled it.
 const EXEMPTION: Duration = Duration::from_secs(30);
 /// The default publish window of a client.
 const CLIENT_WINDOW: usize = 256;
@@ -44,7 +46,7 @@ pub(super) struct Released {
     pub(super) links: Vec<LinkId>,
 }
 
-/// The waiting publishers of one topic. Each entry has the time at which its wait began.
+/// The waiting publishers of one queue. Each entry has the time at which its wait began.
 #[derive(Debug, Default)]
 struct Congestion {
     delayed: VecDeque<(Instant, Answer)>,
@@ -89,25 +91,25 @@ impl Congestion {
         }
     }
 
-    fn schedule(&mut self, now: Instant, topic: TopicId, deadlines: &mut Deadlines<TopicId>) {
+    fn schedule(&mut self, now: Instant, queue: Queue, deadlines: &mut Deadlines<Queue>) {
         let answer = self
             .delayed_since()
             .map(|since| since.saturating_add(MAX_DELAY));
         let retry = self
             .deferred_since()
             .map(|_| now.saturating_add(RETRY_INTERVAL));
-        deadlines.advance(topic, &mut self.deadline, soonest(answer, retry));
+        deadlines.advance(queue, &mut self.deadline, soonest(answer, retry));
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Backpressure {
     ring_holds_window: bool,
-    topics: BTreeMap<TopicId, Congestion>,
-    /// The topic for which each deferred link waits, and since when.
-    deferred: BTreeMap<LinkId, (TopicId, Instant)>,
-    exempt_until: BTreeMap<TopicId, Instant>,
-    deadlines: Deadlines<TopicId>,
+    queues: BTreeMap<Queue, Congestion>,
+    /// The queue for which each deferred link waits, and since when.
+    deferred: BTreeMap<LinkId, (Queue, Instant)>,
+    exempt_until: BTreeMap<Queue, Instant>,
+    deadlines: Deadlines<Queue>,
 }
 
 impl Backpressure {
@@ -118,14 +120,14 @@ impl Backpressure {
         }
     }
 
-    /// Whether reading this topic can release publishers.
-    pub(super) fn is_active(&self, topic: TopicId) -> bool {
-        self.topics.contains_key(&topic)
+    /// Whether reading this queue can release publishers.
+    pub(super) fn is_active(&self, queue: Queue) -> bool {
+        self.queues.contains_key(&queue)
     }
 
-    fn is_exempt(&self, now: Instant, topic: TopicId) -> bool {
+    fn is_exempt(&self, now: Instant, queue: Queue) -> bool {
         self.exempt_until
-            .get(&topic)
+            .get(&queue)
             .is_some_and(|until| now < *until)
     }
 
@@ -133,20 +135,20 @@ impl Backpressure {
     pub(super) fn delay(
         &mut self,
         now: Instant,
-        topic: TopicId,
+        queue: Queue,
         answer: Answer,
         lag: &mut impl SubscriberLag,
     ) -> bool {
         let behind_others = self
-            .topics
-            .get(&topic)
+            .queues
+            .get(&queue)
             .is_some_and(|found| !found.delayed.is_empty());
-        if self.is_exempt(now, topic) || !(behind_others || lag.is_congested(topic)) {
+        if self.is_exempt(now, queue) || !(behind_others || lag.is_congested(queue)) {
             return false;
         }
-        let congestion = join(&mut self.topics, topic, answer.link, lag);
+        let congestion = join(&mut self.queues, queue, answer.link, lag);
         congestion.delayed.push_back((now, answer));
-        congestion.schedule(now, topic, &mut self.deadlines);
+        congestion.schedule(now, queue, &mut self.deadlines);
         true
     }
 
@@ -158,58 +160,60 @@ impl Backpressure {
     pub(super) fn defer(
         &mut self,
         now: Instant,
-        topic: TopicId,
+        mut queues: impl Iterator<Item = Queue>,
         link: LinkId,
         flow_control: bool,
         length: usize,
         lag: &mut impl SubscriberLag,
     ) -> bool {
         let since = self.end_deferral(link).unwrap_or(now);
-        let congestion = self.topics.get(&topic);
-        let longest_wait = congestion.and_then(Congestion::deferred_since);
-        let gives_way =
-            longest_wait.is_some_and(|other| since.saturating_since(other) >= FAIRNESS_MARGIN);
-        let competes = congestion.is_some_and(|found| found.sole_publisher != Some(link));
-        let may_wait = flow_control || competes && self.ring_holds_window;
-        if !may_wait
-            || self.is_exempt(now, topic)
-            || !(gives_way || lag.would_overrun(topic, length))
-        {
+        let must_wait = |&queue: &Queue| {
+            let congestion = self.queues.get(&queue);
+            let longest_wait = congestion.and_then(Congestion::deferred_since);
+            let gives_way =
+                longest_wait.is_some_and(|other| since.saturating_since(other) >= FAIRNESS_MARGIN);
+            let competes = congestion.is_some_and(|found| found.sole_publisher != Some(link));
+            let may_wait = flow_control || competes && self.ring_holds_window;
+            may_wait
+                && !self.is_exempt(now, queue)
+                && (gives_way || lag.would_overrun(queue, length))
+        };
+        let Some(queue) = queues.find(must_wait) else {
             return false;
-        }
-        self.deferred.insert(link, (topic, since));
-        let congestion = join(&mut self.topics, topic, link, lag);
+        };
+        self.deferred.insert(link, (queue, since));
+        let congestion = join(&mut self.queues, queue, link, lag);
         congestion.deferred.insert((since, link));
-        congestion.schedule(now, topic, &mut self.deadlines);
+        congestion.schedule(now, queue, &mut self.deadlines);
         true
     }
 
     /// Ends the deferral of a link, and returns when it began.
     pub(super) fn end_deferral(&mut self, link: LinkId) -> Option<Instant> {
-        let (topic, since) = self.deferred.remove(&link)?;
-        self.topics.get_mut(&topic)?.deferred.remove(&(since, link));
+        let (queue, since) = self.deferred.remove(&link)?;
+        self.queues.get_mut(&queue)?.deferred.remove(&(since, link));
         Some(since)
     }
 
-    /// Releases the publishers of a topic if its subscribers are close enough again.
-    pub(super) fn release(&mut self, topic: TopicId, lag: &mut impl SubscriberLag) -> Released {
-        let congestion = self.topics.get_mut(&topic);
-        let Some(congestion) = congestion.filter(|_| !lag.is_congested(topic)) else {
+    /// Releases the publishers of a queue if its subscribers are close enough again.
+    pub(super) fn release(&mut self, queue: Queue, lag: &mut impl SubscriberLag) -> Released {
+        let congestion = self.queues.get_mut(&queue);
+        let Some(congestion) = congestion.filter(|_| !lag.is_congested(queue)) else {
             return Released::default();
         };
         // A deferred link keeps its rank until it has published.
         let released = congestion.release();
         if congestion.deferred.is_empty() {
-            self.remove_topic(topic);
+            self.remove_queue(queue);
         }
         released
     }
 
-    /// Forgets a topic and releases its publishers.
-    pub(super) fn remove_topic(&mut self, topic: TopicId) -> Released {
-        self.exempt_until.remove(&topic);
-        let mut congestion = self.topics.remove(&topic).unwrap_or_default();
-        self.deadlines.cancel(congestion.deadline, topic);
+    /// Forgets a queue and releases its publishers.
+    pub(super) fn remove_queue(&mut self, queue: Queue) -> Released {
+        self.exempt_until.remove(&queue);
+        let mut congestion = self.queues.remove(&queue).unwrap_or_default();
+        self.deadlines.cancel(congestion.deadline, queue);
         for (_, link) in &congestion.deferred {
             self.deferred.remove(link);
         }
@@ -218,7 +222,7 @@ impl Backpressure {
 
     pub(super) fn remove_link(&mut self, link: LinkId) {
         self.end_deferral(link);
-        for congestion in self.topics.values_mut() {
+        for congestion in self.queues.values_mut() {
             congestion.delayed.retain(|(_, answer)| answer.link != link);
         }
     }
@@ -227,7 +231,7 @@ impl Backpressure {
         self.deadlines.next()
     }
 
-    /// Handles the deadline of one topic.
+    /// Handles the deadline of one queue.
     pub(super) fn handle_timeout(
         &mut self,
         now: Instant,
@@ -235,21 +239,21 @@ impl Backpressure {
     ) -> Released {
         let mut released = Released::default();
         let due = self.deadlines.pop_due(now);
-        let Some((topic, congestion)) = due.and_then(|id| Some((id, self.topics.get_mut(&id)?)))
+        let Some((queue, congestion)) = due.and_then(|id| Some((id, self.queues.get_mut(&id)?)))
         else {
             return released;
         };
         congestion.deadline = None;
-        if congestion.is_stalled(now, lag.slowest_position(topic)) {
-            released = self.remove_topic(topic);
+        if congestion.is_stalled(now, lag.slowest_position(queue)) {
+            released = self.remove_queue(queue);
             self.exempt_until
-                .insert(topic, now.saturating_add(EXEMPTION));
+                .insert(queue, now.saturating_add(EXEMPTION));
             return released;
         }
         let delayed = &mut congestion.delayed;
         let overdue = delayed.partition_point(|(since, _)| since.saturating_add(MAX_DELAY) <= now);
         released.answers = delayed.drain(..overdue).map(|(_, answer)| answer).collect();
-        congestion.schedule(now, topic, &mut self.deadlines);
+        congestion.schedule(now, queue, &mut self.deadlines);
         released
     }
 
@@ -259,26 +263,26 @@ impl Backpressure {
 
     pub(super) fn memory(&self) -> usize {
         let slots: usize = self
-            .topics
+            .queues
             .values()
             .map(|found| found.delayed.capacity())
             .sum();
         slots * size_of::<(Instant, Answer)>()
-            + self.topics.len() * size_of::<Congestion>()
+            + self.queues.len() * size_of::<Congestion>()
             + (self.deferred.len() + self.exempt_until.len()) * 64
     }
 }
 
-/// Records that `link` waits for `topic`, and returns the topic's entry.
+/// Records that `link` waits for `queue`, and returns the queue's entry.
 fn join<'a>(
-    topics: &'a mut BTreeMap<TopicId, Congestion>,
-    topic: TopicId,
+    queues: &'a mut BTreeMap<Queue, Congestion>,
+    queue: Queue,
     link: LinkId,
     lag: &mut impl SubscriberLag,
 ) -> &'a mut Congestion {
-    let congestion = topics.entry(topic).or_insert_with(|| Congestion {
+    let congestion = queues.entry(queue).or_insert_with(|| Congestion {
         sole_publisher: Some(link),
-        slowest: lag.slowest_position(topic),
+        slowest: lag.slowest_position(queue),
         ..Congestion::default()
     });
     congestion.sole_publisher.take_if(|sole| *sole != link);

@@ -1,9 +1,13 @@
 //! The configuration of a [`crate::Station`] and its validation.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use sha2::{Digest, Sha256};
+
+use super::mesh::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::error::ConfigError;
@@ -11,6 +15,11 @@ use crate::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits}
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME};
 use crate::{NodeId, RealmId};
+
+pub(super) const PEER_LIMIT: ConfigError = ConfigError {
+    setting: "limits.peers",
+    must: "at least the number of peers, and at most 1000",
+};
 
 /// A builder for the settings of a station. The defaults are safe.
 #[derive(Debug)]
@@ -22,6 +31,9 @@ pub struct StationConfig {
     pub(crate) pinned: Vec<RealmId>,
     pub(crate) gateways: Vec<NodeId>,
     pub(crate) limits: StationLimits,
+    pub(crate) peers: Vec<NodeId>,
+    mesh_name: Option<String>,
+    pub(crate) interest_interval: Duration,
 }
 
 impl StationConfig {
@@ -35,6 +47,9 @@ impl StationConfig {
             pinned: Vec::new(),
             gateways: Vec::new(),
             limits: StationLimits::default(),
+            peers: Vec::new(),
+            mesh_name: None,
+            interest_interval: Duration::from_millis(50),
         }
     }
 
@@ -75,6 +90,65 @@ impl StationConfig {
         self
     }
 
+    /// Adds another station of the mesh. Every station must list all the others.
+    ///
+    /// The station skips its own id, so all stations can share one list.
+    #[must_use]
+    pub fn peer(mut self, station: NodeId) -> Self {
+        if station != self.id() && !self.peers.contains(&station) {
+            self.peers.push(station);
+        }
+        self
+    }
+
+    /// Names the mesh. Peers with different names refuse each other.
+    ///
+    /// Nodes assume that stations with the same name deliver the same publications, so give it only
+    /// to stations that are all peers. Without a name, nodes may report additional gaps.
+    #[must_use]
+    pub fn mesh_name(mut self, name: &str) -> Self {
+        self.mesh_name = Some(name.into());
+        self
+    }
+
+    /// How long changed subscriptions are gathered for the peers: up to 500 ms. Default 50 ms.
+    #[must_use]
+    pub fn interest_interval(mut self, interval: Duration) -> Self {
+        self.interest_interval = interval;
+        self
+    }
+
+    pub(super) fn id(&self) -> NodeId {
+        NodeId::of_key(self.signer.0.profile().name(), &self.signer.0.public_key())
+    }
+
+    pub(super) fn mesh_id(&self) -> Option<[u8; 32]> {
+        let hash = Sha256::new_with_prefix(b"TIDINGS-MESH-ID-V1\0");
+        Some(
+            hash.chain_update(self.mesh_name.as_ref()?)
+                .finalize()
+                .into(),
+        )
+    }
+
+    /// Checks that the settings allow `count` peers.
+    pub(super) fn check_peers(&self, count: usize) -> Result<(), ConfigError> {
+        let refuse = |setting, must| Err(ConfigError { setting, must });
+        if !(count..=1000).contains(&self.limits.peers) {
+            return Err(PEER_LIMIT);
+        }
+        if count > 0 && self.max_frame < MIN_PEER_FRAME {
+            return refuse("max_frame", "at least 4096 bytes in a mesh");
+        }
+        if count > 0 && self.limits.peer_ring_bytes < self.limits.publication_bytes {
+            return refuse(
+                "limits.peer_ring_bytes",
+                "at least `limits.publication_bytes`",
+            );
+        }
+        Ok(())
+    }
+
     /// Sets the limits.
     #[must_use]
     pub fn limits(mut self, limits: StationLimits) -> Self {
@@ -109,6 +183,8 @@ impl StationConfig {
             ("limits.publish_window", limits.publish_window),
             ("limits.publishers", limits.publishers),
             ("limits.answers", limits.answers),
+            ("limits.claims_per_peer", limits.claims_per_peer),
+            ("limits.peer_ring_items", limits.peer_ring_items),
         ];
         if let Some((setting, _)) = at_least_one.iter().find(|(_, value)| *value == 0) {
             return refuse(setting, "at least 1");
@@ -116,6 +192,7 @@ impl StationConfig {
         let may_be_none = [
             ("limits.filters_per_link", limits.filters_per_link),
             ("limits.ones_per_link", limits.ones_per_link),
+            ("limits.dead_letters", limits.dead_letters),
         ];
         let mut counts = at_least_one.iter().chain(&may_be_none);
         if let Some((setting, _)) = counts.find(|(_, value)| *value > MOST) {
@@ -124,6 +201,7 @@ impl StationConfig {
         let bytes = [
             ("limits.ring_bytes", limits.ring_bytes),
             ("limits.read_bytes", limits.read_bytes),
+            ("limits.peer_ring_bytes", limits.peer_ring_bytes),
         ];
         if let Some((setting, _)) = bytes.iter().find(|(_, value)| *value > MOST_BYTES) {
             return refuse(setting, MUST_MOST_BYTES);
@@ -137,6 +215,13 @@ impl StationConfig {
         if limits.read_bytes < self.max_frame as usize {
             return refuse("limits.read_bytes", "at least `max_frame`");
         }
+        if self.mesh_name.as_deref() == Some("") {
+            return refuse("mesh_name", "at least one character long");
+        }
+        if self.interest_interval > Duration::from_millis(500) {
+            return refuse("interest_interval", "at most 500 ms");
+        }
+        self.check_peers(self.peers.len())?;
         Ok(ValidStationConfig(self))
     }
 }

@@ -7,11 +7,11 @@ use sha2::{Digest, Sha256};
 
 use crate::PublicationHash;
 use crate::collections::interner::{self, Interner};
-use crate::inbound::dedup::{DedupFull, HeapDedup, NewEntry, SHARES, SignatureKey};
+use crate::inbound::dedup::{DedupFull, EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
 use crate::limits::MemoryReport;
 use crate::rng::Rng;
 use crate::time::Now;
-use crate::wire::{NUMBER_LIMIT, Publication};
+use crate::wire::{NUMBER_LIMIT, Publication, Via};
 
 /// The most sequences whose range is tracked.
 const MAX_SEQUENCES: usize = 1 << 16;
@@ -21,7 +21,10 @@ const EVICTION_SCAN: usize = 4096;
 const SWEEP_SCAN: usize = 1 << 16;
 /// An entry's mark holds the sequence number below `NUMBER_LIMIT` and the subscriber count above.
 /// The count saturates at this value.
-const MAX_SUBSCRIBERS: u64 = u64::MAX / NUMBER_LIMIT;
+const MAX_SUBSCRIBERS: u64 = FROM_PEER - 1;
+/// The two highest counts mark a publication that only a peer has sent. They stand for no
+/// subscriber and for at least one.
+const FROM_PEER: u64 = u64::MAX / NUMBER_LIMIT - 1;
 
 /// The latest contiguous range of admitted sequence numbers. A gap starts a new range.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,6 +55,8 @@ pub(super) enum Lookup {
     /// A copy, with a lower bound on the subscribers that the original reached. The bound is zero
     /// only if it reached none.
     Copy(u64),
+    /// Like `Copy`, but the original came from a peer and was therefore not forwarded.
+    Unforwarded(EntryRef, u64),
     /// The sequence number was admitted, but its entry is evicted. This is either a copy or a
     /// different publication from a cloned publisher, so the station can only refuse it.
     Evicted,
@@ -93,8 +98,9 @@ impl Duplicates {
         let signature = self.entries.signature_key(publisher, publication.signature);
         let copy = |entry| {
             let found = self.entries.entry(entry);
-            found.map_or(Lookup::Evicted, |(_, mark)| {
-                Lookup::Copy(mark / NUMBER_LIMIT)
+            found.map_or(Lookup::Evicted, |(_, mark)| match mark / NUMBER_LIMIT {
+                count @ FROM_PEER.. => Lookup::Unforwarded(entry, count - FROM_PEER),
+                count => Lookup::Copy(count),
             })
         };
         if let Some(entry) = self.entries.check_signature(signature) {
@@ -129,6 +135,7 @@ impl Duplicates {
         now: Now,
         publication: &Publication<'_>,
         fingerprint: &Fingerprint,
+        via: Via,
         subscribers: u64,
     ) -> Result<(), DedupFull> {
         let entry = NewEntry {
@@ -136,7 +143,7 @@ impl Duplicates {
             signature: fingerprint.signature,
             until: publication.expires_at(),
             tag: fingerprint.sequence,
-            seq: publication.seq + subscribers.min(MAX_SUBSCRIBERS) * NUMBER_LIMIT,
+            seq: mark(publication, via, subscribers),
         };
         if let Err(full) = self.entries.commit(now, entry) {
             let evict = |tag, mark| {
@@ -152,6 +159,17 @@ impl Duplicates {
             range.add(publication.seq);
         }
         Ok(())
+    }
+
+    /// Records that a node has submitted a publication that first came from a peer.
+    pub(super) fn set_forwarded(
+        &mut self,
+        entry: EntryRef,
+        publication: &Publication<'_>,
+        subscribers: u64,
+    ) {
+        self.entries
+            .set_seq(entry, mark(publication, Via::Direct, subscribers));
     }
 
     /// Drops expired entries and ranges.
@@ -174,6 +192,14 @@ impl Duplicates {
             ranges.memory(),
         );
     }
+}
+
+fn mark(publication: &Publication<'_>, via: Via, subscribers: u64) -> u64 {
+    let count = match via {
+        Via::Mesh if !publication.one => FROM_PEER + subscribers.min(1),
+        _ => subscribers.min(MAX_SUBSCRIBERS),
+    };
+    publication.seq + count * NUMBER_LIMIT
 }
 
 /// Identifies a sequence: one publisher on one topic in one epoch. Anycast is numbered separately.

@@ -3,6 +3,7 @@
 use bytes::{Buf, BytesMut};
 
 use super::Station;
+use super::peering::check_support;
 use crate::action::Intake;
 use crate::code::HandshakeRefusal;
 use crate::error::LinkError;
@@ -29,6 +30,7 @@ impl Station {
             self.end_link(now, link, Ending::Error(error));
             input.clear();
         }
+        self.update_mesh(now);
         self.links.refresh(link);
         result
     }
@@ -60,14 +62,24 @@ impl Station {
     }
 
     fn handshake(&mut self, now: Now, link: LinkId, body: &[u8]) -> Result<(), LinkError> {
+        let mut refusal = None;
         let admit = |peer: &Peer| match peer.role {
             _ if self.draining => Err(HandshakeRefusal::Draining),
-            // This station belongs to no mesh, so it accepts no other station.
-            Role::Station => Err(HandshakeRefusal::NotAccepted),
+            Role::Station => {
+                let listed = self.mesh.find(peer.id).ok_or("not_a_peer");
+                refusal = listed.and_then(|_| check_support(peer)).err();
+                refusal.map_or(Ok(()), |_| Err(HandshakeRefusal::NotAccepted))
+            }
             Role::Node => Ok(()),
         };
         let signer = &*self.config.signer.0;
-        self.links.handshake(now, link, body, signer, admit)
+        let result = self.links.handshake(now, link, body, signer, admit);
+        if let Some(reason) = refusal {
+            self.links.set_refusal(link, reason);
+        }
+        result?;
+        self.attach_peer(now, link);
+        Ok(())
     }
 
     /// Handles a frame on an established link. On `Later`, the frame stays in the buffer.
@@ -87,16 +99,34 @@ impl Station {
         if let Some(id) = request_id {
             self.links.check_request_id(link, id)?;
         }
-        match frame {
-            Frame::Publish(publish) => {
-                if self.handle_publish(now, link, peer, publish) == Intake::Later {
-                    self.links.pause(now, link);
-                    return Ok(Intake::Later);
-                }
+        let mut intake = Intake::Open;
+        match (frame, self.links.station(link)) {
+            (Frame::Goodbye(goodbye), _) => {
+                self.end_link(now, link, Ending::Remote(goodbye.reason))
             }
-            Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, peer, subscribe),
+            (Frame::Ping(_) | Frame::Pong(_), _) => self.links.handle_other_frame(now, link, frame),
+            (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),
+            (_, Some(station)) => intake = self.handle_peer_frame(now, link, station, frame)?,
+            (_, None) => intake = self.handle_node_frame(now, link, peer, frame)?,
+        }
+        match intake {
+            Intake::Open => self.links.finish_frame(link, request_id),
+            _ => self.links.pause(now, link),
+        }
+        Ok(intake)
+    }
+
+    fn handle_node_frame(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        node: NodeId,
+        frame: &Frame<'_>,
+    ) -> Result<Intake, LinkError> {
+        match frame {
+            Frame::Publish(publish) => return Ok(self.handle_publish(now, link, node, publish)),
+            Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, node, subscribe),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
-            Frame::Goodbye(goodbye) => self.end_link(now, link, Ending::Remote(goodbye.reason)),
             // These frames answer a request, and a station sends no requests to a node.
             Frame::Event(_)
             | Frame::Progress(_)
@@ -105,9 +135,14 @@ impl Station {
             | Frame::Skipped(_)
             | Frame::Subscribed(_) => return Err(LinkError::UnknownId),
             Frame::Interest(_) | Frame::InterestWanted => return Err(LinkError::UnexpectedFrame),
-            _ => self.links.handle_other_frame(now, link, frame),
+            _ => self.handle_unknown(now, link, node, frame),
         }
-        self.links.finish_frame(link, request_id);
         Ok(Intake::Open)
+    }
+
+    fn handle_unknown(&mut self, now: Now, link: LinkId, sender: NodeId, frame: &Frame<'_>) {
+        self.links.handle_other_frame(now, link, frame);
+        self.dead_letters.add_frame(now, sender, frame.frame_type());
+        self.schedule_sweep(now);
     }
 }

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use self::read_budget::ReadBudget;
 use super::config::StationConfig;
 use super::round_robin::RoundRobin;
-use super::types::{CursorId, Rejection, TopicId};
+use super::types::{CursorId, PeerLinks, Queue, Rejection};
 use crate::action::{Action, Intake, Transmit};
 use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
@@ -24,7 +24,7 @@ use crate::link::connection::{
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
 use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, event_head};
-use crate::{LinkId, NodeId};
+use crate::{LinkId, NodeId, StationRef};
 
 /// The station's state for one link.
 #[derive(Debug, Default)]
@@ -38,18 +38,26 @@ pub(super) struct LinkState {
     /// The number of publications that have not been answered.
     pub(super) unanswered: usize,
     /// Queued anycast publications, each with the id of its subscription.
-    anycasts: VecDeque<(u64, Bytes)>,
+    anycasts: VecDeque<(u64, Via, Bytes)>,
     /// The subscriptions that have output.
     pub(super) turns: RoundRobin,
-    /// Topics under back-pressure that this link has read since its last write.
-    pub(super) topics_read: Vec<TopicId>,
+    /// Queues under back-pressure that this link has read since its last write.
+    pub(super) queues_read: Vec<Queue>,
     /// Whether to raise `Ready` even without output, so that the driver retries deferred input.
     retry_input: bool,
+    /// The peer station for which this side dialled the link.
+    pub(super) dialled: Option<StationRef>,
+    /// The peer station at the other end, until the link stops.
+    pub(super) peer: Option<StationRef>,
+    /// Whether the feed of that peer has output.
+    pub(super) feed_ready: bool,
+    /// Why this side refused another station. The wire carries only a coarse code.
+    refusal: Option<&'static str>,
 }
 
 impl PendingOutput for LinkState {
     fn has_output(&self) -> bool {
-        !self.turns.is_empty() || !self.anycasts.is_empty() || self.retry_input
+        !self.turns.is_empty() || !self.anycasts.is_empty() || self.retry_input || self.feed_ready
     }
 }
 
@@ -79,6 +87,7 @@ impl Links {
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,
+            mesh: config.mesh_id(),
             ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
         };
         Self {
@@ -112,6 +121,43 @@ impl Links {
     ) -> Result<LinkId, Misuse> {
         let state = LinkState::default();
         self.connections.accept(now, binding, nonce, state)
+    }
+
+    pub(super) fn dial(
+        &mut self,
+        now: Now,
+        (peer, expected): (StationRef, Option<NodeId>),
+        binding: Binding,
+        nonce: [u8; 32],
+    ) -> Result<LinkId, Misuse> {
+        let state = LinkState {
+            dialled: Some(peer),
+            peer: Some(peer),
+            ..LinkState::default()
+        };
+        let link = self
+            .connections
+            .dial(now, expected, binding, nonce, state)?;
+        self.refresh(link);
+        Ok(link)
+    }
+
+    /// The peer station at the other end of a link.
+    pub(super) fn station(&self, link: LinkId) -> Option<StationRef> {
+        self.connections.get(link)?.state.peer
+    }
+
+    pub(super) fn max_object(&self, link: LinkId) -> usize {
+        self.connections
+            .get(link)
+            .map_or(0, |found| found.state.max_object)
+    }
+
+    /// Sets the reason under which the end of a link is reported.
+    pub(super) fn set_refusal(&mut self, link: LinkId, reason: &'static str) {
+        if let Some(state) = self.state(link) {
+            state.refusal = Some(reason);
+        }
     }
 
     /// Handles one handshake frame. `admit` decides whether the verified peer may connect.
@@ -155,14 +201,6 @@ impl Links {
     pub(super) fn pause(&mut self, now: Now, link: LinkId) {
         if let Some(connection) = self.connections.get_mut(link) {
             connection.pause(now, true);
-        }
-    }
-
-    /// Prompts the driver to read a paused link before its retry deadline.
-    pub(super) fn retry_input(&mut self, link: LinkId) {
-        if let Some(state) = self.state(link) {
-            state.retry_input = true;
-            self.connections.mark_ready(link, &mut self.actions);
         }
     }
 
@@ -285,7 +323,7 @@ impl Links {
         let (cursor, wildcard) = state.subscriptions.remove(&id)?;
         state.wildcards -= usize::from(wildcard);
         state.turns.remove(cursor);
-        state.anycasts.retain(|(subscription, object)| {
+        state.anycasts.retain(|(subscription, _, object)| {
             if *subscription == id {
                 self.counts.anycasts_dropped += 1;
                 self.anycast_bytes -= object.len();
@@ -344,11 +382,11 @@ impl Links {
         Err(Rejection::at_limit(QueueFull, self.limits.ones_per_link))
     }
 
-    pub(super) fn queue_anycast(&mut self, link: LinkId, id: u64, object: &[u8]) {
+    pub(super) fn queue_anycast(&mut self, link: LinkId, id: u64, via: Via, object: &[u8]) {
         if let Some(state) = self.state(link) {
             state
                 .anycasts
-                .push_back((id, Bytes::copy_from_slice(object)));
+                .push_back((id, via, Bytes::copy_from_slice(object)));
             self.anycast_bytes += object.len();
             self.connections.mark_ready(link, &mut self.actions);
         }
@@ -367,10 +405,10 @@ impl Links {
         let before = out.len();
         let mut body = None;
         if !connection.take_priority(out) {
-            if let Some((id, object)) = connection.state.anycasts.pop_front() {
+            if let Some((id, via, object)) = connection.state.anycasts.pop_front() {
                 self.anycast_bytes -= object.len();
                 self.counts.anycasts_sent += 1;
-                event_head(out, id, Via::Direct, 0, object.len());
+                event_head(out, id, via, 0, object.len());
                 body = Some(object);
             } else {
                 body = events(&mut connection.state, out);
@@ -382,14 +420,14 @@ impl Links {
         (head > 0 || body.is_some()).then_some(Transmit { head, body, more })
     }
 
-    /// Records a write, and returns the topics under back-pressure that the link has read.
+    /// Records a write, and returns the queues under back-pressure that the link has read.
     #[inline]
-    pub(super) fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) -> Vec<TopicId> {
+    pub(super) fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) -> Vec<Queue> {
         let Some(connection) = self.connections.handle_written(now, link, bytes) else {
             return Vec::new();
         };
         self.counts.flushes += u64::from(bytes > 0);
-        core::mem::take(&mut connection.state.topics_read)
+        core::mem::take(&mut connection.state.queues_read)
     }
 
     /// Whether a live link has written all its events and answers.
@@ -399,6 +437,7 @@ impl Links {
                 && connection.link.written() == connection.link.queued()
                 && connection.state.anycasts.is_empty()
                 && connection.state.unanswered == 0
+                && !connection.state.feed_ready
                 && !connection.state.turns.iter().any(has_output)
         })
     }
@@ -411,7 +450,11 @@ impl Links {
     ) -> Option<(DiagnosticCode, &'static str)> {
         self.read_budget.release(link);
         let connection = self.connections.stop(link, ending)?;
-        Some(connection.diagnose(ending.reason()))
+        (connection.state.peer, connection.state.feed_ready) = (None, false);
+        Some(match connection.state.refusal {
+            Some(reason) => (DiagnosticCode::HandshakeFailed, reason),
+            None => connection.diagnose(ending.reason()),
+        })
     }
 
     pub(super) fn request_close(&mut self, link: LinkId, reason: CloseReason) {
@@ -461,7 +504,29 @@ impl Links {
 
     pub(super) fn memory(&self) -> usize {
         self.connections.memory(|state| {
-            state.turns.memory() + state.topics_read.capacity() * 8 + state.subscriptions.len() * 48
+            state.turns.memory()
+                + state.queues_read.capacity() * size_of::<Queue>()
+                + state.subscriptions.len() * 48
         })
+    }
+}
+
+impl PeerLinks for Links {
+    fn send(&mut self, link: LinkId, frame: &Frame<'_>) {
+        self.answer(link, frame);
+    }
+
+    fn wake_feed(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.feed_ready = true;
+            self.connections.mark_ready(link, &mut self.actions);
+        }
+    }
+
+    fn retry_input(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.retry_input = true;
+            self.connections.mark_ready(link, &mut self.actions);
+        }
     }
 }

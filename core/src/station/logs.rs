@@ -15,14 +15,14 @@ use self::cursor::Cursor;
 use self::output::{FrameWriter, OutputCounts};
 use self::topic_log::{Evictions, LogEntry, TopicLog};
 use super::shares::Shares;
-use super::types::{CursorId, RingWarning, SubscriberLag, TopicId};
+use super::types::{CursorId, Hole, RingWarning, SubscriberLag, TopicId};
 use crate::code::SkipReason;
 use crate::collections::arena::Arena;
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{Publication, Subscribe};
+use crate::wire::{Publication, ResumeOutcome, Subscribe, Subscribed, Via};
 use crate::{LinkId, NodeId};
 
 /// The longest interval between two `progress` frames of a subscription.
@@ -57,6 +57,8 @@ pub(super) struct TopicLogs {
     batches: BatchCache,
     warnings: VecDeque<RingWarning>,
     counts: LogCounts,
+    /// The time up to which the publications of all peers have arrived. `None` without peers.
+    horizon: Option<Now>,
 }
 
 impl TopicLogs {
@@ -129,9 +131,10 @@ impl TopicLogs {
         topic: TopicId,
         offset: u64,
         publication: &Publication<'_>,
+        via: Via,
         mut wake: impl FnMut(LinkId, CursorId),
     ) {
-        let entry = LogEntry::new(publication, offset, now);
+        let entry = LogEntry::new(publication, via, offset, now, self.horizon.unwrap_or(now));
         let position = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
             return;
@@ -224,7 +227,7 @@ impl TopicLogs {
         let mut unread = 0;
         for &topic in topics {
             if let Some((log, cursor)) = self.logs.get_mut(topic).zip(self.cursors.get_mut(id)) {
-                let (slot, next) = log.add_reader(now, id, after);
+                let (slot, next) = log.add_reader(self.horizon.unwrap_or(now), id, after);
                 cursor.set_slot(topic, slot);
                 if let Some(first) = log.ring.get(next) {
                     cursor.add_unread(first.offset, topic, slot);
@@ -259,9 +262,30 @@ impl TopicLogs {
         self.cursors.get(id).is_some_and(Cursor::has_output)
     }
 
-    /// See [`Cursor::needs_turn`].
-    pub(super) fn needs_turn(&mut self, id: CursorId) -> bool {
-        self.cursors.get_mut(id).is_some_and(Cursor::needs_turn)
+    /// Lets a new cursor send after `answer`. Returns whether it needs a turn on its link.
+    pub(super) fn start(&mut self, now: Now, id: CursorId, answer: &Subscribed) -> bool {
+        let Some(cursor) = self.cursors.get_mut(id) else {
+            return false;
+        };
+        if !matches!(answer.resume, ResumeOutcome::Resumed { .. }) {
+            cursor.began = Some(now);
+        }
+        // A node assumes that it is up to date after a replay. A `progress` gives it the horizon.
+        cursor.replay_end = self.horizon.map(|_| answer.position.offset);
+        cursor.check_replay_end();
+        cursor.queued = false;
+        cursor.needs_turn()
+    }
+
+    pub(super) fn set_horizon(&mut self, horizon: Option<Now>) {
+        self.horizon = horizon;
+    }
+
+    /// Queues the report of a hole. Returns the cursor's link if the cursor needs a turn there.
+    pub(super) fn add_hole(&mut self, id: CursorId, hole: Hole) -> Option<LinkId> {
+        let cursor = self.cursors.get_mut(id)?;
+        cursor.add_hole(hole);
+        cursor.needs_turn().then_some(cursor.link)
     }
 
     /// Prepares to write to a link whose peer accepts objects of up to `max_object` bytes.
@@ -274,6 +298,7 @@ impl TopicLogs {
     ) -> FrameWriter<'a> {
         FrameWriter {
             now,
+            horizon: self.horizon,
             max_object,
             logs: &mut self.logs,
             cursors: &mut self.cursors,
@@ -334,7 +359,7 @@ impl TopicLogs {
     }
 }
 
-impl SubscriberLag for TopicLogs {
+impl SubscriberLag<TopicId> for TopicLogs {
     fn is_congested(&mut self, topic: TopicId) -> bool {
         let half = self.ring_items as u64 / 2;
         self.logs

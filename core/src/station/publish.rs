@@ -4,25 +4,27 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::backpressure::{Answer, Released};
+use super::dead_letters::DeadLetterReason;
 use super::duplicates::Lookup;
-use super::types::{CursorId, Rejection, TopicId};
+use super::mesh::Claimant;
+use super::types::{CursorId, Demand, PeerLinks, Queue, Rejection, TopicId};
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::error::{Refusal, Refused};
 use crate::request::Publish;
 use crate::time::Now;
-use crate::wire::{self, Body, Draft, PayloadError, Publication, Route};
-use crate::{LinkId, NodeId, topic};
+use crate::wire::{self, Body, Draft, PayloadError, Publication, Route, Via};
+use crate::{LinkId, NodeId, StationRef, topic};
 
 /// The most empty logs that are closed at once.
 const MAX_CLOSED_LOGS: usize = 64;
 /// The most lingering interests that are ended to make room for one topic.
 const MAX_LINGER_CUTS: usize = 16;
 
-type Checked<T> = Result<T, Rejection<PublishRefusal>>;
+pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
 /// Where a new publication goes.
-enum Destination {
+pub(super) enum Destination {
     /// No filter matches the topic.
     Nowhere,
     Log(TopicId),
@@ -30,10 +32,42 @@ enum Destination {
     NewLog(Vec<CursorId>),
     /// One subscription, named by its link and its id.
     Anycast(LinkId, u64),
+    /// The feed of the peer that gets an anycast.
+    Peer(StationRef),
+}
+
+/// A parsed publication and its source.
+pub(super) struct Submission<'a> {
+    pub(super) publication: Publication<'a>,
+    pub(super) sender: NodeId,
+    pub(super) via: Via,
+    /// Empty for a publication from a peer, because a publication makes only one hop.
+    pub(super) claimants: Vec<Claimant>,
+}
+
+impl Submission<'_> {
+    /// The claimants that have a subscriber.
+    pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
+        let all = self.claimants.iter();
+        all.filter_map(|claimant| (claimant.demand == Demand::Active).then_some(claimant.peer))
+    }
+
+    /// The peers that all get the publication. An anycast has none.
+    fn feeds(&self) -> impl Iterator<Item = StationRef> {
+        let all = self.claimants.iter().map(|claimant| claimant.peer);
+        all.filter(|_| !self.publication.one)
+    }
+
+    fn queues(&self, topic: Option<TopicId>) -> impl Iterator<Item = Queue> {
+        topic
+            .map(Queue::Topic)
+            .into_iter()
+            .chain(self.feeds().map(Queue::Feed))
+    }
 }
 
 /// The result of admitting a publication.
-struct Admitted {
+pub(super) struct Admitted {
     subscribers: u64,
     /// The log to which the publication was appended.
     topic: Option<TopicId>,
@@ -52,23 +86,23 @@ impl Station {
         let checked = self.check_publish(link, sender, frame);
         if checked
             .as_ref()
-            .is_ok_and(|publication| self.defer(now, link, publication))
+            .is_ok_and(|input| self.defer(now, link, input))
         {
             return Intake::Later;
         }
         self.backpressure.end_deferral(link);
         self.links.begin_publish(link);
-        match checked.and_then(|publication| self.admit(now, &publication)) {
-            Ok(Admitted { subscribers, topic }) => {
+        match checked.and_then(|input| Ok((self.admit(now, &input)?, input))) {
+            Ok((Admitted { subscribers, topic }, input)) => {
                 let answer = Answer {
                     link,
                     id,
                     subscribers,
                 };
-                let delayed = topic.is_some_and(|topic| {
-                    self.backpressure
-                        .delay(now.mono, topic, answer, &mut self.logs)
-                });
+                let lag = &mut (&mut self.logs, &mut self.mesh);
+                let delayed = input
+                    .queues(topic)
+                    .any(|queue| self.backpressure.delay(now.mono, queue, answer, lag));
                 if !delayed {
                     self.links.answer_publish(link, id, Ok(subscribers));
                 }
@@ -86,16 +120,16 @@ impl Station {
         Intake::Open
     }
 
-    /// Whether a publication must wait because it would overrun a subscriber.
-    fn defer(&mut self, now: Now, link: LinkId, publication: &Publication<'_>) -> bool {
+    /// Whether a publication must wait because it would overrun a subscriber or a peer.
+    pub(super) fn defer(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
+        let publication = &input.publication;
         let topic = self.realms.topic(&publication.realm, publication.topic);
-        let Some(topic) = topic.filter(|_| !publication.one) else {
-            return false;
-        };
+        let queues = input.queues(topic.filter(|_| !publication.one));
+        let lag = &mut (&mut self.logs, &mut self.mesh);
         let flow_control = self.links.connections.has_flow_control(link);
         let length = publication.bytes.len();
         self.backpressure
-            .defer(now.mono, topic, link, flow_control, length, &mut self.logs)
+            .defer(now.mono, queues, link, flow_control, length, lag)
     }
 
     /// Runs the checks that need no signature verification.
@@ -104,24 +138,42 @@ impl Station {
         link: LinkId,
         sender: NodeId,
         frame: &wire::Publish<'a>,
-    ) -> Checked<Publication<'a>> {
+    ) -> Checked<Submission<'a>> {
         self.links.check_window(link)?;
         if self.draining {
             return Err(PublishRefusal::Draining.into());
         }
-        let limit = self.config.limits.publication_bytes;
-        if frame.publication.len() > limit {
-            return Err(Rejection::at_limit(PublishRefusal::TooLarge, limit));
-        }
-        let publication = Publication::parse(frame.publication, self.config.signer.0.profile())
-            .map_err(|fault| self.count_fault(fault))?;
+        self.check_size(frame.publication)?;
+        let publication = self.parse(frame.publication)?;
         if sender != publication.publisher && !self.config.gateways.contains(&sender) {
             return Err(PublishRefusal::NotThePublisher.into());
         }
         if (frame.route == Route::One) != publication.one {
             return Err(PublishRefusal::RouteMismatch.into());
         }
-        Ok(publication)
+        Ok(self.direct(sender, publication))
+    }
+
+    fn direct<'a>(&self, sender: NodeId, publication: Publication<'a>) -> Submission<'a> {
+        Submission {
+            claimants: self.mesh.claimants(&publication),
+            publication,
+            sender,
+            via: Via::Direct,
+        }
+    }
+
+    pub(super) fn check_size(&self, object: &[u8]) -> Checked<()> {
+        let limit = self.config.limits.publication_bytes;
+        if object.len() > limit {
+            return Err(Rejection::at_limit(PublishRefusal::TooLarge, limit));
+        }
+        Ok(())
+    }
+
+    pub(super) fn parse<'a>(&mut self, object: &'a [u8]) -> Checked<Publication<'a>> {
+        Publication::parse(object, self.config.signer.0.profile())
+            .map_err(|fault| self.count_fault(fault).into())
     }
 
     fn count_fault(&mut self, fault: ObjectFault) -> PublishRefusal {
@@ -132,7 +184,9 @@ impl Station {
     /// Verifies a publication, remembers it and routes it to its subscribers.
     ///
     /// A refused publication is not remembered, so its publisher can retry it.
-    fn admit(&mut self, now: Now, publication: &Publication<'_>) -> Checked<Admitted> {
+    pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
+        let publication = &input.publication;
+        let remote = input.active_peers().count() as u64;
         let lookup = self.duplicates.check(now, publication, || {
             self.verifier.verify(publication)?;
             publication.freshness(now.wall).map_err(|(fault, _)| fault)
@@ -144,7 +198,21 @@ impl Station {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
             }
-            Lookup::Copy(subscribers) => {
+            // The peer that sent the original may not reach all the others.
+            Lookup::Unforwarded(entry, local) if input.via == Via::Direct => {
+                // A lookup compares only the hash or the signature, so these bytes may be forged.
+                self.verifier
+                    .verify(publication)
+                    .map_err(|fault| self.count_fault(fault))?;
+                self.faults.add(ObjectFault::Duplicate);
+                let (subscribers, topic) = (local + remote, None);
+                self.duplicates
+                    .set_forwarded(entry, publication, subscribers);
+                self.mesh
+                    .forward(input.feeds(), publication.bytes, &mut self.links);
+                return Ok(Admitted { subscribers, topic });
+            }
+            Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers) => {
                 self.faults.add(ObjectFault::Duplicate);
                 return Ok(Admitted {
                     subscribers,
@@ -153,21 +221,37 @@ impl Station {
             }
         };
         let destination = match publication.one {
-            true => self.route_anycast(publication)?,
+            true => self.route_anycast(now, input)?,
             false => self.route(now, publication)?,
         };
         let subscribers = match &destination {
-            Destination::Nowhere => 0,
-            Destination::Log(topic) => self.logs.subscribers(*topic),
-            Destination::NewLog(cursors) => cursors.len() as u64,
-            Destination::Anycast(..) => 1,
+            Destination::Nowhere => remote,
+            Destination::Log(topic) => self.logs.subscribers(*topic) + remote,
+            Destination::NewLog(cursors) => cursors.len() as u64 + remote,
+            Destination::Anycast(..) | Destination::Peer(_) => 1,
         };
         self.duplicates
-            .insert(now, publication, &fingerprint, subscribers)
+            .insert(now, publication, &fingerprint, input.via, subscribers)
             .map_err(|_| self.dedup_full())?;
         self.counts.admitted += 1;
-        let topic = self.deliver(now, publication, destination);
+        let topic = self.deliver(now, input, destination);
+        self.mesh
+            .forward(input.feeds(), publication.bytes, &mut self.links);
+        if subscribers == 0 && (input.via == Via::Direct || publication.one) {
+            self.add_dead_letter(now, input);
+        }
         Ok(Admitted { subscribers, topic })
+    }
+
+    pub(super) fn add_dead_letter(&mut self, now: Now, input: &Submission<'_>) {
+        let reason = match input.via {
+            Via::Direct => DeadLetterReason::NoSubscriber,
+            Via::Mesh => DeadLetterReason::MisroutedAnycast,
+        };
+        self.counts.anycasts_unrouted += u64::from(input.via == Via::Mesh);
+        self.dead_letters
+            .add_publication(now, reason, input.sender, &input.publication);
+        self.schedule_sweep(now);
     }
 
     fn dedup_full(&mut self) -> Rejection<PublishRefusal> {
@@ -187,32 +271,25 @@ impl Station {
         Ok(Destination::NewLog(cursors))
     }
 
-    fn route_anycast(&mut self, publication: &Publication<'_>) -> Checked<Destination> {
-        let (realm, name) = (&publication.realm, publication.topic);
-        let candidates = self.realms.anycast_candidates(realm, name);
-        let addresses = candidates.iter().filter_map(|id| self.logs.address(*id));
-        let chosen = self
-            .links
-            .choose_anycast(addresses, publication.bytes.len());
-        self.counts.anycasts_unrouted += u64::from(chosen.is_err());
-        if candidates.is_empty() {
-            return Ok(Destination::Nowhere);
-        }
-        chosen.map(|(link, id)| Destination::Anycast(link, id))
-    }
-
     /// Queues or appends a publication, and returns its log if it has one.
     fn deliver(
         &mut self,
         now: Now,
-        publication: &Publication<'_>,
+        input: &Submission<'_>,
         destination: Destination,
     ) -> Option<TopicId> {
+        let publication = &input.publication;
         let realm = &publication.realm;
         let topic = match destination {
             Destination::Nowhere => return None,
             Destination::Anycast(link, id) => {
-                self.links.queue_anycast(link, id, publication.bytes);
+                self.links
+                    .queue_anycast(link, id, input.via, publication.bytes);
+                return None;
+            }
+            Destination::Peer(peer) => {
+                self.mesh
+                    .forward([peer], publication.bytes, &mut self.links);
                 return None;
             }
             Destination::Log(topic) => topic,
@@ -224,7 +301,8 @@ impl Station {
         };
         let offset = self.realms.next_offset(realm);
         let wake = |link, cursor| self.links.wake(link, cursor);
-        self.logs.append(now, topic, offset, publication, wake);
+        self.logs
+            .append(now, topic, offset, publication, input.via, wake);
         Some(topic)
     }
 
@@ -243,6 +321,7 @@ impl Station {
             {
                 let unwanted = self.realms.cut_linger(now.mono, linger);
                 self.close_logs(unwanted);
+                self.update_mesh(now);
             }
         }
         if self.logs.len() >= limit {
@@ -260,14 +339,20 @@ impl Station {
                 self.realms
                     .remove_topic(&log.realm, &log.name, log.last_offset);
             }
-            let released = self.backpressure.remove_topic(topic);
-            self.resume_publishers(released);
+            self.remove_queue(Queue::Topic(topic));
         }
     }
 
-    /// Lets the publishers of a topic continue if its subscribers are close enough again.
-    pub(super) fn release_publishers(&mut self, topic: TopicId) {
-        let released = self.backpressure.release(topic, &mut self.logs);
+    /// Lets the publishers continue that wait for a queue without readers.
+    pub(super) fn remove_queue(&mut self, queue: Queue) {
+        let released = self.backpressure.remove_queue(queue);
+        self.resume_publishers(released);
+    }
+
+    /// Lets the publishers of a queue continue if its readers are close enough again.
+    pub(super) fn release_publishers(&mut self, queue: Queue) {
+        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let released = self.backpressure.release(queue, lag);
         self.resume_publishers(released);
     }
 
@@ -334,7 +419,8 @@ impl Station {
             .sign(signer, &mut object)
             .map_err(|_| Refusal::Signer)?;
         let parsed = Publication::parse(&object, signer.profile()).ok();
-        let admitted = parsed.and_then(|publication| self.admit(now, &publication).ok());
+        let input = parsed.map(|publication| self.direct(self.id, publication));
+        let admitted = input.and_then(|input| self.admit(now, &input).ok());
         let admitted = admitted.ok_or(Refusal::WouldBlock)?;
         self.sequences.commit(realm, topic, false, number);
         Ok(admitted.subscribers)

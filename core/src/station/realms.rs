@@ -3,13 +3,14 @@
 //! An *interest* is one filter with its subscriptions. It *lingers* after its last subscription
 //! ends, so a returning subscriber finds the same run and can replay what it missed.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use super::registry::{RealmInfo, TopicInfo};
 use super::shares::Shares;
-use super::types::{CursorId, Rejection, TopicId};
+use super::types::{CursorId, Demand, FilterKey, Rejection, TopicId, new_run};
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
@@ -49,7 +50,7 @@ struct Interest {
 #[derive(Debug)]
 struct Realm {
     run: RunId,
-    /// Increases with every appended publication and with every interest that ends.
+    /// Increases with every appended publication, every hole and every interest that ends.
     offset: u64,
     topics: BTreeMap<String, TopicId>,
     /// An exact topic is a filter without wildcards.
@@ -65,10 +66,8 @@ struct Realm {
 
 impl Realm {
     fn new(opened_by: Option<NodeId>, entropy: &mut Entropy) -> Self {
-        let mut run = [0; 8];
-        run.copy_from_slice(&entropy.draw()[..8]);
         Self {
-            run: RunId::new(run),
+            run: new_run(entropy),
             offset: 0,
             topics: BTreeMap::new(),
             interests: FilterTrie::default(),
@@ -101,6 +100,18 @@ pub(super) struct Recording {
     pub(super) topics: Vec<TopicId>,
 }
 
+/// The changes that peers must learn of. `None` until the station has a peer.
+#[derive(Debug)]
+struct DemandChanges(Option<VecDeque<(FilterKey, Option<Demand>)>>);
+
+impl DemandChanges {
+    fn push(&mut self, realm: RealmId, filter: &str, demand: Option<Demand>) {
+        if let Some(queue) = &mut self.0 {
+            queue.push_back(((realm, filter.into()), demand));
+        }
+    }
+}
+
 /// All open realms. A method that ends an interest returns the topics that are no longer wanted.
 #[derive(Debug)]
 pub(super) struct Realms {
@@ -109,6 +120,7 @@ pub(super) struct Realms {
     deadlines: Deadlines<RealmId>,
     lingering: Shares<LingerKey>,
     lingers_cut: u64,
+    changes: DemandChanges,
 }
 
 impl Realms {
@@ -120,6 +132,7 @@ impl Realms {
             deadlines: Deadlines::default(),
             lingering: Shares::default(),
             lingers_cut: 0,
+            changes: DemandChanges(None),
         }
     }
 
@@ -155,6 +168,8 @@ impl Realms {
         let realm = realm.or_insert_with(|| Realm::new(Some(node), entropy));
         let interest = realm.interests.entry(filter);
         if interest.subscribers.is_empty() {
+            self.changes
+                .push(request.realm, filter, Some(Demand::Active));
             if let Some(Departure { node, until }) = interest.last {
                 realm.lingering.remove(&(until, filter.into()));
                 self.lingering
@@ -194,6 +209,7 @@ impl Realms {
                 .filter(|other| other.node != node)
                 .or(interest.previous);
             if interest.subscribers.is_empty() {
+                self.changes.push(id, filter, Some(Demand::Idle));
                 realm.lingering.insert((until, filter.into()));
                 self.lingering.insert(node, (until, id, filter.into()));
             }
@@ -255,6 +271,7 @@ impl Realms {
         };
         for filter in filters {
             let interest = realm.interests.remove(filter);
+            self.changes.push(id, filter, None);
             if let Some(Departure { node, until }) = interest.and_then(|interest| interest.last) {
                 realm.lingering.remove(&(until, filter.clone()));
                 self.lingering.remove(node, &(until, id, filter.clone()));
@@ -345,6 +362,88 @@ impl Realms {
                 interest.floor = interest.floor.max(last_offset);
             });
         }
+    }
+
+    /// Returns all filters. From now on, [`poll_demand`](Self::poll_demand) returns their changes.
+    pub(super) fn track_demand(&mut self) -> Vec<(FilterKey, Demand)> {
+        self.changes.0.get_or_insert_default();
+        let demand = |interest: &Interest| match interest.subscribers.is_empty() {
+            true => Demand::Idle,
+            false => Demand::Active,
+        };
+        let all = self.table.iter().flat_map(|(id, realm)| {
+            let filters = realm.interests.entries(demand).into_iter();
+            filters.map(|(filter, demand)| ((*id, filter.into()), demand))
+        });
+        all.collect()
+    }
+
+    pub(super) fn poll_demand(&mut self) -> Option<(FilterKey, Option<Demand>)> {
+        self.changes.0.as_mut()?.pop_front()
+    }
+
+    /// Records a hole that no resume of a filter can cross, and returns the filter's subscriptions.
+    pub(super) fn interrupt_filter(&mut self, (id, filter): &FilterKey) -> Vec<CursorId> {
+        let offset = self.next_offset(id);
+        let interest = self
+            .table
+            .get_mut(id)
+            .and_then(|realm| realm.interests.get_mut(filter));
+        interest.map_or_else(Vec::new, |interest| {
+            interest.floor = offset;
+            interest.subscribers.clone()
+        })
+    }
+
+    /// Like [`interrupt_filter`](Self::interrupt_filter), for all filters that match a topic.
+    pub(super) fn interrupt_topic(&mut self, id: &RealmId, name: &str) -> Vec<CursorId> {
+        let offset = self.next_offset(id);
+        if let Some(realm) = self.table.get_mut(id) {
+            realm
+                .interests
+                .change_matching(name, |interest| interest.floor = offset);
+        }
+        self.subscribers(id, name).unwrap_or_default()
+    }
+
+    pub(super) fn pin(&mut self, id: RealmId, entropy: &mut Entropy) {
+        let realm = self.table.entry(id);
+        realm.or_insert_with(|| Realm::new(None, entropy)).opened_by = None;
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = RealmId> {
+        self.table.keys().copied()
+    }
+
+    pub(super) fn info(&self, id: RealmId) -> Option<RealmInfo> {
+        let realm = self.table.get(&id)?;
+        Some(RealmInfo {
+            id,
+            pinned: realm.opened_by.is_none(),
+            position: Position {
+                run: realm.run,
+                offset: realm.offset,
+            },
+            filters: realm.interests.len(),
+            topics: realm.topics.len(),
+        })
+    }
+
+    pub(super) fn list_topics(&self, id: RealmId) -> Vec<TopicInfo> {
+        let Some(realm) = self.table.get(&id) else {
+            return Vec::new();
+        };
+        let count = |interest: &Interest| interest.subscribers.len();
+        let mut names = BTreeMap::from_iter(realm.interests.entries(count));
+        names.extend(realm.topics.keys().map(|name| (name.clone(), 0)));
+        let info = |(name, own): (String, usize)| TopicInfo {
+            subscribers: match topic::has_wildcard(&name) {
+                true => own,
+                false => realm.interests.matching(&name).into_iter().map(count).sum(),
+            },
+            name,
+        };
+        names.into_iter().map(info).collect()
     }
 
     pub(super) fn offset(&self, id: &RealmId) -> u64 {

@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use crate::action::Action;
+use crate::action::{Action, StationRef};
 use crate::code::DiagnosticCode;
 use crate::diagnostic::{Diagnostic, Diagnostics};
 use crate::time::{Instant, Now};
@@ -17,7 +17,17 @@ pub(super) struct Reports {
 
 impl Reports {
     pub(super) fn record(&mut self, now: Now, code: DiagnosticCode, reason: &'static str) {
-        let due = self.diagnostics.record(now.mono, code, None, reason);
+        self.record_for(now, code, None, reason);
+    }
+
+    pub(super) fn record_for(
+        &mut self,
+        now: Now,
+        code: DiagnosticCode,
+        peer: Option<StationRef>,
+        reason: &'static str,
+    ) {
+        let due = self.diagnostics.record(now.mono, code, peer, reason);
         self.queue(due);
     }
 
@@ -25,7 +35,12 @@ impl Reports {
         self.deadline = self.diagnostics.poll_timeout();
         let Some(due) = due else { return };
         match self.pending.iter_mut().find(|old| old.code == due.code) {
-            Some(old) => (old.count, old.reason) = (old.count + due.count, due.reason),
+            Some(old) => {
+                *old = Diagnostic {
+                    count: old.count + due.count,
+                    ..due
+                }
+            }
             None => self.pending.push_back(due),
         }
     }

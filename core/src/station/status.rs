@@ -35,6 +35,26 @@ pub struct StationLink {
     pub unanswered: usize,
 }
 
+/// One peer of a station.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerStatus {
+    /// The identity of the peer.
+    pub id: NodeId,
+    /// Whether a link carries publications in both directions.
+    pub connected: bool,
+    /// The number of topics and filters that the peer has claimed here.
+    pub claims: usize,
+    /// The number of this station's claims that the peer has not accepted.
+    pub unconfirmed: usize,
+    /// The number of publications that wait to be sent to the peer.
+    pub backlog: u64,
+    /// The peer's earlier publications have arrived or have been reported as a gap.
+    pub complete_until: WallMs,
+    /// Why the last dial or link failed. A new connection clears it.
+    pub last_error: Option<&'static str>,
+}
+
 /// A snapshot of a station.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -43,6 +63,8 @@ pub struct StationStatus {
     pub id: NodeId,
     /// The links, in the order of their handles.
     pub links: Vec<StationLink>,
+    /// The peers, sorted by id.
+    pub peers: Vec<PeerStatus>,
     /// The number of open realms.
     pub realms: usize,
     /// The number of distinct filters, including lingering ones.
@@ -80,6 +102,7 @@ impl Station {
         StationStatus {
             id: self.id,
             links: links.collect(),
+            peers: self.mesh.status(),
             realms: self.realms.len(),
             interests: self.realms.interests(),
             topics: self.logs.len(),
@@ -93,7 +116,7 @@ impl Station {
     fn counters(&self) -> Vec<(&'static str, u64)> {
         let (counts, links, logs) = (self.counts, self.links.counts(), self.logs.counts());
         let connections = self.links.connections.counts();
-        alloc::vec![
+        let mut counters = alloc::vec![
             ("admitted", counts.admitted),
             ("clock_jumps", connections.clock_jumps),
             (
@@ -107,6 +130,10 @@ impl Station {
             ("lingers_cut", self.realms.lingers_cut()),
             ("links_failed", connections.links_failed),
             ("links_refused", counts.links_refused),
+            ("peer_claims_dropped", counts.peer_claims_dropped),
+            ("peer_events_received", counts.peer_events_received),
+            ("peer_events_sent", counts.peer_events_sent),
+            ("peer_holes", counts.peer_holes),
             ("publications_refused", counts.publications_refused),
             ("readers_cut_off", logs.readers_cut_off),
             ("reads_later", self.links.read_budget().delayed()),
@@ -124,7 +151,10 @@ impl Station {
             ("topics_evicted", counts.topics_evicted),
             ("topics_refused", counts.topics_refused),
             ("unknown_frames", connections.unknown_frames),
-        ]
+        ];
+        counters.extend(self.dead_letters.counters());
+        counters.sort_unstable();
+        counters
     }
 
     /// Returns the memory use of every table.
@@ -140,10 +170,11 @@ impl Station {
         let mut report = MemoryReport::default();
 
         let bytes = links.memory() + logs.batch_memory();
-        report.add("links", links.connections.len(), limits.links, bytes);
-        let bytes = logs.cursor_memory();
+        let capacity = limits.links + self.mesh.dialler.iter().len();
+        report.add("links", links.connections.len(), capacity, bytes);
+        let bytes = logs.cursor_memory() + self.pending.memory();
         report.add("subscriptions", logs.cursors(), subscriptions, bytes);
-        let bytes = logs.memory() + self.backpressure.memory();
+        let bytes = logs.memory() + self.backpressure.memory() + self.rotation.memory();
         report.add("topics", logs.len(), limits.topics, bytes);
         report.add("ring_bytes", logs.bytes(), limits.ring_bytes, logs.bytes());
         let bytes = links.anycast_bytes();
@@ -161,6 +192,8 @@ impl Station {
         report.add("interests", realms.interests(), capacity, bytes);
         let timers = links.timers() + realms.timers() + logs.cursors() + self.backpressure.timers();
         report.add("timers", timers, usize::MAX, timers * 48);
+        self.dead_letters.report_memory(&mut report);
+        self.mesh.report_memory(limits, capacity, &mut report);
         report
     }
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::realms::Recording;
-use super::types::{CursorId, Rejection};
+use super::types::{CursorId, FilterKey, Queue, Rejection};
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::time::Now;
 use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
@@ -19,16 +19,55 @@ impl Station {
         request: &Subscribe<'_>,
     ) {
         let id = request.id;
-        let answer = match self.subscribe(now, link, node, request) {
-            Ok(subscribed) => Frame::Subscribed(subscribed),
+        match self.subscribe(now, link, node, request) {
+            Ok((cursor, answer)) if self.mesh.is_empty() => self.answer(now, cursor, answer),
+            Ok((cursor, answer)) => {
+                let key = (request.realm, request.filter.into());
+                self.pending
+                    .insert(now.mono, cursor, FilterKey::clone(&key), answer);
+                self.update_mesh(now);
+                self.answer_if_confirmed(now, &key);
+            }
             Err(Rejection { reason, limit }) => {
                 self.counts.subscriptions_refused += 1;
                 self.reports
                     .record(now, DiagnosticCode::RegistrationRefused, reason.text());
-                Frame::Refused(Refused { id, reason, limit })
+                self.links
+                    .answer(link, &Frame::Refused(Refused { id, reason, limit }));
             }
-        };
-        self.links.answer(link, &answer);
+        }
+    }
+
+    fn answer(&mut self, now: Now, cursor: CursorId, answer: Subscribed) {
+        if let Some((link, _)) = self.logs.address(cursor) {
+            self.links.answer(link, &Frame::Subscribed(answer));
+            if self.logs.start(now, cursor, &answer) {
+                self.links.wake(link, cursor);
+            }
+        }
+    }
+
+    /// Answers the subscriptions of a filter if all peers have accepted it.
+    pub(super) fn answer_if_confirmed(&mut self, now: Now, key: &FilterKey) {
+        while let Some(cursor) = self.pending.waiting_for(key)
+            && self.mesh.is_confirmed(key)
+        {
+            self.answer_pending(now, cursor);
+        }
+    }
+
+    /// Answers a waiting subscription. A peer that does not hold its filter causes a hole.
+    pub(super) fn answer_pending(&mut self, now: Now, cursor: CursorId) {
+        if let Some((key, answer)) = self.pending.remove(cursor) {
+            self.mesh.rely_on(now, &key);
+            self.answer(now, cursor, answer);
+        }
+    }
+
+    pub(super) fn pending_timeout(&mut self, now: Now) {
+        if let Some(cursor) = self.pending.pop_due(now.mono) {
+            self.answer_pending(now, cursor);
+        }
     }
 
     fn subscribe(
@@ -37,7 +76,7 @@ impl Station {
         link: LinkId,
         node: NodeId,
         request: &Subscribe<'_>,
-    ) -> Result<Subscribed, Rejection<SubscribeRefusal>> {
+    ) -> Result<(CursorId, Subscribed), Rejection<SubscribeRefusal>> {
         if self.draining {
             return Err(SubscribeRefusal::Draining.into());
         }
@@ -52,14 +91,12 @@ impl Station {
             .realms
             .subscribe(node, request, cursor, &mut self.entropy);
         let resume = self.position_cursor(now, cursor, &recording, request.resume);
-        if self.logs.needs_turn(cursor) {
-            self.links.wake(link, cursor);
-        }
-        Ok(Subscribed {
+        let answer = Subscribed {
             id: request.id,
             position: recording.position,
             resume,
-        })
+        };
+        Ok((cursor, answer))
     }
 
     /// Starts a cursor after `resume` if the replay would be complete, and otherwise at the end.
@@ -98,14 +135,16 @@ impl Station {
         if let Some(id) = self.links.unsubscribe(link, id)
             && let Some(cursor) = self.logs.remove_cursor(id)
         {
+            self.pending.remove(id);
             // This subscription may have been the slowest one.
             for (topic, _) in cursor.topics() {
-                self.release_publishers(topic);
+                self.release_publishers(Queue::Topic(topic));
             }
             let unwanted =
                 self.realms
                     .unsubscribe(now.mono, cursor.node, cursor.realm, &cursor.filter, id);
             self.close_logs(unwanted);
+            self.update_mesh(now);
         }
     }
 

@@ -1,10 +1,13 @@
 //! Handles and values that the parts of a station exchange.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 
-use crate::RealmId;
 use crate::collections::arena::arena_handle;
+use crate::rng::Entropy;
 use crate::time::Now;
+use crate::wire::Frame;
+use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
 /// One subscription of one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,14 +25,80 @@ pub(super) struct TopicId {
 }
 arena_handle!(TopicId);
 
-/// How far the live subscribers of each topic are behind. A replaying subscriber is not live.
-pub(super) trait SubscriberLag {
-    /// Whether a subscriber is more than half a ring behind.
-    fn is_congested(&mut self, topic: TopicId) -> bool;
-    /// Whether appending `length` bytes would evict an unsent publication of this topic.
-    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool;
-    /// The position of the slowest subscriber in the ring.
-    fn slowest_position(&mut self, topic: TopicId) -> u64;
+/// A filter in its realm. The tables of all peers share the text.
+pub(super) type FilterKey = (RealmId, Arc<str>);
+
+/// The state of a recorded filter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Demand {
+    /// The filter lingers after its last subscription.
+    #[default]
+    Idle,
+    /// The filter has a subscription.
+    Active,
+}
+
+/// Publications that `peer` admitted since `from` may be missing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hole {
+    pub(super) peer: NodeId,
+    pub(super) from: Now,
+}
+
+pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
+    let mut run = [0; 8];
+    run.copy_from_slice(&entropy.draw()[..8]);
+    RunId::new(run)
+}
+
+/// The operations that the mesh needs on its links.
+pub(super) trait PeerLinks {
+    /// Queues a frame ahead of the feed.
+    fn send(&mut self, link: LinkId, frame: &Frame<'_>);
+    /// Announces that the link's feed has output.
+    fn wake_feed(&mut self, link: LinkId);
+    /// Prompts the driver to read a paused link before its retry deadline.
+    fn retry_input(&mut self, link: LinkId);
+}
+
+/// A ring whose readers can slow publishers down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Queue {
+    Topic(TopicId),
+    Feed(StationRef),
+}
+
+/// How far the live readers of each ring are behind. A replaying reader is not live.
+pub(super) trait SubscriberLag<K = Queue> {
+    /// Whether a reader is more than half a ring behind.
+    fn is_congested(&mut self, ring: K) -> bool;
+    /// Whether appending `length` bytes would evict an unsent publication of this ring.
+    fn would_overrun(&mut self, ring: K, length: usize) -> bool;
+    /// The position of the slowest reader in the ring.
+    fn slowest_position(&mut self, ring: K) -> u64;
+}
+
+impl<T: SubscriberLag<TopicId>, F: SubscriberLag<StationRef>> SubscriberLag for (&mut T, &mut F) {
+    fn is_congested(&mut self, ring: Queue) -> bool {
+        match ring {
+            Queue::Topic(topic) => self.0.is_congested(topic),
+            Queue::Feed(peer) => self.1.is_congested(peer),
+        }
+    }
+
+    fn would_overrun(&mut self, ring: Queue, length: usize) -> bool {
+        match ring {
+            Queue::Topic(topic) => self.0.would_overrun(topic, length),
+            Queue::Feed(peer) => self.1.would_overrun(peer, length),
+        }
+    }
+
+    fn slowest_position(&mut self, ring: Queue) -> u64 {
+        match ring {
+            Queue::Topic(topic) => self.0.slowest_position(topic),
+            Queue::Feed(peer) => self.1.slowest_position(peer),
+        }
+    }
 }
 
 /// Why a request is refused, and the limit that it exceeded.

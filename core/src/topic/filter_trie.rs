@@ -119,6 +119,20 @@ impl<T> FilterTrie<T> {
         );
     }
 
+    /// Lists every filter with the result of `map` for its value.
+    pub(crate) fn entries<U>(&self, map: impl Fn(&T) -> U) -> Vec<(String, U)> {
+        let mut found = Vec::new();
+        let roots = self.root.next.iter();
+        let mut stack: Vec<_> = roots.map(|(first, node)| (first.clone(), node)).collect();
+        while let Some((filter, node)) = stack.pop() {
+            for (segment, child) in &node.next {
+                stack.push((alloc::format!("{filter}/{segment}"), child));
+            }
+            found.extend(node.value.as_ref().map(|value| (filter, map(value))));
+        }
+        found
+    }
+
     /// Whether any filter matches `topic`.
     pub(crate) fn matches(&self, topic: &str) -> bool {
         !self.matching(topic).is_empty()

@@ -66,6 +66,13 @@ pub(super) fn bytes<'a, const N: usize>(value: Value<'a>) -> Option<&'a [u8; N]>
     value.array_of()
 }
 
+pub(super) fn bitmap(value: Value<'_>) -> Option<&[u8]> {
+    match value {
+        Value::Bytes(bytes) if bytes.len() <= super::InterestAck::MAX_BYTES => Some(bytes),
+        _ => None,
+    }
+}
+
 pub(super) fn text(value: Value<'_>) -> Option<&str> {
     value.text()
 }

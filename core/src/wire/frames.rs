@@ -292,6 +292,34 @@ pub struct Interest<'a> {
     pub from_version: u64,
 }
 
+/// A station's answer to an [`Interest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InterestAck<'a> {
+    /// One bit per added entry, least significant first, in at most 512 bytes.
+    pub accepted: &'a [u8],
+    /// The `to_version` of the answered frame.
+    pub to_version: u64,
+}
+
+impl InterestAck<'_> {
+    pub(crate) const MAX_BYTES: usize = 512;
+
+    /// Returns whether the station holds the added entry at `index`.
+    pub fn accepts(&self, index: usize) -> bool {
+        let byte = self.accepted.get(index / 8);
+        byte.is_some_and(|byte| byte & (1 << (index % 8)) != 0)
+    }
+}
+
+/// Asks a peer station to send the publications of its nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FeedOpen<'a> {
+    /// The id of the sender's mesh, if it has a name.
+    pub mesh: Option<&'a [u8; 32]>,
+    /// The last position that the sender has read.
+    pub resume: Option<Position>,
+}
+
 /// The handshake phase of a link, which determines the frames it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -337,6 +365,12 @@ pub enum Frame<'a> {
     Unknown(&'a str),
     /// Ends the subscription with this id.
     Unsubscribe(u64),
+    FeedOpen(FeedOpen<'a>),
+    /// Confirms a peer's feed up to this offset, and asks for a `progress`.
+    FeedSync(u64),
+    InterestAck(InterestAck<'a>),
+    /// Marks entries that have no subscriber at the moment.
+    InterestIdle(InterestEntries<'a>),
 }
 
 #[cfg(test)]

@@ -245,6 +245,20 @@ impl Far {
         far
     }
 
+    /// Dials a station as one of its peers and completes the handshake.
+    pub fn peer(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
+        let settings = LinkSettings {
+            allow_local: true,
+            capabilities: 3,
+            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
+        };
+        let mut far = Self::new(station, now, signer);
+        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32]);
+        far.link = link.expect("local links are allowed");
+        far.shake_hands(station, now);
+        far
+    }
+
     /// Like `dial`, with a custom `max_frame`.
     pub fn reading(
         station: &mut Station,

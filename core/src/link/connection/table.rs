@@ -20,6 +20,8 @@ use crate::{LinkId, NodeId};
 /// A node with this bit knows the refusals `topics_full` and `queue_full`. It also allows for a
 /// station that stops reading its link for a few seconds.
 const FLOW_CONTROL: u64 = 1;
+/// The capability bit `mesh`: the station knows the frames of WIRE.md section 9.6.
+pub(crate) const MESH: u64 = 2;
 
 /// Per-connection state that has an output queue of its own.
 pub(crate) trait PendingOutput {
@@ -79,6 +81,11 @@ impl<T: PendingOutput> Connections<T> {
             deadlines: Deadlines::default(),
             counts: ConnectionCounts::default(),
         }
+    }
+
+    /// Announces a capability on all later connections.
+    pub(crate) fn add_capability(&mut self, bit: u64) {
+        self.settings.capabilities |= bit;
     }
 
     /// Adds an outgoing connection. Its first frame is queued, so the caller marks it ready.

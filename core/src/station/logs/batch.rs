@@ -98,10 +98,10 @@ struct Batch {
     /// The event prefix used in `frames`. `frames` is empty until a second subscription reads here.
     start: EventStart,
     frames: Bytes,
-    /// The position after the last event, followed by that event's offset and admission time.
+    /// The position after the last event, followed by that event's offset and horizon.
     to: u64,
     offset: u64,
-    admitted: Now,
+    horizon: Now,
     max_object: usize,
     /// The earliest expiry among the events.
     earliest: WallMs,
@@ -148,7 +148,7 @@ impl Batch {
         for entry in positions.filter_map(|at| ring.get(at)) {
             self.max_object = self.max_object.max(entry.length);
             self.earliest = self.earliest.min(entry.expires_at);
-            (self.offset, self.admitted) = (entry.offset, entry.admitted);
+            (self.offset, self.horizon) = (entry.offset, entry.horizon);
         }
     }
 }
@@ -203,7 +203,7 @@ impl BatchCache {
         let known = self.batches.iter().find(|one| one.key == Some(key));
         if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, limits, out)) {
             batch.write(start, out);
-            reader.advance_to(batch.to, batch.admitted);
+            reader.advance_to(batch.to, batch.horizon);
             return (batch.to - key.from, reader.next_offset(ring));
         }
         let (before, mut events) = (out.bytes.len(), 0);

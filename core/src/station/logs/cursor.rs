@@ -7,8 +7,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use crate::station::types::TopicId;
-use crate::time::Instant;
+use crate::station::types::{Hole, TopicId};
+use crate::time::{Instant, Now};
 use crate::wire::{EventStart, Subscribe};
 use crate::{LinkId, NodeId, RealmId};
 
@@ -37,10 +37,16 @@ pub(in crate::station) struct Cursor {
     oldest: Option<Unread>,
     /// The next unread offset in each other topic.
     others: BinaryHeap<Reverse<(u64, TopicId)>>,
-    /// Whether the cursor is waiting for a turn on its link.
+    /// Whether the cursor is waiting for a turn on its link, or for its `subscribed`.
     pub(super) queued: bool,
     pub(super) progress_due: bool,
     pub(super) progress_at: Instant,
+    /// The last offset of a replay that must be followed by a `progress`.
+    pub(super) replay_end: Option<u64>,
+    /// When the subscription began. `None` if it continues an earlier one.
+    pub(super) began: Option<Now>,
+    /// The holes to report with the next `progress`, at most one per peer.
+    pub(super) holes: Vec<Hole>,
 }
 
 impl Cursor {
@@ -60,8 +66,11 @@ impl Cursor {
             slots: Vec::new(),
             oldest: None,
             others: BinaryHeap::new(),
-            queued: false,
+            queued: true,
             progress_due: false,
+            replay_end: None,
+            began: None,
+            holes: Vec::new(),
             progress_at,
         }
     }
@@ -137,6 +146,25 @@ impl Cursor {
         }
     }
 
+    pub(super) fn add_hole(&mut self, mut hole: Hole) {
+        hole.from = self
+            .began
+            .filter(|at| at.mono > hole.from.mono)
+            .unwrap_or(hole.from);
+        match self.holes.iter_mut().find(|old| old.peer == hole.peer) {
+            Some(old) => old.from = core::cmp::min_by_key(old.from, hole.from, |at| at.mono),
+            None => self.holes.push(hole),
+        }
+        self.progress_due = true;
+    }
+
+    /// Makes a `progress` due if the cursor has passed `replay_end`.
+    #[inline]
+    pub(super) fn check_replay_end(&mut self) {
+        let passed = |end: &mut u64| self.oldest.is_none_or(|unread| unread.offset > *end);
+        self.progress_due |= self.replay_end.take_if(passed).is_some();
+    }
+
     pub(super) fn has_output(&self) -> bool {
         self.progress_due || self.oldest.is_some()
     }
@@ -150,5 +178,6 @@ impl Cursor {
         self.slots.capacity() * size_of::<(TopicId, u32)>()
             + self.others.capacity() * size_of::<(u64, TopicId)>()
             + self.filter.capacity()
+            + self.holes.capacity() * size_of::<Hole>()
     }
 }

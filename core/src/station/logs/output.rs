@@ -8,6 +8,7 @@ use super::batch::{BatchCache, BatchLimits, Output};
 use super::cursor::Cursor;
 use super::topic_log::{Loss, TopicLog};
 use crate::RealmId;
+use crate::code::SkipReason;
 use crate::collections::arena::Arena;
 use crate::station::round_robin::RoundRobin;
 use crate::station::types::{CursorId, TopicId};
@@ -26,6 +27,7 @@ pub(in crate::station) struct OutputCounts {
 /// The state that one `poll_transmit` call works on.
 pub(in crate::station) struct FrameWriter<'a> {
     pub(super) now: Now,
+    pub(super) horizon: Option<Now>,
     pub(super) max_object: usize,
     pub(super) logs: &'a mut Arena<TopicId, TopicLog>,
     pub(super) cursors: &'a mut Arena<CursorId, Cursor>,
@@ -54,7 +56,15 @@ impl FrameWriter<'_> {
             let progress = core::mem::take(&mut cursor.progress_due);
             if progress {
                 let end = realm_offset(&cursor.realm);
-                write_progress(self.now, self.logs, cursor, end, self.out.bytes);
+                write_holes(self.now, cursor, self.out.bytes);
+                write_progress(
+                    self.now,
+                    self.horizon,
+                    self.logs,
+                    cursor,
+                    end,
+                    self.out.bytes,
+                );
             } else if let Some(unread) = cursor.unread()
                 && let Some(log) = self.logs.get_mut(unread.topic)
             {
@@ -72,13 +82,14 @@ impl FrameWriter<'_> {
                 if events > 0 {
                     cursor.advance(next);
                 } else {
-                    let (loss, next) = log.skip(unread.slot, self.now);
+                    let (loss, next) = log.skip(unread.slot, self.now, self.horizon);
                     cursor.advance(next);
                     write_skipped(&loss, cursor, self.counts, out.bytes);
                 }
             } else {
                 cursor.advance(None);
             }
+            cursor.check_replay_end();
             if !cursor.has_output() {
                 cursor.queued = false;
                 turns.pop();
@@ -91,8 +102,24 @@ impl FrameWriter<'_> {
 }
 
 #[cold]
+fn write_holes(now: Now, cursor: &mut Cursor, out: &mut Vec<u8>) {
+    for hole in core::mem::take(&mut cursor.holes) {
+        let skipped = Skipped {
+            id: cursor.id,
+            from: millis_rounded_up(now.longest_since(hole.from)),
+            to: 0,
+            count: 0,
+            reason: SkipReason::PeerInterrupted,
+            peer: Some(hole.peer),
+        };
+        Frame::Skipped(skipped).encode_framed(out);
+    }
+}
+
+#[cold]
 fn write_progress(
     now: Now,
+    horizon: Option<Now>,
     logs: &Arena<TopicId, TopicLog>,
     cursor: &Cursor,
     realm_offset: u64,
@@ -100,10 +127,13 @@ fn write_progress(
 ) {
     let unread = cursor.unread();
     let since = unread.and_then(|unread| Some(logs.get(unread.topic)?.unread_since(unread.slot)));
+    let age = |since| millis_rounded_up(now.longest_since(since));
+    // A node takes 0 to mean that the station has everything, which no station of a mesh knows.
+    let behind_peers = horizon.map_or(0, |horizon| age(horizon).max(1));
     let progress = Progress {
         id: cursor.id,
         offset: unread.map_or(realm_offset, |unread| unread.offset - 1),
-        behind_ms: since.map_or(0, |since| millis_rounded_up(now.longest_since(since))),
+        behind_ms: since.map_or(0, age).max(behind_peers),
     };
     Frame::Progress(progress).encode_framed(out);
 }

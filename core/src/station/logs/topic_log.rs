@@ -27,13 +27,22 @@ pub(super) struct LogEntry {
     pub(super) length: usize,
     pub(super) offset: u64,
     pub(super) admitted: Now,
+    /// Neither this entry nor a later one entered the mesh before this time. Without peers, it
+    /// equals `admitted`.
+    pub(super) horizon: Now,
     pub(super) expires_at: WallMs,
 }
 
 impl LogEntry {
-    pub(super) fn new(publication: &Publication<'_>, offset: u64, admitted: Now) -> Self {
+    pub(super) fn new(
+        publication: &Publication<'_>,
+        via: Via,
+        offset: u64,
+        admitted: Now,
+        horizon: Now,
+    ) -> Self {
         let mut rest = Vec::with_capacity(EVENT_REST + publication.bytes.len());
-        event_rest(&mut rest, Via::Direct, offset);
+        event_rest(&mut rest, via, offset);
         rest.extend_from_slice(publication.bytes);
         Self {
             // Boxing frees the spare capacity.
@@ -41,6 +50,7 @@ impl LogEntry {
             length: publication.bytes.len(),
             offset,
             admitted,
+            horizon,
             expires_at: publication.expires_at(),
         }
     }
@@ -74,12 +84,12 @@ impl ReaderOffset {
 
     /// Moves past `entry`, which is the next one.
     pub(super) fn advance(&mut self, entry: &LogEntry) {
-        self.advance_to(self.next + 1, entry.admitted);
+        self.advance_to(self.next + 1, entry.horizon);
     }
 
-    /// Moves to the position `next`. `admitted` is the admission time of the entry before it.
-    pub(super) fn advance_to(&mut self, next: u64, admitted: Now) {
-        (self.next, self.since) = (next, admitted);
+    /// Moves to the position `next`. `horizon` is that of the entry before it.
+    pub(super) fn advance_to(&mut self, next: u64, horizon: Now) {
+        (self.next, self.since) = (next, horizon);
     }
 
     /// The offset of the next entry. If there is none, the reader becomes live.
@@ -150,13 +160,13 @@ impl TopicLog {
     }
 
     /// Adds a reader after the offset `after`. Returns its slot and its position.
-    pub(super) fn add_reader(&mut self, now: Now, cursor: CursorId, after: u64) -> (u32, u64) {
+    pub(super) fn add_reader(&mut self, horizon: Now, cursor: CursorId, after: u64) -> (u32, u64) {
         let next = self.ring.partition_point(|entry| entry.offset <= after);
         self.readers.push(ReaderOffset {
             cursor,
             next,
             live: next == self.ring.end(),
-            since: self.ring.get(next).map_or(now, |entry| entry.admitted),
+            since: self.ring.get(next).map_or(horizon, |entry| entry.horizon),
         });
         (self.readers.len() as u32 - 1, next)
     }
@@ -229,7 +239,12 @@ impl TopicLog {
     ///
     /// The reader skips all evicted and expired entries, or else one entry that is too long for it.
     #[cold]
-    pub(super) fn skip(&mut self, slot: u32, now: Now) -> (Loss, Option<u64>) {
+    pub(super) fn skip(
+        &mut self,
+        slot: u32,
+        now: Now,
+        horizon: Option<Now>,
+    ) -> (Loss, Option<u64>) {
         let (mut last, mut reason) = self.last_eviction;
         let (reader, ring) = self.reader(slot);
         let (before, mut first) = (reader.next, reader.since);
@@ -243,9 +258,12 @@ impl TopicLog {
         match ring.get(reader.next) {
             Some(entry) if reader.next == before => {
                 reader.advance(entry);
-                (first, last, reason) = (entry.admitted, entry.admitted, SkipReason::TooLarge);
+                (first, last, reason) = (entry.horizon, entry.admitted, SkipReason::TooLarge);
             }
-            entry => reader.since = entry.map_or(last, |entry| entry.admitted),
+            entry => {
+                let last = horizon.filter(|at| at.mono < last.mono).unwrap_or(last);
+                reader.since = entry.map_or(last, |entry| entry.horizon);
+            }
         }
         let from = now.longest_since(first);
         let loss = Loss {
@@ -261,7 +279,7 @@ impl TopicLog {
     pub(super) fn unread_since(&self, slot: u32) -> Now {
         let reader = &self.readers[slot as usize];
         let next = self.ring.get(reader.next);
-        next.map_or(reader.since, |entry| entry.admitted)
+        next.map_or(reader.since, |entry| entry.horizon)
     }
 
     pub(super) fn is_fully_read(&self) -> bool {

@@ -1,8 +1,9 @@
 //! Frame decoding. Errors are reported in the order of WIRE.md section 3.
 
 use super::{
-    Challenge, Connect, Event, Frame, Goodbye, Hello, Interest, InterestEntries, Opener, Phase,
-    Progress, Publish, Published, Refused, Skipped, Subscribe, Subscribed, VERSION,
+    Challenge, Connect, Event, FeedOpen, Frame, Goodbye, Hello, Interest, InterestAck,
+    InterestEntries, Opener, Phase, Progress, Publish, Published, Refused, Skipped, Subscribe,
+    Subscribed, VERSION,
 };
 use crate::NodeId;
 use crate::RealmId;
@@ -96,8 +97,21 @@ pub(crate) fn plain_event(body: &[u8]) -> Option<(Event<'_>, Object<'_>)> {
 fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a>, LinkError> {
     match frame_type {
         "event" => event(entries),
+        "feed_open" => {
+            fields!(entries; mesh: b"mesh" => read::bytes, resume: b"resume" => read::position);
+            Ok(Frame::FeedOpen(FeedOpen { mesh, resume }))
+        }
+        "feed_sync" => {
+            fields!(entries; offset: b"offset" => read::uint);
+            Ok(Frame::FeedSync(required(offset)?))
+        }
         "goodbye" => goodbye(entries),
         "interest" => interest(entries),
+        "interest_ack" => interest_ack(entries),
+        "interest_idle" => {
+            fields!(entries; idle: b"entries" => InterestEntries::read);
+            Ok(Frame::InterestIdle(required(idle)?))
+        }
         "interest_wanted" => {
             fields!(entries;);
             Ok(Frame::InterestWanted)
@@ -352,5 +366,16 @@ fn interest(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         remove: required(remove)?,
         to_version: required(to_version)?,
         from_version: required(from_version)?,
+    }))
+}
+
+fn interest_ack(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        accepted: b"accepted" => read::bitmap,
+        to_version: b"to_version" => read::uint,
+    );
+    Ok(Frame::InterestAck(InterestAck {
+        accepted: required(accepted)?,
+        to_version: required(to_version)?,
     }))
 }

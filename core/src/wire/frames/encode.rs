@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    Challenge, Connect, Frame, Hello, Interest, InterestEntries, Position, Published,
+    Challenge, Connect, FeedOpen, Frame, Hello, Interest, InterestEntries, Position, Published,
     ResumeOutcome, Route, Skipped, Subscribe, VERSION, Via,
 };
 use crate::code::ResumeCode;
@@ -17,9 +17,13 @@ impl Frame<'_> {
             Self::Challenge(_) => "challenge",
             Self::Connect(_) => "connect",
             Self::Event(_) => "event",
+            Self::FeedOpen(_) => "feed_open",
+            Self::FeedSync(_) => "feed_sync",
             Self::Goodbye(_) => "goodbye",
             Self::Hello(_) => "hello",
             Self::Interest(_) => "interest",
+            Self::InterestAck(_) => "interest_ack",
+            Self::InterestIdle(_) => "interest_idle",
             Self::InterestWanted => "interest_wanted",
             Self::Opener(_) => "opener",
             Self::Ping(_) => "ping",
@@ -101,6 +105,21 @@ impl Frame<'_> {
                 base(w, self.frame_type());
             }
             Self::Interest(frame) => interest(w, frame),
+            Self::InterestAck(frame) => {
+                version(w.map(4));
+                w.text("accepted").bytes(frame.accepted);
+                frame_type(w, self.frame_type());
+                w.text("to_version").unsigned(frame.to_version);
+            }
+            Self::InterestIdle(idle) => {
+                entries(w.map(3).text("entries"), *idle);
+                base(w, self.frame_type());
+            }
+            Self::FeedOpen(frame) => feed_open(w, frame),
+            Self::FeedSync(offset) => {
+                w.map(3).text("offset").unsigned(*offset);
+                base(w, self.frame_type());
+            }
             Self::InterestWanted | Self::Unknown(_) => {
                 w.map(2);
                 base(w, self.frame_type());
@@ -242,6 +261,17 @@ fn skipped<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Skipped) {
     w.text("count").unsigned(frame.count);
     w.text("reason").text(frame.reason.text());
     base(w, "skipped");
+}
+
+fn feed_open<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &FeedOpen<'_>) {
+    w.map(2 + usize::from(frame.mesh.is_some()) + usize::from(frame.resume.is_some()));
+    if let Some(mesh) = frame.mesh {
+        w.text("mesh").bytes(mesh);
+    }
+    if let Some(resume) = frame.resume {
+        position(w.text("resume"), resume);
+    }
+    base(w, "feed_open");
 }
 
 fn interest<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Interest<'_>) {

@@ -24,6 +24,10 @@ pub enum InterestEntry<'a> {
 impl InterestEntry<'_> {
     /// The entry of an exact topic.
     pub fn of_topic(realm: RealmId, topic: &str) -> Self {
+        Self::Topic(Self::topic_hash(realm, topic))
+    }
+
+    pub(crate) fn topic_hash(realm: RealmId, topic: &str) -> [u8; 16] {
         let digest: [u8; 32] = Sha256::new_with_prefix(realm.as_bytes())
             .chain_update(topic.as_bytes())
             .finalize()
@@ -33,7 +37,14 @@ impl InterestEntry<'_> {
             .iter_mut()
             .zip(digest)
             .for_each(|(to, from)| *to = from);
-        Self::Topic(first)
+        first
+    }
+
+    #[cfg(feature = "alloc")]
+    pub(crate) fn encoded_len(&self) -> usize {
+        let mut counter = crate::wire::cbor::Counter::default();
+        self.encode(&mut Writer::new(&mut counter));
+        counter.0
     }
 
     pub(super) fn encode<S: Sink + ?Sized>(&self, w: &mut Writer<'_, S>) {

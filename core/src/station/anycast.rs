@@ -1,0 +1,96 @@
+//! Chooses the one recipient of an anycast publication.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use super::publish::{Checked, Destination, Submission};
+use super::types::CursorId;
+use crate::code::PublishRefusal;
+use crate::time::Now;
+use crate::wire::{Publication, Via};
+
+impl Station {
+    pub(super) fn route_anycast(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+    ) -> Checked<Destination> {
+        let publication = &input.publication;
+        let result = if self.mesh.is_empty() {
+            let mut local = self
+                .realms
+                .anycast_candidates(&publication.realm, publication.topic);
+            local.retain(|cursor| !self.pending.contains(*cursor));
+            match local.is_empty() {
+                true => Ok(Destination::Nowhere),
+                false => self.choose_local(&local, publication),
+            }
+        } else {
+            self.rotate_in_mesh(now, input)
+        };
+        // An anycast from a peer may be retried, so it is counted when it becomes a dead letter.
+        if input.via == Via::Direct && matches!(result, Ok(Destination::Nowhere) | Err(_)) {
+            self.counts.anycasts_unrouted += 1;
+        }
+        result
+    }
+
+    fn choose_local(
+        &self,
+        cursors: &[CursorId],
+        publication: &Publication<'_>,
+    ) -> Checked<Destination> {
+        let addresses = cursors.iter().filter_map(|id| self.logs.address(*id));
+        let (link, id) = self
+            .links
+            .choose_anycast(addresses, publication.bytes.len())?;
+        Ok(Destination::Anycast(link, id))
+    }
+
+    fn rotate_in_mesh(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
+        let (publication, limit) = (&input.publication, self.config.limits.topics);
+        let local = self.answered_subscribers(now, input);
+        let peers: Vec<_> = input.active_peers().collect();
+        let count = local.len() + peers.len();
+        if count == 0 {
+            return Ok(Destination::Nowhere);
+        }
+        let length = publication.bytes.len();
+        let first = *self.rotation.pointer(publication, input.via, limit) % count;
+        for index in (first..count).chain(0..first) {
+            let destination = match index.checked_sub(local.len()) {
+                None => self.choose_local(&local[index..=index], publication).ok(),
+                Some(remote) => {
+                    let link = self.mesh.anycast_link(peers[remote], length);
+                    let fits = link.is_some_and(|link| length <= self.links.max_object(link));
+                    fits.then_some(Destination::Peer(peers[remote]))
+                }
+            };
+            if let Some(destination) = destination {
+                *self.rotation.pointer(publication, input.via, limit) = (index + 1) % count;
+                return Ok(destination);
+            }
+        }
+        match peers.is_empty() {
+            true => self.choose_local(&local, publication),
+            false => Err(PublishRefusal::QueueFull.into()),
+        }
+    }
+
+    /// The matching subscriptions that have received `subscribed`.
+    ///
+    /// A peer can use a claim while the subscription still waits for other peers. That
+    /// subscription is answered early if the anycast has nowhere else to go.
+    fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Vec<CursorId> {
+        let (realm, topic) = (&input.publication.realm, input.publication.topic);
+        let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
+        if input.via == Via::Mesh
+            && cursors.iter().all(|cursor| self.pending.contains(*cursor))
+            && let Some(first) = cursors.first()
+        {
+            self.answer_pending(now, *first);
+        }
+        cursors.retain(|cursor| !self.pending.contains(*cursor));
+        cursors
+    }
+}

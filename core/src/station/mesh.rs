@@ -1,0 +1,394 @@
+//! The other stations of the mesh.
+//!
+//! Each [`Peer`] has two parts per direction:
+//!
+//! | Direction | Interest | Publications |
+//! |---|---|---|
+//! | to the peer's subscribers | `claims` | `feed` |
+//! | to this station's subscribers | `announcer` | `reader` |
+//!
+//! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
+
+mod announcer;
+mod claims;
+mod feed;
+mod peer;
+mod reader;
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use self::feed::Feed;
+use self::peer::Peer;
+use super::config::StationConfig;
+use super::status::PeerStatus;
+use super::types::{Demand, FilterKey, Hole, PeerLinks, SubscriberLag};
+use crate::action::Action;
+use crate::error::LinkError;
+use crate::limits::{MemoryReport, StationLimits};
+use crate::link::dialler::Dialler;
+use crate::rng::Seed;
+use crate::time::{Duration, Instant, Now, soonest};
+use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
+use crate::{LinkId, NodeId, StationRef};
+
+/// The lowest `max_frame` of a station in a mesh.
+pub(super) const MIN_PEER_FRAME: u32 = 4096;
+/// The `id` in the frames of a feed.
+const FEED_ID: u64 = 1;
+/// Two links within this time come from simultaneous dials. A later dial shows that the peer has
+/// lost the first link.
+const DIAL_RACE: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) enum MeshEvent {
+    /// The subscribers of a filter may have missed publications.
+    Hole(FilterKey, Hole),
+    /// A peer has accepted or dropped one of this station's claims.
+    Answered(FilterKey),
+    /// This station dropped a number of a peer's claims.
+    ClaimsDropped(StationRef, u64),
+}
+
+/// A peer that has claimed the topic of a publication.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claimant {
+    pub(super) peer: StationRef,
+    pub(super) demand: Demand,
+}
+
+#[derive(Debug)]
+pub(super) struct Mesh {
+    pub(super) dialler: Dialler,
+    /// The id of the mesh, if it has a name.
+    id: Option<[u8; 32]>,
+    interest_interval: Duration,
+    seed: Seed,
+    /// Sorted by id, which is the order of the anycast rotation.
+    peers: Vec<Peer>,
+    dials: VecDeque<StationRef>,
+    events: VecDeque<MeshEvent>,
+}
+
+impl Mesh {
+    pub(super) fn new(now: Now, config: &StationConfig, seed: Seed) -> Self {
+        Self {
+            dialler: Dialler::new(now, &[], seed, &mut Vec::new()),
+            id: config.mesh_id(),
+            interest_interval: config.interest_interval,
+            seed,
+            peers: Vec::new(),
+            dials: VecDeque::new(),
+            events: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.peers.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.peers.is_empty()
+    }
+
+    fn search(&self, id: NodeId) -> Result<usize, usize> {
+        self.peers.binary_search_by_key(&id, |peer| peer.id)
+    }
+
+    pub(super) fn find(&self, id: NodeId) -> Option<StationRef> {
+        Some(self.peers[self.search(id).ok()?].station)
+    }
+
+    pub(super) fn get(&self, station: StationRef) -> Option<&Peer> {
+        self.peers.iter().find(|peer| peer.station == station)
+    }
+
+    pub(super) fn get_mut(&mut self, station: StationRef) -> Option<&mut Peer> {
+        self.peers.iter_mut().find(|peer| peer.station == station)
+    }
+
+    /// Adds and dials a new peer. Subscribers rely on it from now on for the existing `filters`.
+    pub(super) fn add(
+        &mut self,
+        now: Now,
+        id: NodeId,
+        limits: &StationLimits,
+        filters: &[(FilterKey, Demand)],
+    ) -> Option<StationRef> {
+        let index = self.search(id).err()?;
+        let station = self.dialler.add(now, Some(id), self.seed)?;
+        let mut peer = Peer::new(now, id, station, limits);
+        for (key, demand) in filters {
+            peer.announcer.set(key, Some(*demand), now.mono);
+            peer.announcer.rely_on(key, now);
+        }
+        self.peers.insert(index, peer);
+        self.dials.push_back(station);
+        Some(station)
+    }
+
+    /// Removes a peer, and returns the links to close.
+    pub(super) fn remove(&mut self, id: NodeId) -> Option<[Option<LinkId>; 2]> {
+        let peer = self.peers.remove(self.search(id).ok()?);
+        peer.report_hole(peer.horizon(), &mut self.events);
+        let undialled = peer.dial_postponed || self.dials.contains(&peer.station);
+        self.dials.retain(|other| *other != peer.station);
+        Some([peer.link, self.dialler.remove(peer.station, undialled)])
+    }
+
+    /// Starts to use an established link. If the peer now has two, returns the one to close.
+    ///
+    /// A link is `preferred` if the station with the lower id dialled it.
+    pub(super) fn attach(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        link: LinkId,
+        preferred: bool,
+        links: &mut impl PeerLinks,
+    ) -> Option<LinkId> {
+        let id = self.id;
+        let peer = self.get_mut(station)?;
+        if peer.preferred_until > Some(now.mono) && !preferred {
+            return Some(link);
+        }
+        let replaced = peer.detach(now.mono);
+        peer.link = Some(link);
+        peer.preferred_until = preferred.then(|| now.mono.saturating_add(DIAL_RACE));
+        let (mesh, resume) = (id.as_ref(), peer.reader.position);
+        links.send(link, &Frame::FeedOpen(FeedOpen { mesh, resume }));
+        replaced
+    }
+
+    /// Records the end of a link. Returns whether the peer is left without one.
+    pub(super) fn detach(&mut self, now: Now, station: StationRef, link: LinkId) -> bool {
+        let peer = self.get_mut(station);
+        let Some(peer) = peer.filter(|peer| peer.link.is_none_or(|own| own == link)) else {
+            return false;
+        };
+        peer.detach(now.mono);
+        if core::mem::take(&mut peer.dial_postponed) {
+            self.dials.push_back(station);
+        }
+        true
+    }
+
+    pub(super) fn record_error(&mut self, station: StationRef, reason: &'static str) {
+        if let Some(peer) = self.get_mut(station).filter(|peer| peer.link.is_none()) {
+            peer.last_error = Some(reason);
+        }
+    }
+
+    /// Whether both stations have a mesh name, and the names differ.
+    pub(super) fn is_foreign(&self, open: &FeedOpen<'_>) -> bool {
+        self.id
+            .as_ref()
+            .zip(open.mesh)
+            .is_some_and(|(own, other)| own != other)
+    }
+
+    /// See [`Peer::handle_frame`].
+    pub(super) fn handle_frame(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        frame: &Frame<'_>,
+        links: &mut impl PeerLinks,
+    ) -> Result<(), LinkError> {
+        let peer = self.peers.iter_mut().find(|peer| peer.link == Some(link));
+        let peer = peer.ok_or(LinkError::UnexpectedFrame)?;
+        peer.handle_frame(
+            now,
+            frame,
+            |answer| links.send(link, answer),
+            &mut self.events,
+        )?;
+        peer.wake(links);
+        Ok(())
+    }
+
+    /// Queues a change of this station's claims for all peers. `None` removes the claim.
+    pub(super) fn announce(&mut self, now: Instant, key: &FilterKey, demand: Option<Demand>) {
+        let flush_at = now.saturating_add(self.interest_interval);
+        for peer in &mut self.peers {
+            peer.announcer.set(key, demand, flush_at);
+        }
+    }
+
+    /// Whether every peer has accepted the current state of a claim.
+    pub(super) fn is_confirmed(&self, key: &FilterKey) -> bool {
+        self.peers
+            .iter()
+            .all(|peer| peer.announcer.is_confirmed(key))
+    }
+
+    /// Records that a subscription is answered, whether or not the peers hold its claim.
+    pub(super) fn rely_on(&mut self, now: Now, key: &FilterKey) {
+        for peer in &mut self.peers {
+            peer.announcer.rely_on(key, now);
+        }
+    }
+
+    /// The oldest horizon of all peers.
+    pub(super) fn horizon(&self) -> Option<Now> {
+        self.peers
+            .iter()
+            .map(Peer::horizon)
+            .min_by_key(|at| at.mono)
+    }
+
+    pub(super) fn claimants(&self, publication: &Publication<'_>) -> Vec<Claimant> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+        let hash = InterestEntry::topic_hash(publication.realm, publication.topic);
+        let claimant = |peer: &Peer| {
+            let demand = peer.claims.demand(publication, &hash)?;
+            Some(Claimant {
+                peer: peer.station,
+                demand,
+            })
+        };
+        self.peers.iter().filter_map(claimant).collect()
+    }
+
+    /// The link of a peer whose feed has room for an anycast of `length` bytes.
+    pub(super) fn anycast_link(&self, station: StationRef, length: usize) -> Option<LinkId> {
+        let Peer { feed, link, .. } = self.get(station)?;
+        link.filter(|_| feed.is_open() && !feed.is_congested() && !feed.would_overrun(length))
+    }
+
+    /// Appends a publication to the feeds of the given peers, which share one copy.
+    pub(super) fn forward(
+        &mut self,
+        to: impl IntoIterator<Item = StationRef>,
+        object: &[u8],
+        links: &mut impl PeerLinks,
+    ) {
+        let mut shared = None;
+        for station in to {
+            if let Some(peer) = self.get_mut(station) {
+                let object = shared.get_or_insert_with(|| Bytes::copy_from_slice(object));
+                peer.feed.push(object.clone());
+                peer.wake(links);
+            }
+        }
+    }
+
+    /// Writes the next frame of a feed. Returns its publication, and whether more frames follow.
+    pub(super) fn write(
+        &mut self,
+        station: StationRef,
+        max_object: usize,
+        out: &mut Vec<u8>,
+    ) -> (Option<Bytes>, bool) {
+        self.get_mut(station)
+            .map_or((None, false), |Peer { feed, .. }| {
+                (feed.write(max_object, out), feed.has_output())
+            })
+    }
+
+    /// Retries the anycasts that wait for room in a subscriber's queue.
+    pub(super) fn retry_anycasts(&self, links: &mut impl PeerLinks) {
+        for peer in &self.peers {
+            if let Some(link) = peer.reader.anycast_deadline.and(peer.link) {
+                links.retry_input(link);
+            }
+        }
+    }
+
+    pub(super) fn poll_event(&mut self) -> Option<MeshEvent> {
+        self.events.pop_front()
+    }
+
+    pub(super) fn poll_dial(&mut self) -> Option<Action> {
+        let station = self.dials.pop_front()?;
+        self.dialler
+            .is_wanted(station)
+            .then_some(Action::Dial { station })
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let peers = self.peers.iter().map(Peer::poll_timeout).min();
+        soonest(self.dialler.poll_timeout(), peers)
+    }
+
+    /// Handles one due dial, and the deadlines of one peer.
+    pub(super) fn handle_timeout(&mut self, now: Now, links: &mut impl PeerLinks) {
+        if let Some(Action::Dial { station }) = self.dialler.handle_timeout(now) {
+            match self.get_mut(station).filter(|peer| peer.link.is_some()) {
+                Some(peer) => peer.dial_postponed = true,
+                None => self.dials.push_back(station),
+            }
+        }
+        if let Some(peer) = self
+            .peers
+            .iter_mut()
+            .find(|peer| peer.poll_timeout() <= now.mono)
+        {
+            peer.handle_timeout(now, links, &mut self.events);
+        }
+    }
+
+    pub(super) fn status(&self) -> Vec<PeerStatus> {
+        let status = |peer: &Peer| PeerStatus {
+            id: peer.id,
+            connected: peer.reader.is_open(),
+            claims: peer.claims.len(),
+            unconfirmed: peer
+                .announcer
+                .keys()
+                .filter(|key| !peer.announcer.is_confirmed(key))
+                .count(),
+            backlog: peer.feed.backlog(),
+            complete_until: peer.horizon().wall,
+            last_error: peer.last_error,
+        };
+        self.peers.iter().map(status).collect()
+    }
+
+    /// Adds the mesh's lines. `interests` is the most filters that the station can record.
+    pub(super) fn report_memory(
+        &self,
+        limits: &StationLimits,
+        interests: usize,
+        report: &mut MemoryReport,
+    ) {
+        let mut line = |name, limit: usize, usage: fn(&Peer) -> (usize, usize)| {
+            let all = self.peers.iter().map(usage);
+            if let Some((used, bytes)) = all.reduce(|a, b| (a.0 + b.0, a.1 + b.1)) {
+                report.add(name, used, limit.saturating_mul(self.len()), bytes);
+            }
+        };
+        line("peer_claims", limits.claims_per_peer, |peer| {
+            (peer.claims.len(), peer.claims.memory())
+        });
+        line("peer_interests", interests, |peer| {
+            (peer.announcer.keys().len(), peer.announcer.memory())
+        });
+        line("peer_ring_bytes", limits.peer_ring_bytes, |peer| {
+            (peer.feed.bytes(), peer.feed.memory())
+        });
+    }
+
+    fn live_feed(&self, station: StationRef) -> Option<&Feed> {
+        Some(&self.get(station)?.feed).filter(|feed| feed.is_live())
+    }
+}
+
+impl SubscriberLag<StationRef> for Mesh {
+    fn is_congested(&mut self, peer: StationRef) -> bool {
+        self.live_feed(peer).is_some_and(Feed::is_congested)
+    }
+
+    fn would_overrun(&mut self, peer: StationRef, length: usize) -> bool {
+        self.live_feed(peer)
+            .is_some_and(|feed| feed.would_overrun(length))
+    }
+
+    fn slowest_position(&mut self, peer: StationRef) -> u64 {
+        self.live_feed(peer).map_or(0, Feed::sent)
+    }
+}

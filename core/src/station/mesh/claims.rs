@@ -1,0 +1,156 @@
+//! The topics and filters that one peer has asked for.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::RealmId;
+use crate::station::types::Demand;
+use crate::topic::filter_trie::FilterTrie;
+use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Claim {
+    demand: Demand,
+    /// The number of the full set during or after which the peer last added the claim.
+    set: u64,
+}
+
+/// The result of an `interest` frame.
+#[derive(Debug)]
+pub(super) enum Update {
+    Late,
+    /// The frame is based on a version that this station does not have.
+    OutOfStep,
+    /// `accepted` is the bitmap for the `interest_ack`.
+    Applied {
+        accepted: Vec<u8>,
+        dropped: u64,
+    },
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Claims {
+    topics: BTreeMap<[u8; 16], Claim>,
+    filters: BTreeMap<RealmId, FilterTrie<Claim>>,
+    len: usize,
+    version: u64,
+    set: u64,
+    /// Whether a full set is arriving. The old claims stay until its end, so that the feed misses
+    /// nothing in between.
+    replacing: bool,
+}
+
+impl Claims {
+    /// Resets the version for a new link.
+    pub(super) fn restart(&mut self) {
+        (self.version, self.replacing) = (0, false);
+    }
+
+    pub(super) fn apply(&mut self, frame: &Interest<'_>, limit: usize) -> Update {
+        if frame.to_version <= self.version {
+            return Update::Late;
+        } else if frame.from_version == 0 {
+            (self.set, self.replacing) = (self.set + 1, true);
+        } else if frame.from_version != self.version {
+            return Update::OutOfStep;
+        }
+        self.version = frame.to_version;
+        frame.remove.for_each(|entry| self.remove(entry));
+
+        let added = frame.add.count_left();
+        let mut accepted = alloc::vec![0; added.div_ceil(8).min(InterestAck::MAX_BYTES)];
+        let mut dropped = added as u64;
+        for (index, entry) in frame.add.take(accepted.len() * 8).enumerate() {
+            if self.add(entry, limit) {
+                accepted[index / 8] |= 1 << (index % 8);
+                dropped -= 1;
+            }
+        }
+        if added + frame.remove.count_left() == 0 && core::mem::take(&mut self.replacing) {
+            self.remove_unrepeated();
+        }
+        Update::Applied { accepted, dropped }
+    }
+
+    fn get_mut(&mut self, entry: InterestEntry<'_>) -> Option<&mut Claim> {
+        match entry {
+            InterestEntry::Topic(hash) => self.topics.get_mut(&hash),
+            InterestEntry::Filter { realm, filter } => {
+                self.filters.get_mut(&realm)?.get_mut(filter)
+            }
+        }
+    }
+
+    fn add(&mut self, entry: InterestEntry<'_>, limit: usize) -> bool {
+        if self.get_mut(entry).is_none() {
+            if self.len >= limit {
+                return false;
+            }
+            self.len += 1;
+        }
+        let claim = match entry {
+            InterestEntry::Topic(hash) => self.topics.entry(hash).or_default(),
+            InterestEntry::Filter { realm, filter } => {
+                self.filters.entry(realm).or_default().entry(filter)
+            }
+        };
+        (claim.demand, claim.set) = (Demand::Active, self.set);
+        true
+    }
+
+    fn remove(&mut self, entry: InterestEntry<'_>) {
+        let removed = match entry {
+            InterestEntry::Topic(hash) => self.topics.remove(&hash),
+            InterestEntry::Filter { realm, filter } => {
+                let trie = self.filters.entry(realm).or_default();
+                let removed = trie.remove(filter);
+                if trie.is_empty() {
+                    self.filters.remove(&realm);
+                }
+                removed
+            }
+        };
+        self.len -= usize::from(removed.is_some());
+    }
+
+    fn remove_unrepeated(&mut self) {
+        self.topics.retain(|_, claim| claim.set == self.set);
+        self.len = self.topics.len();
+        self.filters.retain(|_, trie| {
+            for (filter, set) in trie.entries(|claim| claim.set) {
+                if set != self.set {
+                    trie.remove(&filter);
+                }
+            }
+            self.len += trie.len();
+            !trie.is_empty()
+        });
+    }
+
+    pub(super) fn mark_idle(&mut self, entries: InterestEntries<'_>) {
+        for entry in entries {
+            if let Some(claim) = self.get_mut(entry) {
+                claim.demand = Demand::Idle;
+            }
+        }
+    }
+
+    /// The strongest demand for a publication whose topic has the given hash.
+    pub(super) fn demand(&self, publication: &Publication<'_>, hash: &[u8; 16]) -> Option<Demand> {
+        let trie = self.filters.get(&publication.realm).into_iter();
+        let filters = trie.flat_map(|trie| trie.matching(publication.topic));
+        filters
+            .chain(self.topics.get(hash))
+            .map(|claim| claim.demand)
+            .max()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let tries = self.filters.values().map(|trie| 256 + trie.memory());
+        self.topics.len() * 64 + tries.sum::<usize>()
+    }
+}

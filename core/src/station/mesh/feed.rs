@@ -1,0 +1,180 @@
+//! The publications for one peer, retained until the peer confirms them.
+//!
+//! The publication at ring position `n` has the offset `n + 1`.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::FEED_ID;
+use crate::RunId;
+use crate::error::LinkError;
+use crate::limits::StationLimits;
+use crate::ring::HeapRing;
+use crate::wire::{Frame, Position, Progress, ResumeOutcome, Subscribed, Via, event_head};
+
+#[derive(Debug)]
+struct Entry {
+    /// Shared with the feeds of other peers.
+    object: Bytes,
+    /// The value of `total_bytes` before this entry.
+    bytes_before: u64,
+}
+
+/// The state of the link that reads the feed.
+#[derive(Debug)]
+struct Sending {
+    /// Whether the link has ever caught up. A replay slows no publisher down.
+    live: bool,
+    /// The offset after which a `feed_sync` is answered.
+    sync_after: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Feed {
+    run: Option<RunId>,
+    ring: HeapRing<Entry>,
+    total_bytes: u64,
+    /// The last offset that was sent or omitted.
+    sent: u64,
+    sending: Option<Sending>,
+    congested_above: u64,
+}
+
+impl Feed {
+    pub(super) fn new(limits: &StationLimits) -> Self {
+        Self {
+            run: None,
+            ring: HeapRing::with_capacity(limits.peer_ring_items, limits.peer_ring_bytes),
+            total_bytes: 0,
+            sent: 0,
+            sending: None,
+            congested_above: limits.peer_ring_items.min(limits.ring_items) as u64 / 2,
+        }
+    }
+
+    /// Ends the run and frees its publications.
+    pub(super) fn discard(&mut self) {
+        self.ring = HeapRing::with_capacity(self.ring.capacity(), self.ring.max_bytes());
+        (self.run, self.sent) = (None, 0);
+    }
+
+    /// Starts sending after `resume`. If that is not a position of this feed, `new_run` begins.
+    pub(super) fn open(&mut self, resume: Option<Position>, new_run: RunId) -> Subscribed {
+        let known = resume.filter(|at| Some(at.run) == self.run && at.offset <= self.ring.end());
+        match known {
+            Some(position) => self.sent = position.offset,
+            None => self.discard(),
+        }
+        let count = self.backlog();
+        self.sending = Some(Sending {
+            live: count == 0,
+            sync_after: None,
+        });
+        Subscribed {
+            id: FEED_ID,
+            resume: known.map_or(ResumeOutcome::None, |_| ResumeOutcome::Resumed { count }),
+            position: Position {
+                run: *self.run.get_or_insert(new_run),
+                offset: self.ring.end(),
+            },
+        }
+    }
+
+    pub(super) fn close(&mut self) {
+        self.sending = None;
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.sending.is_some()
+    }
+
+    pub(super) fn push(&mut self, object: Bytes) {
+        let (length, bytes_before) = (object.len(), self.total_bytes);
+        self.total_bytes += length as u64;
+        self.ring.push(
+            Entry {
+                object,
+                bytes_before,
+            },
+            length,
+        );
+    }
+
+    /// Frees the publications up to `offset`, and queues the answer behind the others.
+    pub(super) fn handle_sync(&mut self, offset: u64) -> Result<(), LinkError> {
+        let sending = self
+            .sending
+            .as_mut()
+            .filter(|link| link.sync_after.is_none());
+        sending.ok_or(LinkError::UnexpectedFrame)?.sync_after = Some(self.ring.end());
+        while self.ring.start() < offset.min(self.sent) {
+            self.ring.give_up_oldest();
+        }
+        Ok(())
+    }
+
+    /// Writes the next frame. For an event, it returns the publication that completes the frame.
+    pub(super) fn write(&mut self, max_object: usize, out: &mut Vec<u8>) -> Option<Bytes> {
+        let sending = self.sending.as_mut()?;
+        self.sent = self.sent.max(self.ring.start());
+        while sending
+            .sync_after
+            .take_if(|after| *after <= self.sent)
+            .is_none()
+        {
+            let object = &self.ring.get(self.sent)?.object;
+            self.sent += 1;
+            sending.live |= self.sent == self.ring.end();
+            if object.len() <= max_object {
+                event_head(out, FEED_ID, Via::Mesh, self.sent, object.len());
+                return Some(object.clone());
+            }
+        }
+        let progress = Progress {
+            id: FEED_ID,
+            offset: self.sent,
+            behind_ms: 0,
+        };
+        Frame::Progress(progress).encode_framed(out);
+        None
+    }
+
+    pub(super) fn has_output(&self) -> bool {
+        let sending = self.sending.as_ref();
+        sending.is_some_and(|link| link.sync_after.is_some() || self.backlog() > 0)
+    }
+
+    pub(super) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    /// The number of retained publications that have not been sent.
+    pub(super) fn backlog(&self) -> u64 {
+        self.ring.end() - self.sent.max(self.ring.start())
+    }
+
+    pub(super) fn is_live(&self) -> bool {
+        self.sending.as_ref().is_some_and(|link| link.live)
+    }
+
+    pub(super) fn is_congested(&self) -> bool {
+        self.backlog() > self.congested_above
+    }
+
+    /// Whether pushing `length` bytes would evict an unsent publication.
+    pub(super) fn would_overrun(&self, length: usize) -> bool {
+        let first = self.ring.get(self.sent.max(self.ring.start()));
+        let unsent = first.map_or(0, |entry| self.total_bytes - entry.bytes_before);
+        self.backlog() == self.ring.capacity() as u64
+            || unsent as usize + length > self.ring.max_bytes()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.ring.bytes()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.ring.bytes() + self.ring.memory()
+    }
+}

@@ -1,0 +1,249 @@
+//! The protocol with one peer (WIRE.md section 9.6).
+
+use alloc::collections::VecDeque;
+
+use super::announcer::Announcer;
+use super::claims::{Claims, Update};
+use super::feed::Feed;
+use super::reader::FeedReader;
+use super::{FEED_ID, MeshEvent, PeerLinks};
+use crate::error::LinkError;
+use crate::limits::StationLimits;
+use crate::station::types::Hole;
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
+use crate::{LinkId, NodeId, RunId, StationRef};
+
+/// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
+
+#[derive(Debug)]
+pub(in crate::station) struct Peer {
+    pub(in crate::station) id: NodeId,
+    pub(super) station: StationRef,
+    pub(super) link: Option<LinkId>,
+    /// Until this time, `link` wins against one that the higher id dials.
+    pub(super) preferred_until: Option<Instant>,
+    /// Whether a dial became due while the peer had a link.
+    pub(super) dial_postponed: bool,
+    pub(super) last_error: Option<&'static str>,
+    pub(super) feed: Feed,
+    pub(super) claims: Claims,
+    pub(super) reader: FeedReader,
+    pub(super) announcer: Announcer,
+    max_claims: usize,
+    discard_at: Option<Instant>,
+}
+
+impl Peer {
+    pub(super) fn new(now: Now, id: NodeId, station: StationRef, limits: &StationLimits) -> Self {
+        Self {
+            id,
+            station,
+            link: None,
+            preferred_until: None,
+            dial_postponed: false,
+            last_error: None,
+            feed: Feed::new(limits),
+            claims: Claims::default(),
+            reader: FeedReader::new(now),
+            announcer: Announcer::default(),
+            max_claims: limits.claims_per_peer,
+            discard_at: None,
+        }
+    }
+
+    /// Ends the use of the current link, and returns it.
+    pub(super) fn detach(&mut self, now: Instant) -> Option<LinkId> {
+        self.feed.close();
+        self.claims.restart();
+        self.reader.close();
+        self.announcer.close();
+        self.discard_at
+            .get_or_insert_with(|| now.saturating_add(OUTAGE_LIMIT));
+        self.preferred_until = None;
+        self.link.take()
+    }
+
+    /// Answers a `feed_open`.
+    pub(in crate::station) fn open_feed(
+        &mut self,
+        resume: Option<Position>,
+        new_run: RunId,
+    ) -> Result<Subscribed, LinkError> {
+        if self.feed.is_open() {
+            return Err(LinkError::UnexpectedFrame);
+        }
+        let answer = self.feed.open(resume, new_run);
+        if answer.resume == ResumeOutcome::None {
+            self.claims = Claims::default();
+        }
+        (self.discard_at, self.last_error) = (None, None);
+        Ok(answer)
+    }
+
+    /// Handles a frame and sends its answer. The caller admits the publication of an `event`.
+    pub(super) fn handle_frame(
+        &mut self,
+        now: Now,
+        frame: &Frame<'_>,
+        mut send: impl FnMut(&Frame<'_>),
+        events: &mut VecDeque<MeshEvent>,
+    ) -> Result<(), LinkError> {
+        match *frame {
+            _ if !self.feed.is_open() => return Err(LinkError::UnexpectedFrame),
+            Frame::Event(Event { id, .. })
+            | Frame::Progress(Progress { id, .. })
+            | Frame::Subscribed(Subscribed { id, .. })
+                if id != FEED_ID =>
+            {
+                return Err(LinkError::UnknownId);
+            }
+            Frame::FeedSync(offset) => self.feed.handle_sync(offset)?,
+            Frame::Interest(interest) => match self.claims.apply(&interest, self.max_claims) {
+                Update::Late => {}
+                Update::OutOfStep => send(&Frame::InterestWanted),
+                Update::Applied { accepted, dropped } => {
+                    send(&Frame::InterestAck(InterestAck {
+                        accepted: &accepted,
+                        to_version: interest.to_version,
+                    }));
+                    if dropped > 0 {
+                        events.push_back(MeshEvent::ClaimsDropped(self.station, dropped));
+                    }
+                }
+            },
+            Frame::InterestIdle(entries) => self.claims.mark_idle(entries),
+            Frame::Subscribed(answer) if !self.reader.is_open() => {
+                if !self.reader.open(now.mono, &answer) {
+                    self.announcer.handle_forgotten(self.reader.horizon);
+                }
+                self.announcer.open(now.mono);
+            }
+            _ if !self.reader.is_open() => return Err(LinkError::UnexpectedFrame),
+            Frame::Event(event) => {
+                self.skip_to(
+                    event.offset.checked_sub(1).ok_or(LinkError::BadField)?,
+                    events,
+                )?;
+            }
+            Frame::Progress(progress) => {
+                self.skip_to(progress.offset, events)?;
+                self.reader.handle_synced(now.mono)?;
+            }
+            Frame::InterestAck(ack) => {
+                for (key, since) in self.announcer.handle_ack(now, self.reader.horizon, &ack) {
+                    events.extend(since.map(|from| MeshEvent::Hole(key.clone(), self.hole(from))));
+                    events.push_back(MeshEvent::Answered(key));
+                }
+            }
+            Frame::InterestWanted => self.announcer.open(now.mono),
+            _ => return Err(LinkError::UnexpectedFrame),
+        }
+        self.send_due(now, send);
+        Ok(())
+    }
+
+    fn skip_to(&mut self, offset: u64, events: &mut VecDeque<MeshEvent>) -> Result<(), LinkError> {
+        if self.reader.skip_to(offset)? {
+            self.report_hole(self.reader.horizon, events);
+        }
+        Ok(())
+    }
+
+    fn send_due(&mut self, now: Now, mut send: impl FnMut(&Frame<'_>)) {
+        self.announcer.flush(now.mono, &mut send);
+        if let Some(sync) = self.reader.poll_sync(now) {
+            send(&sync);
+        }
+    }
+
+    /// See [`FeedReader::may_wait`].
+    pub(in crate::station) fn may_wait(&self, now: Instant) -> bool {
+        self.reader.may_wait(now)
+    }
+
+    /// See [`FeedReader::defer_anycast`].
+    pub(in crate::station) fn defer_anycast(&mut self, now: Instant) -> bool {
+        self.reader.defer_anycast(now)
+    }
+
+    /// Moves past the current event. Returns the hole to report if the event was lost.
+    pub(in crate::station) fn finish_event(&mut self, queued_anycast: bool) -> Hole {
+        self.reader.advance(queued_anycast);
+        self.hole(self.reader.horizon)
+    }
+
+    fn hole(&self, from: Now) -> Hole {
+        Hole {
+            peer: self.id,
+            from,
+        }
+    }
+
+    /// Reports a hole in every filter.
+    pub(super) fn report_hole(&self, from: Now, events: &mut VecDeque<MeshEvent>) {
+        let keys = self.announcer.keys().cloned();
+        events.extend(keys.map(|key| MeshEvent::Hole(key, self.hole(from))));
+    }
+
+    /// The time up to which no subscriber has an unreported loss from this peer.
+    pub(super) fn horizon(&self) -> Now {
+        let feed = self.reader.horizon;
+        let exposure = self.announcer.oldest_exposure();
+        exposure
+            .filter(|since| since.mono < feed.mono)
+            .unwrap_or(feed)
+    }
+
+    fn overdue_at(&self) -> Instant {
+        self.horizon().mono.saturating_add(OUTAGE_LIMIT)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        let timers = [
+            self.discard_at,
+            self.reader.sync_deadline(),
+            self.reader.anycast_deadline,
+            self.announcer.poll_timeout(),
+        ];
+        timers
+            .into_iter()
+            .flatten()
+            .fold(self.overdue_at(), Ord::min)
+    }
+
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Now,
+        links: &mut impl PeerLinks,
+        events: &mut VecDeque<MeshEvent>,
+    ) {
+        if self.discard_at.take_if(|at| *at <= now.mono).is_some() {
+            self.feed.discard();
+            self.claims = Claims::default();
+        }
+        if self.overdue_at() <= now.mono {
+            self.report_hole(self.horizon(), events);
+            self.reader.horizon = now;
+            self.announcer.restart_exposures(now);
+        }
+        if let Some(link) = self.link {
+            self.send_due(now, |frame| links.send(link, frame));
+            if self
+                .reader
+                .anycast_deadline
+                .take_if(|at| *at <= now.mono)
+                .is_some()
+            {
+                links.retry_input(link);
+            }
+        }
+    }
+
+    pub(super) fn wake(&self, links: &mut impl PeerLinks) {
+        if let Some(link) = self.link.filter(|_| self.feed.has_output()) {
+            links.wake_feed(link);
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The station's position in a peer's feed, and the time up to which that feed is complete.
+//!
+//! The peer answers `feed_sync` after everything that it had admitted by then. The answer therefore
+//! proves completeness up to a time on this station's own clocks, however long the frames travel.
+
+use crate::error::LinkError;
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{Frame, Position, ResumeOutcome, Subscribed};
+
+/// The time between an answer and the next `feed_sync`.
+const SYNC_INTERVAL: Duration = Duration::from_secs(5);
+/// The age of an unanswered `feed_sync` at which the feed stops waiting for slow subscribers.
+const MAX_LAG: Duration = Duration::from_secs(10);
+/// The longest wait of an anycast for room in a subscriber's queue.
+const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Closed,
+    SyncDue(Instant),
+    SyncSent(Now),
+}
+
+#[derive(Debug)]
+pub(super) struct FeedReader {
+    state: State,
+    pub(super) position: Option<Position>,
+    /// Everything that the peer admitted before this time has arrived or has been reported.
+    pub(super) horizon: Now,
+    /// When anycasts stop waiting for room. Only a queued anycast resets it, so a stalled
+    /// subscriber causes one wait.
+    anycast_patience: Option<Instant>,
+    /// The end of the current wait.
+    pub(super) anycast_deadline: Option<Instant>,
+}
+
+impl FeedReader {
+    pub(super) fn new(now: Now) -> Self {
+        Self {
+            state: State::Closed,
+            position: None,
+            horizon: now,
+            anycast_patience: None,
+            anycast_deadline: None,
+        }
+    }
+
+    /// Handles the answer to `feed_open`. Returns whether the feed continues the earlier one.
+    pub(super) fn open(&mut self, now: Instant, answer: &Subscribed) -> bool {
+        self.state = State::SyncDue(now);
+        let resumed = matches!(answer.resume, ResumeOutcome::Resumed { .. })
+            && self
+                .position
+                .is_some_and(|at| at.run == answer.position.run);
+        if !resumed {
+            self.position = Some(answer.position);
+        }
+        resumed
+    }
+
+    pub(super) fn close(&mut self) {
+        (self.state, self.anycast_deadline) = (State::Closed, None);
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.state != State::Closed
+    }
+
+    /// Moves to `offset`. Returns whether that passes over a publication.
+    pub(super) fn skip_to(&mut self, offset: u64) -> Result<bool, LinkError> {
+        let position = self.position.as_mut().filter(|at| at.offset <= offset);
+        let position = position.ok_or(LinkError::BadField)?;
+        Ok(core::mem::replace(&mut position.offset, offset) < offset)
+    }
+
+    /// Moves past the next event.
+    pub(super) fn advance(&mut self, queued_anycast: bool) {
+        if let Some(position) = &mut self.position {
+            position.offset += 1;
+        }
+        self.anycast_deadline = None;
+        self.anycast_patience.take_if(|_| queued_anycast);
+    }
+
+    pub(super) fn handle_synced(&mut self, now: Instant) -> Result<(), LinkError> {
+        let State::SyncSent(sent) = self.state else {
+            return Err(LinkError::UnexpectedFrame);
+        };
+        self.horizon = core::cmp::max_by_key(self.horizon, sent, |at| at.mono);
+        self.state = State::SyncDue(now.saturating_add(SYNC_INTERVAL));
+        Ok(())
+    }
+
+    /// Whether the link may be paused. A pause delays every topic in the feed.
+    pub(super) fn may_wait(&self, now: Instant) -> bool {
+        !matches!(self.state, State::SyncSent(sent) if now.saturating_since(sent.mono) >= MAX_LAG)
+    }
+
+    /// Lets an anycast wait for room if possible, and returns whether it waits.
+    pub(super) fn defer_anycast(&mut self, now: Instant) -> bool {
+        let until = *self
+            .anycast_patience
+            .get_or_insert_with(|| now.saturating_add(MAX_ANYCAST_WAIT));
+        self.anycast_deadline = (now < until && self.may_wait(now)).then_some(until);
+        self.anycast_deadline.is_some()
+    }
+
+    pub(super) fn sync_deadline(&self) -> Option<Instant> {
+        match self.state {
+            State::SyncDue(at) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Returns a `feed_sync` if one is due.
+    pub(super) fn poll_sync(&mut self, now: Now) -> Option<Frame<'static>> {
+        self.sync_deadline().filter(|at| *at <= now.mono)?;
+        self.state = State::SyncSent(now);
+        Some(Frame::FeedSync(self.position?.offset))
+    }
+}

@@ -1,0 +1,276 @@
+//! Connects the mesh to the other parts: membership, peers' frames and holes.
+
+use super::Station;
+use super::config::PEER_LIMIT;
+use super::mesh::{MIN_PEER_FRAME, MeshEvent};
+use super::publish::Submission;
+use super::types::{CursorId, Hole, PeerLinks, Queue, new_run};
+use crate::action::Intake;
+use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
+use crate::error::{ConfigError, LinkError, Misuse};
+use crate::link::connection::{Ending, MESH};
+use crate::link::{Binding, Peer};
+use crate::time::Now;
+use crate::wire::{Frame, ResumeOutcome, Role, Via};
+use crate::{LinkId, NodeId, StationRef};
+
+/// Checks that another station can act as a peer.
+pub(super) fn check_support(peer: &Peer) -> Result<(), &'static str> {
+    let supported = peer.capabilities & MESH != 0 && peer.max_frame >= MIN_PEER_FRAME;
+    supported.then_some(()).ok_or("mesh_unsupported")
+}
+
+impl Station {
+    /// Adds a peer and queues its `Dial`. Returns `false` for a listed peer or the station itself.
+    ///
+    /// Existing subscribers receive a gap for the time until the peer knows their filters.
+    ///
+    /// # Errors
+    /// The station has reached `limits.peers`, or one of its settings does not allow peers.
+    pub fn add_peer(&mut self, now: Now, peer: NodeId) -> Result<bool, ConfigError> {
+        let now = self.advance_clock(now);
+        if peer == self.id || self.mesh.find(peer).is_some() {
+            return Ok(false);
+        }
+        self.config.check_peers(self.mesh.len() + 1)?;
+        self.insert_peer(now, peer).map(|_| true).ok_or(PEER_LIMIT)
+    }
+
+    pub(super) fn insert_peer(&mut self, now: Now, peer: NodeId) -> Option<StationRef> {
+        let filters = self.realms.track_demand();
+        self.links.connections.add_capability(MESH);
+        let station = self.mesh.add(now, peer, &self.config.limits, &filters);
+        self.update_mesh(now);
+        station
+    }
+
+    /// Removes a peer and closes its link. Returns `false` if it was not listed.
+    ///
+    /// Subscribers receive a gap for the publications that may have been on their way.
+    pub fn remove_peer(&mut self, now: Now, peer: NodeId) -> bool {
+        let now = self.advance_clock(now);
+        let Some((station, links)) = self.mesh.find(peer).zip(self.mesh.remove(peer)) else {
+            return false;
+        };
+        for link in links.into_iter().flatten() {
+            self.end_link(now, link, Ending::Local(CloseReason::Normal));
+        }
+        self.remove_queue(Queue::Feed(station));
+        self.update_mesh(now);
+        true
+    }
+
+    /// The peer that a `Dial` or a diagnostic refers to. A removed peer's reference can be reused.
+    pub fn peer_id(&self, station: StationRef) -> Option<NodeId> {
+        Some(self.mesh.get(station)?.id)
+    }
+
+    /// Reports that a dial failed. The station dials again after a backoff.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`] if no dial to that peer is in progress.
+    pub fn handle_dial_failed(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        reason: &'static str,
+    ) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        self.mesh.dialler.handle_dial_failed(now, station, reason)?;
+        self.report_peer(now, station, DiagnosticCode::ConnectFailed, reason);
+        Ok(())
+    }
+
+    pub(super) fn report_peer(
+        &mut self,
+        now: Now,
+        peer: StationRef,
+        code: DiagnosticCode,
+        reason: &'static str,
+    ) {
+        self.mesh.record_error(peer, reason);
+        self.reports.record_for(now, code, Some(peer), reason);
+    }
+
+    pub(super) fn handle_dialled(
+        &mut self,
+        now: Now,
+        peer: StationRef,
+        binding: Binding,
+    ) -> Result<LinkId, Misuse> {
+        if !self.mesh.dialler.is_wanted(peer) {
+            self.mesh
+                .dialler
+                .handle_dial_failed(now, peer, "cancelled")?;
+            return Err(Misuse::NotDialled);
+        }
+        self.mesh.dialler.handle_connected(peer, |expected| {
+            self.links
+                .dial(now, (peer, expected), binding, self.entropy.draw())
+        })
+    }
+
+    /// Hands a link to the mesh if it has completed a handshake with another station.
+    pub(super) fn attach_peer(&mut self, now: Now, link: LinkId) -> Option<()> {
+        let connection = self.links.connections.get_mut(link)?;
+        let other = connection
+            .link
+            .peer()
+            .filter(|peer| peer.role == Role::Station)?;
+        let station = self.mesh.find(other.id)?;
+        let dialled = connection.state.dialled.is_some();
+        let preferred = dialled == (self.id < other.id);
+        connection.state.peer = Some(station);
+        if dialled {
+            self.mesh.dialler.handle_established(now, station);
+        }
+        if let Err(reason) = check_support(other) {
+            self.refuse_peer(now, link, reason);
+        } else if self.draining {
+            self.end_link(now, link, Ending::Local(CloseReason::Draining));
+        } else if let Some(spare) = self
+            .mesh
+            .attach(now, station, link, preferred, &mut self.links)
+        {
+            self.end_link(now, spare, Ending::Local(CloseReason::Replaced));
+        }
+        Some(())
+    }
+
+    fn refuse_peer(&mut self, now: Now, link: LinkId, reason: &'static str) {
+        self.links.set_refusal(link, reason);
+        self.end_link(now, link, Ending::Local(CloseReason::Normal));
+    }
+
+    /// Handles a frame of the protocol between stations.
+    pub(super) fn handle_peer_frame(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        frame: &Frame<'_>,
+    ) -> Result<Intake, LinkError> {
+        match frame {
+            Frame::FeedOpen(open) if self.mesh.is_foreign(open) => {
+                self.refuse_peer(now, link, "mesh_mismatch");
+            }
+            Frame::FeedOpen(open) => {
+                let peer = self
+                    .mesh
+                    .get_mut(station)
+                    .ok_or(LinkError::UnexpectedFrame)?;
+                let answer = peer.open_feed(open.resume, new_run(&mut self.entropy))?;
+                self.links.answer(link, &Frame::Subscribed(answer));
+                if matches!(answer.resume, ResumeOutcome::Resumed { count: 1.. }) {
+                    self.links.wake_feed(link);
+                }
+            }
+            // The horizon stops too, so the subscribers' next gap covers these events.
+            Frame::Event(_) | Frame::Progress(_) if self.draining => {}
+            _ => {
+                self.mesh.handle_frame(now, link, frame, &mut self.links)?;
+                self.update_mesh(now);
+                if let Frame::Event(event) = frame {
+                    let intake = self.handle_peer_event(now, link, station, event.publication);
+                    self.counts.peer_events_received += u64::from(intake == Some(Intake::Open));
+                    return intake.ok_or(LinkError::UnexpectedFrame);
+                }
+            }
+        }
+        Ok(Intake::Open)
+    }
+
+    /// Admits a peer's publication, defers it, or reports its loss. `None` for an unknown peer.
+    fn handle_peer_event(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        object: &[u8],
+    ) -> Option<Intake> {
+        use PublishRefusal::{BadKeyForm, KeyIdMismatch, QueueFull, SignatureInvalid};
+        let Ok(publication) = self.parse(object) else {
+            self.mesh.get_mut(station)?.finish_event(false);
+            return Some(Intake::Open);
+        };
+        let peer = self.mesh.get(station)?;
+        let input = Submission {
+            publication,
+            sender: peer.id,
+            via: Via::Mesh,
+            claimants: alloc::vec::Vec::new(),
+        };
+        if peer.may_wait(now.mono) && self.defer(now, link, &input) {
+            return Some(Intake::Later);
+        }
+        self.backpressure.end_deferral(link);
+        let admitted = self
+            .check_size(object)
+            .and_then(|()| self.admit(now, &input));
+        let refusal = admitted.err().map(|rejection| rejection.reason);
+        let (peer, publication) = (self.mesh.get_mut(station)?, &input.publication);
+        if refusal == Some(QueueFull) && peer.defer_anycast(now.mono) {
+            return Some(Intake::Later);
+        }
+        let hole = peer.finish_event(publication.one && refusal.is_none());
+        match refusal {
+            None | Some(BadKeyForm | KeyIdMismatch | SignatureInvalid) => {}
+            Some(reason) => {
+                self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
+                let cursors = self
+                    .realms
+                    .interrupt_topic(&publication.realm, publication.topic);
+                self.report_hole(now, &cursors, hole);
+                if publication.one && self.verifier.verify(publication).is_ok() {
+                    self.add_dead_letter(now, &input);
+                }
+            }
+        }
+        Some(Intake::Open)
+    }
+
+    /// Passes changed filters to the mesh, and the mesh's events to the subscriptions.
+    pub(super) fn update_mesh(&mut self, now: Now) {
+        while let Some((key, demand)) = self.realms.poll_demand() {
+            self.mesh.announce(now.mono, &key, demand);
+        }
+        while let Some(event) = self.mesh.poll_event() {
+            match event {
+                MeshEvent::Hole(key, hole) => {
+                    let cursors = self.realms.interrupt_filter(&key);
+                    self.report_hole(now, &cursors, hole);
+                }
+                MeshEvent::Answered(key) => self.answer_if_confirmed(now, &key),
+                MeshEvent::ClaimsDropped(peer, count) => {
+                    self.counts.peer_claims_dropped += count;
+                    self.report_peer(
+                        now,
+                        peer,
+                        DiagnosticCode::RegistrationRefused,
+                        "too_many_claims",
+                    );
+                }
+            }
+        }
+        self.logs.set_horizon(self.mesh.horizon());
+    }
+
+    fn report_hole(&mut self, now: Now, cursors: &[CursorId], hole: Hole) {
+        let (peer, reason) = (
+            self.mesh.find(hole.peer),
+            SkipReason::PeerInterrupted.text(),
+        );
+        for cursor in cursors {
+            self.counts.peer_holes += 1;
+            self.reports
+                .record_for(now, DiagnosticCode::DeliveryGap, peer, reason);
+            if let Some(link) = self.logs.add_hole(*cursor, hole) {
+                self.links.wake(link, *cursor);
+            }
+        }
+    }
+
+    pub(super) fn mesh_timeout(&mut self, now: Now) {
+        self.mesh.handle_timeout(now, &mut self.links);
+    }
+}

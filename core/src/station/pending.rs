@@ -1,0 +1,68 @@
+//! Subscriptions whose answer waits until the peers know their filter.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use super::types::{CursorId, FilterKey};
+use crate::deadlines::Deadlines;
+use crate::time::{Duration, Instant};
+use crate::wire::Subscribed;
+
+/// The longest wait for the peers.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct PendingAnswers {
+    answers: BTreeMap<CursorId, (Instant, FilterKey, Subscribed)>,
+    by_filter: BTreeMap<FilterKey, BTreeSet<CursorId>>,
+    deadlines: Deadlines<CursorId>,
+}
+
+impl PendingAnswers {
+    pub(super) fn insert(
+        &mut self,
+        now: Instant,
+        cursor: CursorId,
+        key: FilterKey,
+        answer: Subscribed,
+    ) {
+        let deadline = now.saturating_add(MAX_WAIT);
+        self.deadlines.insert(deadline, cursor);
+        self.by_filter
+            .entry(key.clone())
+            .or_default()
+            .insert(cursor);
+        self.answers.insert(cursor, (deadline, key, answer));
+    }
+
+    pub(super) fn remove(&mut self, cursor: CursorId) -> Option<(FilterKey, Subscribed)> {
+        let (deadline, key, answer) = self.answers.remove(&cursor)?;
+        self.deadlines.cancel(Some(deadline), cursor);
+        let cursors = self.by_filter.get_mut(&key)?;
+        cursors.remove(&cursor);
+        if cursors.is_empty() {
+            self.by_filter.remove(&key);
+        }
+        Some((key, answer))
+    }
+
+    pub(super) fn contains(&self, cursor: CursorId) -> bool {
+        self.answers.contains_key(&cursor)
+    }
+
+    /// One of the subscriptions that wait for a filter.
+    pub(super) fn waiting_for(&self, key: &FilterKey) -> Option<CursorId> {
+        self.by_filter.get(key)?.first().copied()
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.deadlines.next()
+    }
+
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<CursorId> {
+        self.deadlines.pop_due(now)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.answers.len() * 512
+    }
+}
