@@ -11,7 +11,7 @@ use crate::code::{CloseReason, HandshakeRefusal};
 use crate::deadlines::Deadlines;
 use crate::error::{LinkError, Misuse};
 use crate::rng::Seed;
-use crate::time::{Instant, Now};
+use crate::time::{Duration, Instant, Now};
 use crate::{LinkId, NodeId};
 
 /// The stage that the connection to a configured station has reached.
@@ -63,6 +63,7 @@ pub(crate) struct Dialler {
     retries: Deadlines<StationRef>,
     dials_failed: u64,
     closed: bool,
+    max_wait: Duration,
 }
 
 impl Dialler {
@@ -78,10 +79,16 @@ impl Dialler {
             retries: Deadlines::default(),
             dials_failed: 0,
             closed: false,
+            max_wait: Duration::MAX,
         };
         let added = expected.iter().filter_map(|id| dialler.add(now, *id, seed));
         actions.extend(added.map(|station| Action::Dial { station }));
         dialler
+    }
+
+    /// Limits the backoff between two attempts.
+    pub(crate) fn with_max_wait(self, max_wait: Duration) -> Self {
+        Self { max_wait, ..self }
     }
 
     /// Adds a station, for which the caller queues a `Dial`. `None` if no reference is free.
@@ -230,9 +237,12 @@ impl Dialler {
         }
         let established_at = found.established_at.take().unwrap_or(now.mono);
         let uptime = now.mono.saturating_since(established_at);
-        let at = now
-            .mono
-            .saturating_add(found.backoff.after(uptime, prefer_others));
+        let at = now.mono.saturating_add(
+            found
+                .backoff
+                .after(uptime, prefer_others)
+                .min(self.max_wait),
+        );
         found.state = DialState::Waiting(at);
         found.since = now;
         self.retries.insert(at, station);

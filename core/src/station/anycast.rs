@@ -49,7 +49,7 @@ impl Station {
 
     fn rotate_in_mesh(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
         let (publication, limit) = (&input.publication, self.config.limits.topics);
-        let local = self.answered_subscribers(now, input);
+        let local = self.answered_subscribers(now, input)?;
         let peers: Vec<_> = input.active_peers().collect();
         let count = local.len() + peers.len();
         if count == 0 {
@@ -79,18 +79,25 @@ impl Station {
 
     /// The matching subscriptions that have received `subscribed`.
     ///
-    /// A peer can use a claim while the subscription still waits for other peers. That
-    /// subscription is answered early if the anycast has nowhere else to go.
-    fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Vec<CursorId> {
+    /// A peer can use a claim while the subscription still waits for other peers. Its anycast
+    /// then waits too, because an early answer causes a gap. Only an overdue feed cannot wait.
+    fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
         let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
         if input.via == Via::Mesh
             && cursors.iter().all(|cursor| self.pending.contains(*cursor))
             && let Some(first) = cursors.first()
         {
+            let peer = self
+                .mesh
+                .find(input.sender)
+                .and_then(|peer| self.mesh.get_mut(peer));
+            if peer.is_some_and(|peer| peer.defer_anycast(now.mono)) {
+                return Err(PublishRefusal::QueueFull.into());
+            }
             self.answer_pending(now, *first);
         }
         cursors.retain(|cursor| !self.pending.contains(*cursor));
-        cursors
+        Ok(cursors)
     }
 }

@@ -451,7 +451,11 @@ impl Links {
         self.read_budget.release(link);
         let connection = self.connections.stop(link, ending)?;
         (connection.state.peer, connection.state.feed_ready) = (None, false);
-        Some(match connection.state.refusal {
+        let refusal = match ending {
+            Ending::Error(LinkError::RefusedByStation(refusal)) => Some(refusal.text()),
+            _ => connection.state.refusal,
+        };
+        Some(match refusal {
             Some(reason) => (DiagnosticCode::HandshakeFailed, reason),
             None => connection.diagnose(ending.reason()),
         })

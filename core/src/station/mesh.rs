@@ -38,6 +38,8 @@ use crate::{LinkId, NodeId, StationRef};
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// The `id` in the frames of a feed.
 const FEED_ID: u64 = 1;
+/// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
+const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
 /// Two links within this time come from simultaneous dials. A later dial shows that the peer has
 /// lost the first link.
 const DIAL_RACE: Duration = Duration::from_secs(10);
@@ -75,7 +77,7 @@ pub(super) struct Mesh {
 impl Mesh {
     pub(super) fn new(now: Now, config: &StationConfig, seed: Seed) -> Self {
         Self {
-            dialler: Dialler::new(now, &[], seed, &mut Vec::new()),
+            dialler: Dialler::new(now, &[], seed, &mut Vec::new()).with_max_wait(MAX_REDIAL_WAIT),
             id: config.mesh_id(),
             interest_interval: config.interest_interval,
             seed,

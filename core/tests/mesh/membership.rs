@@ -24,14 +24,18 @@ fn each_pair_keeps_one_link() {
 
 #[test]
 fn unlisted_and_foreign_stations_are_refused() {
-    for (other, reason) in [
-        (member(1, 0), "not_a_peer"),
-        (member(1, 2).mesh_name("other"), "mesh_mismatch"),
+    for (other, reason, seen) in [
+        (member(1, 0), "not_a_peer", "not_accepted"),
+        (
+            member(1, 2).mesh_name("other"),
+            "mesh_mismatch",
+            "mesh_mismatch",
+        ),
     ] {
         let world = World::of([member(0, 2), other]);
         assert!(world.reports.contains(&(1, reason)), "{:?}", world.reports);
         let peer = &world.stations[0].status().peers[0];
-        assert!(!peer.connected && peer.last_error.is_some());
+        assert_eq!((peer.connected, peer.last_error), (false, Some(seen)));
     }
 }
 

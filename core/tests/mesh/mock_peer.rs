@@ -8,7 +8,7 @@ use tidings::{Intake, LinkError, Station, StationLimits};
 
 use crate::NOTHING;
 use crate::common::{Fact, Far, TOPIC, at, counter, move_to, realm, signer, station};
-use crate::world::{limits, member};
+use crate::world::{World, id, limits, member};
 
 struct Rig {
     station: Station,
@@ -241,4 +241,15 @@ fn frames_out_of_order_end_the_link() {
         peer.subscribe(station, at(50), 1, TOPIC),
         Err(LinkError::UnexpectedFrame)
     );
+}
+
+#[test]
+fn a_late_dial_replaces_even_the_preferred_link() {
+    let (lower, higher) = if id(0) < id(1) { (0, 1) } else { (1, 0) };
+    let mut world = World::new(2);
+    let station = &mut world.stations[lower];
+    for (millis, expected) in [(5000, "goodbye replaced"), (11_000, "FeedOpen")] {
+        let frames = Far::peer(station, at(millis), signer(higher)).types(station, at(millis));
+        assert!(frames[0].starts_with(expected), "{frames:?}");
+    }
 }

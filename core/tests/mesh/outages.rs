@@ -24,6 +24,7 @@ fn partitioned(mut world: World) -> (World, Reader) {
 fn a_short_partition_is_replayed() {
     let (mut world, reader) = partitioned(World::limited(2, |l| l.peer_ring_items = 3));
     publish_and_wait(&mut world, 3);
+    world.run(68_000);
     world.heal();
     world.run(300_000);
     assert_eq!(world.words(reader), ["1", "2", "3"]);

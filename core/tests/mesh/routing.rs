@@ -173,3 +173,15 @@ fn a_stalled_subscriber_delays_the_feed_only_briefly() {
         assert!(world.words(stalled).contains(&"gap".into()));
     }
 }
+
+#[test]
+fn a_new_worker_gets_no_gap_while_one_peer_is_slower() {
+    let mut world = World::new(3);
+    let (host, publisher) = (world.node(&[1]), world.node(&[0]));
+    world.stalled.insert((2, 1));
+    let worker = world.subscribe(host, TOPIC);
+    world.run(100);
+    world.send(publisher, 1, TOPIC, true);
+    world.heal();
+    assert_eq!(world.words(worker), ["1"]);
+}
