@@ -205,6 +205,8 @@ mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
 mod error;
+#[cfg(feature = "alloc")]
+pub mod hub;
 mod id;
 pub mod inbound;
 pub mod keyring;

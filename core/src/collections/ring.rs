@@ -112,6 +112,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
     /// make room.
     ///
     /// An item larger than the ring gets a position and is dropped, so readers see it as missed.
+    #[inline(always)]
     pub fn push(&mut self, item: T, bytes: usize) -> Position {
         let position = self.end();
         while self.len > 0 && !self.has_room(bytes) {
@@ -244,7 +245,8 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
             .is_some_and(|sum| sum <= self.max_bytes)
     }
 
-    fn drop_oldest(&mut self) -> Option<(T, usize)> {
+    /// Removes the oldest item without shrinking the storage.
+    pub(crate) fn drop_oldest(&mut self) -> Option<(T, usize)> {
         let head = self.head;
         let taken = self.slots.as_mut().get_mut(head)?.take()?;
         self.head = self.index(1);
@@ -269,6 +271,7 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         }
     }
 
+    #[cold]
     fn resize(&mut self, slots: usize) {
         let head = self.head;
         self.slots.as_mut().rotate_left(head);

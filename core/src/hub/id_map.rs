@@ -1,0 +1,63 @@
+//! A map for message ids that are inserted in ascending order.
+
+use alloc::collections::VecDeque;
+
+/// A sorted queue with tombstones. A lookup takes constant time for the oldest id and among
+/// consecutive ids, and uses binary search otherwise. The owner limits the size.
+pub(super) struct IdMap<V> {
+    /// The first slot is never a tombstone.
+    slots: VecDeque<(u64, Option<V>)>,
+    len: usize,
+}
+
+impl<V> IdMap<V> {
+    pub(super) const fn new() -> Self {
+        Self {
+            slots: VecDeque::new(),
+            len: 0,
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn push(&mut self, id: u64, value: V) {
+        debug_assert!(self.slots.back().is_none_or(|(last, _)| *last < id));
+        self.slots.push_back((id, Some(value)));
+        self.len += 1;
+    }
+
+    pub(super) fn get_mut(&mut self, id: u64) -> Option<&mut V> {
+        self.slot(id)?.as_mut()
+    }
+
+    pub(super) fn remove(&mut self, id: u64) -> Option<V> {
+        let value = self.slot(id)?.take()?;
+        self.len -= 1;
+        while self.slots.pop_front_if(|slot| slot.1.is_none()).is_some() {}
+        if self.slots.len() > 2 * self.len {
+            self.slots.retain(|slot| slot.1.is_some());
+        }
+        Some(value)
+    }
+
+    pub(super) fn first(&self) -> Option<(u64, &V)> {
+        self.iter().next()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &V)> {
+        self.slots
+            .iter()
+            .filter_map(|(id, value)| Some((*id, value.as_ref()?)))
+    }
+
+    fn slot(&mut self, id: u64) -> Option<&mut Option<V>> {
+        let guess = id.checked_sub(self.slots.front()?.0)? as usize;
+        let index = match self.slots.get(guess) {
+            Some(slot) if slot.0 == id => guess,
+            _ => self.slots.binary_search_by_key(&id, |slot| slot.0).ok()?,
+        };
+        Some(&mut self.slots[index].1)
+    }
+}
