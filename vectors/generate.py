@@ -8,6 +8,7 @@ import gen_flow
 import gen_frames
 import gen_guess
 import gen_handshake
+import gen_hub
 import gen_keys
 import gen_links
 import gen_node
@@ -42,6 +43,7 @@ FAMILIES = (
     gen_order.family,
     gen_guess.family,
     gen_flow.ring,
+    gen_hub.family,
     gen_resume.resume,
     gen_continuity.family,
     gen_sources.family,

@@ -7,6 +7,7 @@ import ed25519
 import model_continuity
 import model_flow
 import model_guess
+import model_hub
 import model_keys
 import model_resume
 import model_frames as frames
@@ -162,6 +163,7 @@ def codes(entry):
 
 TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_guess.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
+TRACES |= {"hub": model_hub.Topic}
 
 FAMILIES = {
     "cbor": cbor,

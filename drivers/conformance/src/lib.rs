@@ -30,6 +30,7 @@ const FAMILIES: &[(&str, Runner)] = &[
     ("frames", wire::frames::run),
     ("guess", traces::order::guess),
     ("handshake", wire::handshake::run),
+    ("hub", traces::hub::run),
     ("ids", wire::ids::run),
     ("keys", wire::keys::run),
     ("links", traces::links::run),

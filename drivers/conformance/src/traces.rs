@@ -4,6 +4,7 @@ pub(crate) mod backoff;
 pub(crate) mod continuity;
 pub(crate) mod dedup;
 mod exchange;
+pub(crate) mod hub;
 pub(crate) mod links;
 pub(crate) mod liveness;
 pub(crate) mod node;
