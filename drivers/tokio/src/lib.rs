@@ -13,6 +13,8 @@ mod deprecated;
 mod dial;
 mod engine;
 mod groups;
+#[cfg(feature = "hub")]
+pub mod hub;
 mod link;
 mod node;
 mod publish;

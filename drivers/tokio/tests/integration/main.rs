@@ -6,6 +6,8 @@ mod churn;
 #[path = "../common/mod.rs"]
 mod common;
 mod driver;
+#[cfg(feature = "hub")]
+mod hub;
 mod planted_bugs;
 mod pressure;
 mod publishing;

@@ -1,0 +1,108 @@
+//! Topics, aliases and routes from YAML or TOML. `docs/hub.md` lists the keys.
+//!
+//! ```
+//! use tidings_hub::{Hub, config::Config};
+//!
+//! let config = Config::from_yaml("topics: {jobs: {policies: {balanced: {queue_capacity: 8}}}}")?;
+//! let wiring = config.apply(&Hub::<String>::new())?;
+//! assert_eq!(wiring.global["jobs"].topic().options().balanced_capacity, 8);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod check;
+mod cycles;
+mod schema;
+mod scope;
+mod wiring;
+
+use std::fmt::{self, Write};
+
+use serde::{Deserialize, Deserializer};
+pub use wiring::{Route, Wiring};
+
+use crate::{Hub, Payload};
+
+/// A parsed configuration. It implements `Deserialize`, so it can also be part of a larger file.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(transparent)]
+pub struct Config(schema::File);
+
+impl Config {
+    /// Parses YAML.
+    ///
+    /// # Errors
+    /// The syntax is invalid, a key is unknown, or a value has the wrong type.
+    pub fn from_yaml(text: &str) -> Result<Self, ConfigError> {
+        let mut path = String::new();
+        serde_saphyr::with_deserializer_from_str(text, |yaml| Self::read(yaml, &mut path))
+            .map_err(|error| ConfigError::at(&path, error.without_snippet()))
+    }
+
+    /// Parses TOML.
+    ///
+    /// # Errors
+    /// The errors of [`from_yaml`](Self::from_yaml).
+    pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
+        let mut path = String::new();
+        let parsed = toml::Deserializer::parse(text).and_then(|toml| Self::read(toml, &mut path));
+        parsed.map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            ConfigError::at(&path, format!("{} at line {line}", error.message()))
+        })
+    }
+
+    /// Checks the configuration, and creates its topics and its receivers' groups.
+    ///
+    /// # Errors
+    /// A value, reference or combination is invalid, the routes form a cycle, or the hub refuses a
+    /// topic. No topic is created then.
+    pub fn apply<T: Payload>(&self, hub: &Hub<T>) -> Result<Wiring<T>, ConfigError> {
+        check::check(&self.0)?;
+        wiring::build(&self.0, hub)
+    }
+
+    /// Stores the path of the failing key in `path`.
+    fn read<'de, D: Deserializer<'de>>(input: D, path: &mut String) -> Result<Self, D::Error> {
+        serde_path_to_error::deserialize(input).map_err(|error| {
+            *path = error.path().to_string().trim_start_matches('.').into();
+            error.into_inner()
+        })
+    }
+}
+
+/// The problems of a configuration. It displays one problem per line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConfigError {
+    /// The path of each key, with its problem. A syntax error can have an empty path.
+    pub problems: Vec<(String, String)>,
+}
+
+impl ConfigError {
+    fn at(path: &str, problem: impl ToString) -> Self {
+        Self {
+            problems: vec![(path.into(), problem.to_string())],
+        }
+    }
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, (path, problem)) in self.problems.iter().enumerate() {
+            if index > 0 {
+                f.write_char('\n')?;
+            }
+            let separator = if path.is_empty() { "" } else { ": " };
+            for char in format!("{path}{separator}{problem}").chars() {
+                match char {
+                    '"' | '\'' | '\\' => f.write_char(char)?,
+                    _ => write!(f, "{}", char.escape_debug())?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for ConfigError {}

@@ -1,0 +1,143 @@
+//! Loading and refusing configurations.
+
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use tidings_hub::config::{Config, Wiring};
+use tidings_hub::{AckMode, Error, Hub, Mode, OnLag, TopicOptions, Tracking};
+
+use crate::drain;
+
+fn load(yaml: &str) -> Wiring<u64> {
+    Config::from_yaml(yaml).unwrap().apply(&Hub::new()).unwrap()
+}
+
+fn refusal(yaml: &str) -> String {
+    let hub = Hub::<u64>::new();
+    let applied = Config::from_yaml(yaml).and_then(|config| config.apply(&hub));
+    assert!(hub.names().is_empty(), "{yaml}");
+    applied.unwrap_err().to_string()
+}
+
+#[test]
+fn every_key_takes_effect() {
+    let wiring = load(include_str!("every_key.yaml"));
+    let shop = &wiring.groups["shop"];
+    let mut audit = TopicOptions::new(Mode::Broadcast);
+    (audit.balanced_capacity, audit.broadcast_capacity) = (3, 5);
+    (audit.on_lag, audit.ack_mode) = (OnLag::Disconnect, AckMode::All);
+    (audit.redelivery_delay, audit.max_attempts) = (Duration::ZERO, 4);
+    (audit.max_unacked, audit.dead_letter_capacity) = (9, 6);
+    assert_eq!(shop["audit"].topic().options(), audit);
+    let tracking = Tracking::new(7, Duration::from_secs(90));
+    assert_eq!(shop["audit"].tracking(), Some(tracking));
+    let defaults = TopicOptions::new(Mode::Mixed).capacity(128);
+    assert_eq!(wiring.global["jobs"].topic().options(), defaults);
+    assert_eq!(shop["jobs"].topic().options().mode, Mode::Balanced);
+    assert!(wiring.routes.contains_key("groups.shop.routes.archive"));
+
+    let publish = |alias: &str| {
+        let polled = pin!(shop[alias].publish(1)).poll(&mut Context::from_waker(Waker::noop()));
+        polled
+            .map_ok(|receipt| receipt.is_some())
+            .map_err(|refused| refused.reason)
+    };
+    assert_eq!(publish("intake"), Poll::Ready(Ok(true)));
+    assert_eq!(publish("jobs"), Poll::Pending);
+    assert_eq!(publish("lossy"), Poll::Ready(Err(Error::Full)));
+    assert_eq!(drain(&mut shop["worker"].subscribe().unwrap()), "1 Empty");
+    assert_eq!(publish("lossy"), Poll::Ready(Ok(false)));
+}
+
+#[test]
+fn the_manuals_example_loads() {
+    let manual = include_str!("../../../../docs/hub.md");
+    let yaml = manual
+        .split("```")
+        .find_map(|block| block.strip_prefix("yaml"));
+    assert_eq!(load(yaml.unwrap()).routes.len(), 2);
+}
+
+#[test]
+fn toml_has_the_same_keys() {
+    let text = "receivers.r.config.topic = 't'
+        routes.out = { from.receiver = 'r', to.publisher = 'shop/t' }
+        [topics.t.policies]
+        broadcast = { on_lag = 'disconnect', ack_mode.at_least = 2 }
+        ack_propagation = { mode = 'auto', timeout = '5s' }";
+    let hub = Hub::<u64>::new();
+    Config::from_toml(text).unwrap().apply(&hub).unwrap();
+    let options = hub.get("global::t").unwrap().options();
+    assert_eq!(options.ack_mode, AckMode::AtLeast(2));
+    let error = Config::from_toml(&text.replace("5s", "soon")).unwrap_err();
+    assert_eq!(
+        error.problems[0].0,
+        "topics.t.policies.ack_propagation.timeout"
+    );
+    assert!(error.to_string().ends_with("30s at line 5"), "{error}");
+}
+
+#[test]
+fn a_refusal_names_the_key() {
+    for (valid, invalid, expected) in [
+        ("in_memory", "quiver", "topics.audit.backend: "),
+        ("description", "descr", "topics.audit.descr: "),
+        ("capacity: 3", "capacity: -3", "balanced.queue_capacity: "),
+        (
+            "capacity: 1",
+            "capacity: 0",
+            "groups.shop.topics.jobs.policies.balanced.queue_capacity: ",
+        ),
+        ("disconnect", "drop_oldest", "ack_mode: needs on_lag"),
+        ("mode: auto", "mode: disabled", "ack_mode: needs ack_prop"),
+        (
+            "selection: auto",
+            "selection: force_mixed",
+            "ack_mode: needs a broadcast",
+        ),
+        ("mode: all", "mode: { at_least: 0 }", "ack_mode: must be"),
+        (", group: packers", "", "worker.config.subscription.group: "),
+        ("mode: balanced,", "", "worker.config.subscription.group: "),
+        ("topic: jobs", "topic: job", "intake.config.topic: "),
+        ("lossy:", "worker:", "receivers.worker: "),
+        ("lossy:", "intake:", "duplicate"),
+        ("exporter: intake", "exporter: lossy", "routes.orders.to: "),
+        ("exporter: intake", "publisher: a/b", "routes.orders.to: "),
+        ("exporter: intake", "exporter: x", "orders.to.exporter: "),
+        ("receiver: auditor", "receiver: x", "from.receiver: "),
+        ("shop/orders", "'*/orders'", "from.subscription: "),
+        ("shop/archive", "shop/*", "to.publisher: "),
+        ("description", r#""\e[2J""#, r"\u{1b}[2J"),
+        ("groups:", "groups: [", "line"),
+    ] {
+        let error = refusal(&include_str!("every_key.yaml").replace(valid, invalid));
+        assert!(error.contains(expected), "{invalid}: {error}");
+        assert!(!error.contains('\x1b'));
+    }
+    let three = refusal("topics: {t: {policies: {broadcast: {ack_mode: all}}}}");
+    assert_eq!(three.lines().count(), 3, "{three}");
+}
+
+#[test]
+fn a_cycle_is_refused_by_name() {
+    let base = "
+topics: {a: {}, b: {}}
+exporters: {to_a: {config: {topic: a, ack_propagation: auto}}, to_b: {config: {topic: b}}}
+receivers: {from_a: {config: {topic: a}}, from_b: {config: {topic: b}}}
+routes:
+  in: {from: {subscription: shop/*}, to: {exporter: to_a}}
+  ab: {from: {receiver: from_a}, to: {exporter: to_b}}
+  ab2: {from: {receiver: from_a}, to: {exporter: to_b}}
+  back: {from: {receiver: from_b}, to: {TARGET}}";
+    let start = "routes: remove a route from the cycle global::a -> routes.ab -> global::b";
+    for (target, rest) in [
+        ("exporter: to_a", "routes.back"),
+        ("publisher: shop/x", "routes.back -> routes.in"),
+    ] {
+        let error = refusal(&base.replace("TARGET", target));
+        assert_eq!(error, format!("{start} -> {rest} -> global::a"));
+    }
+    let acyclic = load(&base.replace("TARGET", "publisher: other/x"));
+    assert_eq!(acyclic.routes.len(), 4);
+}

@@ -1,0 +1,180 @@
+//! Forwards a topic's messages to another topic or to the network, and passes the acks back.
+
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+
+use tidings::{Delivery, Notice, Publish, RealmId, WallMs};
+use tidings_common::Clock;
+use tidings_hub::{Binding, Event, NackReason, Outcome, Payload, Subscription};
+use tokio::task::JoinSet;
+
+use super::status::Progress;
+use crate::Node;
+
+/// The destination's answer to one message.
+pub(super) enum Answer {
+    Now(Outcome),
+    Later(Pin<Box<dyn Future<Output = Outcome> + Send>>),
+}
+
+pub(super) trait Destination<T> {
+    /// Waits until the destination accepts or refuses the message. The destination limits the
+    /// number of open answers.
+    fn send(&self, payload: T, tracked: bool) -> impl Future<Output = Answer> + Send;
+
+    fn notify(&self, at: WallMs, notice: Arc<Notice>);
+}
+
+/// Runs until the source has ended and every answer is in.
+pub(super) async fn run<T: Payload>(
+    mut source: Subscription<T>,
+    destination: impl Destination<T>,
+    progress: Progress,
+) {
+    let clock = Clock::start();
+    let mut open = JoinSet::new();
+    loop {
+        tokio::task::consume_budget().await;
+        let event = tokio::select! {
+            biased;
+            Some(Ok(done)) = open.join_next() => {
+                settle(&source, &progress, done);
+                continue;
+            }
+            event = source.recv() => event,
+        };
+        match event {
+            Some(Event::Message(message)) => {
+                let id = message.tracked.then_some(message.id);
+                let mut send = pin!(destination.send(message.payload, message.tracked));
+                // Acks keep flowing upstream while the destination is full.
+                let answer = loop {
+                    tokio::select! {
+                        answer = &mut send => break answer,
+                        Some(Ok(done)) = open.join_next() => settle(&source, &progress, done),
+                    }
+                };
+                match answer {
+                    Answer::Now(outcome) => settle(&source, &progress, (id, outcome)),
+                    Answer::Later(outcome) => _ = open.spawn(async move { (id, outcome.await) }),
+                }
+            }
+            Some(Event::Lagged { missed, .. }) => {
+                progress.failed(missed, "the route lagged; use a balanced receiver".into());
+                // Messages carry no time, so the window covers the route's whole run.
+                let now = clock.now().wall;
+                let notice = Notice::Lagged {
+                    missed,
+                    notices: 0,
+                    first: None,
+                    from: progress.started,
+                    to: now,
+                };
+                destination.notify(now, notice.into());
+            }
+            Some(Event::Notice(notice)) => {
+                progress.notice(notice.clone());
+                destination.notify(clock.now().wall, notice);
+            }
+            Some(_) => {}
+            None => break,
+        }
+    }
+    while let Some(Ok(done)) = open.join_next().await {
+        settle(&source, &progress, done);
+    }
+}
+
+fn settle<T: Payload>(
+    source: &Subscription<T>,
+    progress: &Progress,
+    (id, outcome): (Option<u64>, Outcome),
+) {
+    match &outcome {
+        Outcome::Ack => progress.forwarded(1),
+        failure => progress.failed(1, failure.to_string()),
+    }
+    let Some(id) = id else { return };
+    let answered = match outcome {
+        Outcome::Ack => source.ack(id),
+        Outcome::Nack(NackReason::Rejected(reason)) => source.reject(id, &reason),
+        Outcome::Nack(NackReason::Failed(reason)) => source.nack(id, &reason),
+        other => source.nack(id, &other.to_string()),
+    };
+    // The upstream receipt may have settled already. The topic counts such answers.
+    answered.ok();
+}
+
+fn failed(reason: impl ToString) -> Outcome {
+    Outcome::Nack(NackReason::Failed(reason.to_string()))
+}
+
+/// An exporter. It tracks a message only if the message was tracked upstream.
+pub(super) struct Local<T: Payload> {
+    tracked: Binding<T>,
+    untracked: Binding<T>,
+}
+
+impl<T: Payload> Local<T> {
+    pub(super) fn new(exporter: &Binding<T>) -> Self {
+        let mut tracking = exporter.tracking();
+        if let Some(tracking) = &mut tracking {
+            tracking.every_group = true;
+        }
+        Self {
+            tracked: exporter.clone().with_tracking(tracking),
+            untracked: exporter.clone().with_tracking(None),
+        }
+    }
+}
+
+impl<T: Payload> Destination<T> for Local<T> {
+    async fn send(&self, payload: T, tracked: bool) -> Answer {
+        let binding = if tracked {
+            &self.tracked
+        } else {
+            &self.untracked
+        };
+        match binding.publish(payload).await {
+            Ok(Some(receipt)) => Answer::Later(Box::pin(receipt)),
+            Ok(None) => Answer::Now(Outcome::Ack),
+            Err(refused) => Answer::Now(failed(refused)),
+        }
+    }
+
+    fn notify(&self, at: WallMs, notice: Arc<Notice>) {
+        // A closed topic refuses the notice. It also fails every later message.
+        self.tracked.topic().notify(at, notice).ok();
+    }
+}
+
+/// Publishes each fact's payload under the node's own key.
+pub(super) struct Network {
+    pub(super) node: Node,
+    pub(super) realm: RealmId,
+    pub(super) topic: String,
+}
+
+impl Destination<Delivery> for Network {
+    async fn send(&self, fact: Delivery, _: bool) -> Answer {
+        if fact.sealed() {
+            let reason = "a route does not publish a sealed fact unencrypted".into();
+            return Answer::Now(Outcome::Nack(NackReason::Rejected(reason)));
+        }
+        let convert = |outcome| match outcome {
+            tidings::Outcome::Routed { .. } => Outcome::Ack,
+            other => failed(format!("the publication's outcome is {other:?}")),
+        };
+        let request = Publish::raw(self.realm, &self.topic, fact.payload().to_vec());
+        match self.node.try_publish(request) {
+            Ok(pending) => Answer::Later(Box::pin(async move { convert(pending.await) })),
+            Err(refused) => {
+                let waited = self.node.publish(refused.request).await;
+                Answer::Now(waited.map_or_else(failed, convert))
+            }
+        }
+    }
+
+    /// The wire has no frame for a publisher's notices.
+    fn notify(&self, _: WallMs, _: Arc<Notice>) {}
+}
