@@ -66,8 +66,8 @@ impl<T: Payload> Subscription<T> {
         events.len() - before
     }
 
-    /// Takes up to `limit` ready events, lends each to `read`, and returns their number. A broadcast
-    /// payload is normally not cloned.
+    /// Takes up to `limit` ready events, lends each to `read`, and returns their number. A
+    /// broadcast payload is normally not cloned.
     ///
     /// `read` runs under the topic's lock. It must be quick, and it must not use the topic.
     pub fn try_recv_with(&mut self, limit: usize, mut read: impl FnMut(Event<&T>)) -> usize {
@@ -135,8 +135,8 @@ impl<T: Payload> Subscription<T> {
         }
     }
 
-    /// Takes the next event, or registers the waker. Out of line, the compiler can clone the payload
-    /// directly into the return value.
+    /// Takes the next event, or registers the waker. Out of line, the compiler can clone the
+    /// payload directly into the return value.
     #[inline(never)]
     fn take(&mut self, waker: Option<&Waker>) -> Result<Event<T>, RecvError> {
         let mut state = self.shared.lock();
