@@ -9,7 +9,7 @@ use tidings::{
     Subscribe, Ticket,
 };
 use tidings_common::{
-    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, links_up, timeouts,
+    EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up, timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -143,34 +143,32 @@ impl Node {
     ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
-    pub fn publish(&self, request: Publish) -> Result<Outcome, Refused<Publish>> {
-        let start = Instant::now();
-        let mut refused = match self.try_publish(request) {
-            Ok(pending) => return Ok(pending.wait()),
-            Err(refused) => refused,
-        };
-        while let Refusal::WouldBlock | Refusal::GroupPending { .. } = refused.reason {
-            let left = timeouts::PUBLISH.saturating_sub(start.elapsed());
-            if left.is_zero() {
-                break;
-            }
-            // Any iteration of the event loop may have made room.
-            let mut turns = 0;
-            self.shared().wait(&self.shared().changed, left, |state| {
-                turns += 1;
-                // The keys may have arrived before this wait began.
-                let answered = match refused.reason {
-                    Refusal::GroupPending { group } => !keys_pending(state.driver.machine(), group),
-                    _ => false,
-                };
-                (answered || turns > 1).then_some(())
-            });
-            match self.try_publish(refused.request) {
+    pub fn publish(&self, mut request: Publish) -> Result<Outcome, Refused<Publish>> {
+        let (start, shared) = (Instant::now(), self.shared());
+        loop {
+            // Read the count first, so that no turn between the refusal and the wait is missed.
+            let turns = shared.lock().turns;
+            let refused = match self.try_publish(request) {
                 Ok(pending) => return Ok(pending.wait()),
-                Err(again) => refused = again,
+                Err(refused) => refused,
+            };
+            let left = timeouts::PUBLISH.saturating_sub(start.elapsed());
+            let retry = match refused.reason {
+                _ if left.is_zero() => None,
+                // Any turn of the event loop may have made room.
+                Refusal::WouldBlock => shared.wait(&shared.changed, left, |state| {
+                    (state.turns != turns).then_some(())
+                }),
+                Refusal::GroupPending { group } => shared.wait(&shared.changed, left, |state| {
+                    (state.ended || !keys_pending(state.driver.machine(), group)).then_some(())
+                }),
+                _ => None,
+            };
+            if retry.is_none() {
+                return Err(refused);
             }
+            request = refused.request;
         }
-        Err(refused)
     }
 
     /// Publishes without waiting for the outcome. The first publication on a topic may block to
@@ -181,14 +179,21 @@ impl Node {
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let publish = |request, kept: Option<u64>| {
             let mut state = self.shared().lock();
-            let ticket = state.driver.with(|client, now| {
+            let now = state.driver.connections.now();
+            let publish = |client: &mut Client| {
                 if let Some(upto) = kept {
                     client.epochs_kept(upto);
                 }
+                client.refresh_entropy();
                 client.publish(now, request)
-            })?;
-            state.tickets.insert(ticket, None);
+            };
+            // A full window must not wake the event loop, because each turn causes a retry.
+            let result = state.driver.connections.take(publish, |result| {
+                matches!(result, Err(refused) if refused.reason == Refusal::WouldBlock)
+            });
             self.shared().wake(&mut state);
+            let ticket = result?;
+            state.tickets.insert(ticket, None);
             Ok(ticket)
         };
         let ticket = EpochFile::publish(self.0.epochs.as_ref(), request, publish)?;
@@ -255,5 +260,41 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         self.node.shared().lock().tickets.remove(&self.ticket);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings::ClientLimits;
+    use tidings_suite::help::{PATIENCE, key, numbered};
+
+    use super::*;
+    use crate::{StationServer, StationSettings};
+
+    #[test]
+    fn publish_sleeps_while_the_window_is_full() {
+        let settings = StationSettings::new(key(1)).listen("tcp://127.0.0.1:0");
+        let station = StationServer::start(settings.unwrap()).unwrap();
+        let mut limits = ClientLimits::default();
+        limits.publish_window = 1;
+        let settings = NodeSettings::new(key(2)).configure(|config| config.limits(limits));
+        let node = Node::start(settings.station(&station.address()).unwrap()).unwrap();
+        node.connected(1, PATIENCE).unwrap();
+
+        // The station cannot answer while this closure holds its lock.
+        let publishers = station.with(|_, _| {
+            let before = node.shared().lock().turns;
+            let publishers = [0, 1, 2].map(|number| {
+                let node = node.clone();
+                std::thread::spawn(move || node.publish(numbered("full/window", number)).unwrap())
+            });
+            std::thread::sleep(Duration::from_millis(300));
+            let turns = node.shared().lock().turns - before;
+            assert!(turns < 20, "the event loop ran {turns} times");
+            publishers
+        });
+        for publisher in publishers {
+            assert_eq!(publisher.join().unwrap(), Outcome::NoSubscriber);
+        }
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct State<M> {
     pub(crate) tickets: BTreeMap<Ticket, Option<Outcome>>,
     /// Set while the thread is polling or about to poll, with its deadline.
     asleep: Option<Option<Instant>>,
+    /// Completed iterations of the event loop.
+    pub(crate) turns: u64,
     /// The thread has ended.
     pub(crate) ended: bool,
 }
@@ -60,6 +62,7 @@ impl<M: Run + Send + 'static> Shared<M> {
                 driver,
                 tickets: BTreeMap::new(),
                 asleep: None,
+                turns: 0,
                 ended: false,
             }),
             turnstile: Mutex::default(),
@@ -198,6 +201,7 @@ impl<M: Run + Send + 'static> Shared<M> {
                 _ => {}
             }
         }
+        self.lock().turns += 1;
         self.changed.notify_all();
         let mut state = self.lock();
         let timeout = state.driver.timeout();
