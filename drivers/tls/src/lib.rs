@@ -9,10 +9,8 @@
 //! Create one [`Tls`] from a [`NodeKey`], and one [`Session`] per connection. A session buffers at
 //! most one incoming record of 16 KiB and 64 KiB of output.
 //!
-//! A handshake exchanges 3,108 bytes and takes 283 µs at the client and 182 µs at the station.
-//! Encrypting and decrypting a 420-byte fact takes 1.2 µs alone, or 0.25 µs in a batch of 64. These
-//! are thread CPU times on a loaded machine, in the development profile with optimised
-//! dependencies.
+//! A handshake exchanges 3,108 bytes. To measure the CPU time of a handshake and of a frame, run
+//! `cargo run -p tidings-benches --profile dist -- 16` in the repository.
 
 mod config;
 mod fault;
