@@ -86,6 +86,11 @@ pub enum AddressError {
         /// The address as given.
         address: String,
     },
+    /// A peer's address has no node id.
+    MissingPeerId {
+        /// The address as given.
+        address: String,
+    },
 }
 
 impl fmt::Display for AddressError {
@@ -105,6 +110,12 @@ impl fmt::Display for AddressError {
                 f,
                 "no node id in {address}: TLS needs the station's id; write tls://NODE_ID@HOST:PORT; \
                  the station prints its own when it starts"
+            ),
+            Self::MissingPeerId { address } => write!(
+                f,
+                "no node id in {address}: a station identifies its peers by their ids; write \
+                 tls://NODE_ID@HOST:PORT, or tcp://NODE_ID@127.0.0.1:PORT on this host; \
+                 `tidings id KEYFILE` prints the id"
             ),
             Self::MissingPort { address } => {
                 write!(f, "no port in {address}: add one, such as :7400")

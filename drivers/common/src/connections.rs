@@ -276,6 +276,14 @@ impl<M: Run, S: Socket> Connections<M, S> {
         self.machine.dial_failed(now, dial.station, dial.failure);
     }
 
+    /// Abandons the lookup and the unfinished connections for a station.
+    fn cancel_dial(&mut self, station: StationRef) {
+        self.lookups.retain(|_, (dial, _)| dial.station != station);
+        for token in self.attempts.remove(&station).unwrap_or_default().tokens {
+            self.remove(token);
+        }
+    }
+
     /// Closes all links and stops dialling. Keep stepping until [`Self::is_closed`], which takes at
     /// most a second.
     pub fn close(&mut self) {
@@ -324,6 +332,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
                 }
                 Action::Dial { .. } if self.closing => {}
                 Action::Dial { station } => {
+                    // A new peer may reuse the reference of one that was removed during a dial.
+                    self.cancel_dial(station);
                     return Step::Dial(Dial {
                         station,
                         next: 0,
@@ -403,9 +413,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
                     let connection = Connection::Link(transport, LinkTask::new(link, early));
                     self.connections.insert(number, connection);
                     self.links.insert(link, number);
-                    let others = dialled.and_then(|station| self.attempts.remove(&station));
-                    for token in others.unwrap_or_default().tokens {
-                        self.remove(token);
+                    if let Some(station) = dialled {
+                        self.cancel_dial(station);
                     }
                     self.ready.push(number);
                     return Step::Something;

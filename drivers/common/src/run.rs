@@ -1,7 +1,7 @@
 //! Calls that a driver makes on a client or station, beyond link I/O.
 
 use tidings::pump::Machine;
-use tidings::{Answer, AskId, Client, GroupId, LinkState, Now, Station, StationRef};
+use tidings::{Answer, AskId, Client, GroupId, LinkState, NodeId, Now, Station, StationRef};
 
 use crate::random::top_up;
 
@@ -12,6 +12,11 @@ pub trait Run: Machine {
 
     /// Reports a failed connection attempt. Called only for machines that dial.
     fn dial_failed(&mut self, _now: Now, _station: StationRef, _reason: &'static str) {}
+
+    /// The peer that a station's `Action::Dial` refers to. A client returns `None`.
+    fn dialled_peer(&self, _station: StationRef) -> Option<NodeId> {
+        None
+    }
 
     /// Passes on the answer to an `Action::Ask`.
     fn answered(&mut self, _now: Now, _ask: AskId, _answer: Answer) {}
@@ -48,6 +53,15 @@ impl Run for Station {
 
     fn close(&mut self, now: Now) {
         Self::close(self, now);
+    }
+
+    fn dial_failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+        // This fails if the peer was removed during the attempt.
+        self.handle_dial_failed(now, station, reason).ok();
+    }
+
+    fn dialled_peer(&self, station: StationRef) -> Option<NodeId> {
+        self.peer_id(station)
     }
 }
 

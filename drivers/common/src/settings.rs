@@ -1,6 +1,7 @@
 //! Node and station settings shared by all drivers.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use tidings::crypto::Signer;
 use tidings::diagnostic::Diagnostic;
@@ -8,8 +9,8 @@ use tidings::{Client, ClientConfig, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
 use crate::{
-    AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress, Reporter,
-    Resolver, ResolverThread, StartError, StationAddress,
+    AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress,
+    PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress,
 };
 
 /// A node's key, its settings and its stations.
@@ -143,6 +144,7 @@ pub struct StationSettings {
     key: NodeKey,
     config: StationConfig,
     listen: Option<ListenAddress>,
+    peers: Vec<PeerAddress>,
     doors: ConnectionLimits,
     reporter: Reporter,
 }
@@ -157,6 +159,8 @@ pub struct StationParts {
     pub clock: Clock,
     /// The listen address.
     pub listen: ListenAddress,
+    /// The addresses of its peers.
+    pub peers: PeerTable,
     /// The TLS configuration, if the station uses TLS.
     pub tls: Option<Tls>,
     /// The limiter for incoming connections.
@@ -173,6 +177,7 @@ impl StationSettings {
             config: StationConfig::new(key.clone()),
             key,
             listen: None,
+            peers: Vec::new(),
             doors: ConnectionLimits::default(),
             reporter: Reporter::default(),
         }
@@ -192,6 +197,34 @@ impl StationSettings {
     pub fn listen(mut self, at: &str) -> Result<Self, AddressError> {
         self.listen = Some(ListenAddress::parse(at)?);
         Ok(self)
+    }
+
+    /// Adds a peer: `tls://NODE_ID@HOST:PORT`, or `tcp://NODE_ID@HOST:PORT` if this station listens
+    /// on `tcp://`. The peer must list this station too. A station skips its own address, so all
+    /// stations of a mesh can use one list.
+    ///
+    /// # Errors
+    /// The address is malformed, has no node id, uses plain TCP beyond loopback, or repeats a peer.
+    pub fn peer(mut self, address: &str) -> Result<Self, AddressError> {
+        let peer = PeerAddress::parse(address)?;
+        for earlier in &self.peers {
+            peer.address
+                .is_none_of(std::slice::from_ref(&earlier.address))?;
+        }
+        self.config = self.config.peer(peer.id());
+        self.peers.push(peer);
+        Ok(self)
+    }
+
+    /// Names the mesh. Peers with different names refuse each other. Default: no name.
+    pub fn mesh_name(self, name: &str) -> Self {
+        self.configure(|config| config.mesh_name(name))
+    }
+
+    /// Sets how long the station gathers subscription changes before it sends them to its peers.
+    /// Default 50 ms, at most 500 ms.
+    pub fn interest_interval(self, interval: Duration) -> Self {
+        self.configure(|config| config.interest_interval(interval))
     }
 
     /// Sets the connection limits, per address and in total.
@@ -221,6 +254,7 @@ impl StationSettings {
         let listen = self.listen.ok_or(StartError::NotListening)?;
         let tls = listen.secure.then(|| Tls::new(&self.key)).transpose()?;
         let config = self.config.allow_local(!listen.secure).build()?;
+        let peers = PeerTable::new(listen.secure, self.peers)?;
         self.doors.check()?;
         let doors = ConnectionLimiter::new(self.doors, config.limits().links);
         let (seed, entropy) = crate::draw()?;
@@ -229,6 +263,7 @@ impl StationSettings {
             station: Station::new(config, seed, entropy, clock.now()),
             clock,
             listen,
+            peers,
             tls,
             doors,
             reporter: self.reporter,

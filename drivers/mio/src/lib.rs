@@ -34,8 +34,8 @@ pub use server::StationServer;
 pub use subscription::Subscription;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
-    IoCounters, LimitReached, NoResolver, NodeError, NodeSettings, RejectedConnections, Reply,
-    Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
+    IoCounters, LimitReached, NoResolver, NodeError, NodeSettings, PeerError, RejectedConnections,
+    Reply, Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
     StationSettings, WaitError, generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

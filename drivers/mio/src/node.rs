@@ -9,7 +9,8 @@ use tidings::{
     Subscribe, Ticket,
 };
 use tidings_common::{
-    EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up, timeouts,
+    EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
+    timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -112,6 +113,11 @@ impl Node {
         Ok(Subscription::new(self.clone(), id))
     }
 
+    /// Ends all subscriptions and returns their number. Each stream finishes with `Ended`.
+    pub fn unsubscribe_all(&self) -> usize {
+        self.with(Client::unsubscribe_all)
+    }
+
     /// Waits until at least `stations` links are up and returns their number.
     ///
     /// # Errors
@@ -188,9 +194,10 @@ impl Node {
                 client.publish(now, request)
             };
             // A full window must not wake the event loop, because each turn causes a retry.
-            let result = state.driver.connections.take(publish, |result| {
-                matches!(result, Err(refused) if refused.reason == Refusal::WouldBlock)
-            });
+            let result = state.driver.connections.take(
+                publish,
+                |result| matches!(result, Err(refused) if refused.reason == Refusal::WouldBlock),
+            );
             self.shared().wake(&mut state);
             let ticket = result?;
             state.tickets.insert(ticket, None);

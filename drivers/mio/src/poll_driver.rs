@@ -1,5 +1,6 @@
 //! Connects, accepts and polls the sockets of one client or station.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -9,8 +10,8 @@ use mio::{Interest, Registry, Token};
 use tidings::{Action, Now, StationRef};
 use tidings_common::{
     Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, IoCounters,
-    RejectedConnections, Reporter, Run, StartError, StationAddress, Step, Transport, dial_failure,
-    timeouts,
+    PeerTable, RejectedConnections, Reporter, Run, StartError, StationAddress, Step, Transport,
+    dial_failure, timeouts,
 };
 use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
 
@@ -29,8 +30,10 @@ const ACCEPTS: usize = 16;
 pub struct PollDriver<M> {
     pub(crate) connections: Connections<M, EdgeTriggered>,
     pub(crate) reporter: Reporter,
+    pub(crate) peers: PeerTable,
     registry: Registry,
-    targets: Vec<StationAddress>,
+    /// A node's stations, or the address of a station's latest dial to each peer.
+    targets: BTreeMap<StationRef, StationAddress>,
     tls: Option<Tls>,
     /// The listener and its token, until the station closes.
     listener: Option<(usize, TcpListener)>,
@@ -54,7 +57,8 @@ impl<M: Run> PollDriver<M> {
             connections: Connections::new(machine, clock, first),
             registry: registry.map_err(|error| StartError::Io { kind: error.kind() })?,
             reporter,
-            targets,
+            peers: PeerTable::default(),
+            targets: (0..=u16::MAX).map(StationRef).zip(targets).collect(),
             tls,
             listener: None,
             doors: None,
@@ -182,7 +186,7 @@ impl<M: Run> PollDriver<M> {
         match self.connections.step() {
             Step::Dial(dial) => self.dial(dial),
             Step::Found(dial, sockets) => {
-                if let Some(target) = self.targets.get_mut(usize::from(dial.station.0)) {
+                if let Some(target) = self.targets.get_mut(&dial.station) {
                     target.sockets = sockets;
                 }
                 self.connect(dial);
@@ -194,8 +198,19 @@ impl<M: Run> PollDriver<M> {
     }
 
     /// Connects to a station, resolving its name first if necessary.
-    fn dial(&mut self, dial: Dial) {
-        match self.targets.get(usize::from(dial.station.0)) {
+    fn dial(&mut self, mut dial: Dial) {
+        if dial.next == 0
+            && let Some(peer) = self.machine().dialled_peer(dial.station)
+        {
+            match self.peers.address(peer) {
+                Ok(target) => self.targets.insert(dial.station, target),
+                Err(failure) => {
+                    dial.failure = failure;
+                    return self.connections.dial_failed(dial);
+                }
+            };
+        }
+        match self.targets.get(&dial.station) {
             Some(target) if dial.next == 0 && target.is_named() => {
                 self.connections.look_up(dial, target)
             }
@@ -205,7 +220,7 @@ impl<M: Run> PollDriver<M> {
 
     /// Connects to a station's next address, or reports that none is left.
     fn connect(&mut self, mut dial: Dial) {
-        while let Some(target) = self.targets.get(usize::from(dial.station.0))
+        while let Some(target) = self.targets.get(&dial.station)
             && let Some(address) = target.sockets.get(dial.next)
         {
             dial.next += 1;
@@ -297,9 +312,8 @@ mod tests {
         let settings = crate::NodeSettings::new(key(2)).station(&station.address());
         let (mut poll, mut events) = (mio::Poll::new().unwrap(), mio::Events::with_capacity(8));
         let (mut node, _) = PollDriver::node(settings.unwrap(), poll.registry(), Token(0)).unwrap();
-        node.targets[0]
-            .sockets
-            .insert(0, silent.local_addr().unwrap());
+        let target = node.targets.get_mut(&StationRef(0)).unwrap();
+        target.sockets.insert(0, silent.local_addr().unwrap());
         while tidings_common::links_up(node.machine()) == 0 {
             poll.poll(&mut events, node.timeout()).unwrap();
             for event in &events {

@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mio::net::TcpListener;
 use mio::{Registry, Token};
-use tidings::{NodeId, Now, Station, StationStatus};
+use tidings::{DeadLetter, NodeId, Now, RealmId, RealmInfo, Station, StationStatus, TopicInfo};
 use tidings_common::{
-    ConnectionCounts, IoCounters, RejectedConnections, ResolverThread, StartError, StationSettings,
-    tcp, timeouts,
+    ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
+    StartError, StationSettings, tcp, timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -38,6 +39,7 @@ impl PollDriver<Station> {
             Vec::new(),
             tls,
         )?;
+        driver.peers = parts.peers;
         driver
             .listen(TcpListener::from_std(listener), parts.doors)
             .map_err(|error| StartError::Bind {
@@ -45,6 +47,31 @@ impl PollDriver<Station> {
                 kind: error.kind(),
             })?;
         Ok((driver, address))
+    }
+
+    /// Like [`StationServer::add_peer`].
+    ///
+    /// # Errors
+    /// [`PeerError`].
+    pub fn add_peer(&mut self, address: &str) -> Result<bool, PeerError> {
+        self.add_parsed_peer(PeerAddress::parse(address)?)
+    }
+
+    fn add_parsed_peer(&mut self, peer: PeerAddress) -> Result<bool, PeerError> {
+        self.connections
+            .with(|station, now| Ok(self.peers.add(station, now, peer)?))
+    }
+
+    /// Like [`StationServer::remove_peer`].
+    pub fn remove_peer(&mut self, peer: NodeId) -> bool {
+        self.connections
+            .with(|station, now| self.peers.remove(station, now, peer))
+    }
+
+    /// Takes the oldest unread dead letter. No action announces one, so call this after
+    /// [`Self::turn`] has returned `None`.
+    pub fn poll_dead_letter(&mut self) -> Option<DeadLetter> {
+        self.connections.take(Station::poll_dead_letter, |_| true)
     }
 }
 
@@ -122,6 +149,54 @@ impl StationServer {
     /// Calls the station under its lock, for example to use `publish`, `purge` or `memory`.
     pub fn with<R>(&self, call: impl FnOnce(&mut Station, Now) -> R) -> R {
         self.shared.call(|driver| driver.with(call))
+    }
+
+    /// Adds a peer and starts connecting to it. See [`StationSettings::peer`] for the address.
+    ///
+    /// Returns `false` for the station's own address and for a known peer. The next connection
+    /// attempt to a known peer uses the new address.
+    ///
+    /// # Errors
+    /// The address is invalid, or the station's settings or limits do not allow the peer.
+    pub fn add_peer(&self, address: &str) -> Result<bool, PeerError> {
+        let peer = PeerAddress::parse(address)?;
+        self.shared.call(|driver| driver.add_parsed_peer(peer))
+    }
+
+    /// Removes a peer and closes its link. Subscribers receive a gap notice. Returns `false` if the
+    /// station has no such peer.
+    pub fn remove_peer(&self, peer: NodeId) -> bool {
+        self.shared.call(|driver| driver.remove_peer(peer))
+    }
+
+    /// Waits for the oldest unread dead letter. Returns `None` if the timeout expires, or if the
+    /// station has closed and none is left.
+    pub fn next_dead_letter(&self, within: Duration) -> Option<DeadLetter> {
+        let next = self.shared.wait(&self.shared.changed, within, |state| {
+            let letter = state.driver.poll_dead_letter();
+            (letter.is_some() || state.ended).then_some(letter)
+        });
+        next.flatten()
+    }
+
+    /// Reserves a slot for a realm, so that other realms cannot crowd it out.
+    pub fn pin_realm(&self, realm: RealmId) {
+        self.with(|station, _| station.pin_realm(realm));
+    }
+
+    /// Lists the realms that are pinned or in use.
+    pub fn realms(&self) -> Vec<RealmInfo> {
+        self.shared.lock().driver.machine().realms()
+    }
+
+    /// Looks up a realm that is pinned or in use.
+    pub fn realm(&self, realm: RealmId) -> Option<RealmInfo> {
+        self.shared.lock().driver.machine().realm(realm)
+    }
+
+    /// Lists a realm's retained topics and subscribed filters.
+    pub fn topics(&self, realm: RealmId) -> Vec<TopicInfo> {
+        self.shared.lock().driver.machine().topics(realm)
     }
 
     /// Refuses new requests with `draining`, gives subscribers up to 5 s to catch up, and closes.

@@ -1,5 +1,6 @@
 //! Connects to a station, racing its addresses as in RFC 8305.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,14 +9,57 @@ use tidings_common::{Run, StationAddress, dial_failure, tcp, timeouts};
 use tidings_tls::{Session, Tls, TlsFault};
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use crate::engine::{Engine, Host};
 use crate::transport::{self, Connected};
 
+/// Runs at most one dial task per station.
+#[derive(Debug)]
+pub(crate) struct Dialler {
+    tls: Option<Tls>,
+    tasks: BTreeMap<StationRef, AbortHandle>,
+    stopped: bool,
+}
+
+impl Dialler {
+    pub(crate) fn new(tls: Option<Tls>) -> Self {
+        Self {
+            tls,
+            tasks: BTreeMap::new(),
+            stopped: false,
+        }
+    }
+
+    /// Starts a dial. It replaces an earlier one, whose peer may have been removed.
+    pub(crate) fn start<H: Host>(
+        &mut self,
+        engine: &Arc<Engine<H>>,
+        station: StationRef,
+        target: StationAddress,
+    ) {
+        if self.stopped {
+            return;
+        }
+        let dial = dial(Arc::clone(engine), station, target, self.tls.clone());
+        let task = engine.runtime.spawn(dial).abort_handle();
+        if let Some(earlier) = self.tasks.insert(station, task) {
+            earlier.abort();
+        }
+    }
+
+    /// Aborts all dials and ignores new ones.
+    pub(crate) fn stop(&mut self) {
+        self.stopped = true;
+        for task in std::mem::take(&mut self.tasks).into_values() {
+            task.abort();
+        }
+    }
+}
+
 /// Starts a link to the station, or reports the failure to the core.
-pub(crate) async fn dial<H: Host>(
+async fn dial<H: Host>(
     engine: Arc<Engine<H>>,
     station: StationRef,
     target: StationAddress,

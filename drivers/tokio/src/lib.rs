@@ -34,8 +34,8 @@ pub use server::{StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
-    IoCounters, LimitReached, NoResolver, NodeError, RejectedConnections, Reply, Resolver,
-    SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver, StationAddress,
-    StationSettings, WaitError, generate_key,
+    IoCounters, LimitReached, NoResolver, NodeError, PeerError, RejectedConnections, Reply,
+    Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
+    StationAddress, StationSettings, WaitError, generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

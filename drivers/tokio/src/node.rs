@@ -12,14 +12,13 @@ use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
     Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, MemoryReport, NodeId, Now,
-    Outcome, Question, Ready, Refused, StationRef, Subscribe, SubscriptionId, Ticket, Verification,
+    Outcome, Question, Ready, Refused, Subscribe, SubscriptionId, Ticket, Verification,
 };
 use tidings_common::{NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up};
-use tidings_tls::{Tls, TlsFaults};
+use tidings_tls::TlsFaults;
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
 
-use crate::dial::dial;
+use crate::dial::Dialler;
 use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
 use crate::verify::{self, Pool};
 use crate::{AddressError, EpochFile, IoCounters, StartError, Subscription, WaitError};
@@ -40,10 +39,7 @@ pub(crate) struct NodeHost {
     /// Verification threads. `None` if the core verifies signatures itself.
     pool: Option<Pool>,
     targets: Vec<StationAddress>,
-    tls: Option<Tls>,
-    /// The latest dial task of each station.
-    dials: BTreeMap<StationRef, AbortHandle>,
-    closed: bool,
+    dialler: Dialler,
     /// Verification threads that are exiting and have not been joined.
     threads: Vec<JoinHandle<()>>,
 }
@@ -78,11 +74,9 @@ impl Host for NodeHost {
                     .settled
                     .extend(waiting.map(|waiting| (waiting, outcome)));
             }
-            Action::Dial { station } if !self.closed => {
+            Action::Dial { station } => {
                 if let Some(target) = self.targets.get(usize::from(station.0)).cloned() {
-                    let dial = dial(Arc::clone(engine), station, target, self.tls.clone());
-                    self.dials
-                        .insert(station, engine.runtime.spawn(dial).abort_handle());
+                    self.dialler.start(engine, station, target);
                 }
             }
             Action::Ask {
@@ -129,11 +123,8 @@ impl Host for NodeHost {
     }
 
     fn close(&mut self, now: Now, after: &mut AfterUnlock) {
-        self.closed = true;
         self.client.close(now);
-        std::mem::take(&mut self.dials)
-            .into_values()
-            .for_each(|attempt| attempt.abort());
+        self.dialler.stop();
         if let Some(pool) = &mut self.pool {
             self.threads = pool.close();
         }
@@ -284,9 +275,7 @@ impl NodeBuilder {
             answers,
             pool,
             targets: parts.targets,
-            tls: parts.tls,
-            dials: BTreeMap::new(),
-            closed: false,
+            dialler: Dialler::new(parts.tls),
             threads: Vec::new(),
         };
         let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
@@ -381,6 +370,14 @@ impl Node {
         Ok(Subscription::new(self.clone(), id))
     }
 
+    /// Ends all subscriptions and returns their number. Each stream finishes with `Ended`.
+    pub fn unsubscribe_all(&self) -> usize {
+        self.engine().with(|state, now| {
+            state.wake_paused();
+            state.host.client.unsubscribe_all(now)
+        })
+    }
+
     /// Waits until at least `stations` links are up and returns their number. Cancel safe.
     ///
     /// # Errors
@@ -453,6 +450,7 @@ mod tests {
     use std::io::Read;
     use std::net::TcpListener;
 
+    use tidings::StationRef;
     use tidings_suite::help::{PATIENCE, key};
 
     use super::*;
@@ -467,7 +465,6 @@ mod tests {
         // Replace the first dial before it has run.
         node.engine().with(|state, _| {
             let (host, station) = (&mut state.host, StationRef(0));
-            host.dials[&station].abort();
             host.targets[0]
                 .sockets
                 .insert(0, silent.local_addr().unwrap());

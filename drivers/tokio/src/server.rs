@@ -9,24 +9,27 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
-    Action, MemoryReport, NodeId, Now, Publish, RealmId, Refused, Station, StationConfig,
-    StationLimits, StationStatus,
+    Action, DeadLetter, MemoryReport, NodeId, Now, Publish, RealmId, RealmInfo, Refused, Station,
+    StationConfig, StationLimits, StationStatus, TopicInfo,
 };
 use tidings_common::{
-    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, RejectedConnections,
-    StationSettings, tcp, timeouts,
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, PeerAddress,
+    PeerError, PeerTable, RejectedConnections, Run, StationSettings, tcp, timeouts,
 };
 use tidings_tls::{Tls, TlsFaults};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::engine::{AfterUnlock, Engine, Host, Tuning};
+use crate::dial::Dialler;
+use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
 use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
 
 #[derive(Debug)]
 struct StationHost {
     station: Station,
+    peers: PeerTable,
+    dialler: Dialler,
 }
 
 impl Host for StationHost {
@@ -36,12 +39,22 @@ impl Host for StationHost {
         &mut self.station
     }
 
-    fn act(&mut self, _: &Arc<Engine<Self>>, _: Action, _: &mut AfterUnlock) {
-        // The engine handles all actions of a station.
+    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, _: &mut AfterUnlock) {
+        if let Action::Dial { station } = action
+            && let Some(peer) = self.station.peer_id(station)
+        {
+            match self.peers.address(peer) {
+                Ok(target) => self.dialler.start(engine, station, target),
+                Err(failure) => self
+                    .station
+                    .dial_failed(engine.clock.now(), station, failure),
+            }
+        }
     }
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {
         self.station.close(now);
+        self.dialler.stop();
     }
 }
 
@@ -82,6 +95,28 @@ impl StationServerBuilder {
     /// Sets the limits. Default: `StationLimits::default()`.
     pub fn limits(self, limits: StationLimits) -> Self {
         self.configure(|config| config.limits(limits))
+    }
+
+    /// Adds a peer: `tls://NODE_ID@HOST:PORT`, or `tcp://NODE_ID@HOST:PORT` if this station listens
+    /// on `tcp://`. The peer must list this station too. A station skips its own address, so all
+    /// stations of a mesh can use one list.
+    ///
+    /// # Errors
+    /// The address is malformed, has no node id, uses plain TCP beyond loopback, or repeats a peer.
+    pub fn peer(mut self, address: &str) -> Result<Self, AddressError> {
+        self.settings = self.settings.peer(address)?;
+        Ok(self)
+    }
+
+    /// Names the mesh. Peers with different names refuse each other. Default: no name.
+    pub fn mesh_name(self, name: &str) -> Self {
+        self.configure(|config| config.mesh_name(name))
+    }
+
+    /// Sets how long the station gathers subscription changes before it sends them to its peers.
+    /// Default 50 ms, at most 500 ms.
+    pub fn interest_interval(self, interval: Duration) -> Self {
+        self.configure(|config| config.interest_interval(interval))
     }
 
     /// Sets the connection limits, per address and in total.
@@ -151,14 +186,14 @@ impl StationServerBuilder {
         })?;
         let (station, doors) = (parts.station, parts.doors);
         let id = station.id();
-        let engine = Engine::start(
-            StationHost { station },
-            parts.clock,
-            parts.reporter,
-            runtime,
-            self.tuning,
-        );
-        engine.lock().listening = true;
+        let host = StationHost {
+            station,
+            peers: parts.peers,
+            dialler: Dialler::new(parts.tls.clone()),
+        };
+        let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
+        // This call also dispatches the initial `Dial` actions.
+        engine.with(|state, _| state.listening = true);
         let handle = Listening {
             engine: Arc::clone(&engine),
         };
@@ -351,6 +386,61 @@ impl StationServer {
             .with(|state, now| state.host.station.purge(now, node))
     }
 
+    /// Adds a peer and starts connecting to it. See [`StationSettings::peer`] for the address.
+    ///
+    /// Returns `false` for the station's own address and for a known peer. The next connection
+    /// attempt to a known peer uses the new address.
+    ///
+    /// # Errors
+    /// The address is invalid, or the station's settings or limits do not allow the peer.
+    pub fn add_peer(&self, address: &str) -> Result<bool, PeerError> {
+        let peer = PeerAddress::parse(address)?;
+        self.engine.with(|state, now| {
+            let host = &mut state.host;
+            Ok(host.peers.add(&mut host.station, now, peer)?)
+        })
+    }
+
+    /// Removes a peer and closes its link. Subscribers receive a gap notice. Returns `false` if the
+    /// station has no such peer.
+    pub fn remove_peer(&self, peer: NodeId) -> bool {
+        self.engine.with(|state, now| {
+            let host = &mut state.host;
+            host.peers.remove(&mut host.station, now, peer)
+        })
+    }
+
+    /// Waits for the oldest unread dead letter. Returns `None` if the timeout expires, or if the
+    /// station has closed and none is left. Cancel safe.
+    pub async fn next_dead_letter(&self, within: Duration) -> Option<DeadLetter> {
+        let next = self.engine.wait(within, |state| {
+            let letter = state.host.station.poll_dead_letter();
+            (letter.is_some() || state.lifecycle != Lifecycle::Running).then_some(letter)
+        });
+        next.await.flatten()
+    }
+
+    /// Reserves a slot for a realm, so that other realms cannot crowd it out.
+    pub fn pin_realm(&self, realm: RealmId) {
+        self.engine
+            .with(|state, _| state.host.station.pin_realm(realm));
+    }
+
+    /// Lists the realms that are pinned or in use.
+    pub fn realms(&self) -> Vec<RealmInfo> {
+        self.engine.lock().host.station.realms()
+    }
+
+    /// Looks up a realm that is pinned or in use.
+    pub fn realm(&self, realm: RealmId) -> Option<RealmInfo> {
+        self.engine.lock().host.station.realm(realm)
+    }
+
+    /// Lists a realm's retained topics and subscribed filters.
+    pub fn topics(&self, realm: RealmId) -> Vec<TopicInfo> {
+        self.engine.lock().host.station.topics(realm)
+    }
+
     /// Refuses new requests with `draining`, gives subscribers up to 5 s to catch up, and closes.
     /// If this call is cancelled, the station keeps draining until it is closed or dropped.
     pub async fn drain(&self) {
@@ -373,6 +463,7 @@ impl StationServer {
     /// Drops all sockets without a goodbye, to simulate a crash, and waits until they are closed.
     /// The call may be repeated or cancelled.
     pub async fn kill(&self) {
+        self.engine.lock().host.dialler.stop();
         self.engine.begin_kill();
         self.engine.ended().await;
     }

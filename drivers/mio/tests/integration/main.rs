@@ -4,6 +4,7 @@
 mod common;
 mod driver;
 mod event_loops;
+mod mesh;
 mod mixed;
 mod shortcuts;
 mod sockets;
