@@ -1,6 +1,8 @@
 //! `tidings demo`: three stations, a publisher, three subscribers and a sealed group over loopback.
 //!
-//! The demo injects outages and then accounts for every published record.
+//! Stations A and B form a mesh, and the publisher reaches B only through A. Station C stands
+//! alone, so that its restart affects one subscriber. The demo injects outages and then accounts
+//! for every published record.
 
 mod data;
 mod faults;
@@ -114,6 +116,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
             "published": published,
             "routed": outcomes.routed,
             "second_copies_dropped": totals.duplicates,
+            "forwarded": totals.forwarded,
             "seconds": began.elapsed().as_secs_f64(),
             "sabotage": sabotaged,
             "subscribers": rows.iter().map(Row::json).collect::<Vec<_>>(),

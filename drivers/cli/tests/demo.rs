@@ -70,7 +70,8 @@ fn its_ledger_is_json_that_adds_up() {
         );
     }
     assert!(ledger["second_copies_dropped"].as_u64().unwrap() > 0);
-    // The suspended subscriber recovers everything. The one with a single station has a gap.
+    assert!(ledger["forwarded"].as_u64().unwrap() >= 1461, "{ledger:#}");
+    // The suspended subscriber recovers everything. The one whose station restarts has a gap.
     assert_eq!(rows[0]["delivered"], 1461, "{ledger:#}");
     assert!(rows[0]["recovered"].as_u64().unwrap() > 0, "{ledger:#}");
     assert!(rows[2]["in_gaps"].as_u64().unwrap() > 0, "{ledger:#}");

@@ -68,9 +68,9 @@ impl Screen {
         let [a, b, c] = stations;
         self.write(&format!(
             "tidings demo: {} days of Seattle weather, over real sockets on this machine\n\
-             \x20 station A  {a}\n\
-             \x20 station B  {b}  slowed by {slow_ms} ms, so that copies race\n\
-             \x20 station C  {c}  the only station of as_arrives\n\
+             \x20 station A  {a}  forwards the days to its peer B\n\
+             \x20 station B  {b}  the only station of ordered; slowed by {slow_ms} ms\n\
+             \x20 station C  {c}  the only station of as_arrives; has no peers\n\
              attach while it runs, in another terminal:\n{attach}\n",
             count(days as u64)
         ))

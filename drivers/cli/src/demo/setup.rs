@@ -18,6 +18,7 @@ use super::screen::Progress;
 use super::suspend::SuspendableRuntime;
 use super::{REALM, SLOWED_BY};
 use crate::exit::{Exit, Failure};
+use crate::node::counter;
 use crate::signals::Shutdown;
 use crate::{format, keyfile};
 
@@ -40,6 +41,8 @@ pub(super) struct Setup {
 /// Counters reported with the ledger.
 pub(super) struct Totals {
     pub(super) duplicates: u64,
+    /// Publications that station B received from station A.
+    pub(super) forwarded: u64,
 }
 
 impl Setup {
@@ -51,22 +54,18 @@ impl Setup {
         let any = "127.0.0.1:0";
         let a = faults::station(keyfile::throwaway()?, any, Duration::ZERO).await?;
         let b = faults::station(keyfile::throwaway()?, any, SLOWED_BY).await?;
+        join_mesh(&a, &b).await?;
         let c = RestartableStation::start().await?;
         let proxy = Proxy::start(a.local_addr())
             .await
             .map_err(|error| broken(&error))?;
         let suspendable = SuspendableRuntime::start().map_err(|error| broken(&error))?;
-        let all = [a.address(), b.address(), c.server.address()];
-        let publisher = node(&all)?;
+        let (at_b, at_c) = (b.address(), c.server.address());
+        let entry_points = [a.address(), at_c.clone()];
+        let publisher = node(&entry_points)?;
         let from = publisher.id();
         let cuttable = format!("tcp://{}@{}", a.id(), proxy.address());
-        let [at_a, at_b, at_c] = all.clone();
-        let ordered = Subscriber::start(
-            vec![at_a, at_b.clone()],
-            from,
-            Mode::Ordered,
-            Arc::clone(days),
-        );
+        let ordered = Subscriber::start(vec![at_b.clone()], from, Mode::Ordered, Arc::clone(days));
         // This node runs entirely on the suspendable thread.
         let ordered = suspendable.handle().spawn(ordered).await;
         let ordered = ordered.map_err(|error| broken(&error))??;
@@ -80,7 +79,7 @@ impl Setup {
             Subscriber::start(vec![at_c], from, Mode::AsArrives, Arc::clone(days)).await?;
         let subscribers = vec![ordered, latest.await?, arrives];
         publisher
-            .connected(all.len(), WITHIN)
+            .connected(entry_points.len(), WITHIN)
             .await
             .map_err(|error| broken(&error))?;
         let (announcer, events) = mpsc::channel(16);
@@ -212,7 +211,11 @@ impl Setup {
         restartable: Option<RestartableStation>,
     ) -> (Vec<Account>, Totals) {
         let mut accounts = Vec::new();
-        let mut totals = Totals { duplicates: 0 };
+        let [_, b] = &self.stations;
+        let mut totals = Totals {
+            duplicates: 0,
+            forwarded: counter(&b.status().counters, "peer_events_received"),
+        };
         for subscriber in self.subscribers {
             totals.duplicates += subscriber.duplicates();
             accounts.push(subscriber.end().await);
@@ -224,6 +227,24 @@ impl Setup {
         }
         (accounts, totals)
     }
+}
+
+/// Makes two stations peers and waits for their link. An earlier subscription would get a gap.
+async fn join_mesh(a: &StationServer, b: &StationServer) -> Result<(), Failure> {
+    for (station, peer) in [(a, b), (b, a)] {
+        station
+            .add_peer(&peer.address())
+            .map_err(|error| broken(&error))?;
+    }
+    let joined = |station: &StationServer| station.status().peers.iter().all(|peer| peer.connected);
+    let waiting = async {
+        while !(joined(a) && joined(b)) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(WITHIN, waiting)
+        .await
+        .map_err(|_| broken(&"stations A and B did not connect"))
 }
 
 fn node(addresses: &[String]) -> Result<Node, Failure> {
