@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::builder::{NonEmptyStringValueParser, PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use tidings::code::SealPolicy;
@@ -266,6 +266,13 @@ pub(crate) struct StationArgs {
     /// Publications retained per topic for slow or returning subscribers [default: 10,000]
     #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=10_000_000))]
     pub(crate) ring: Option<u32>,
+    /// Another station of the mesh: tls://NODEID@HOST:PORT, or tcp://NODEID@HOST:PORT on this host;
+    /// repeatable; needs --key; the station skips its own address
+    #[arg(long = "peer", value_name = "ADDRESS")]
+    pub(crate) peers: Vec<String>,
+    /// The name of the mesh; peers with different names refuse each other
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) mesh_name: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -296,6 +303,9 @@ pub(crate) struct PubArgs {
     /// What to do with a line that is not UTF-8, not JSON or too large
     #[arg(long, value_name = "ACTION", value_enum, ignore_case = true, default_value_t = OnInvalid::Stop, conflicts_with = "raw")]
     pub(crate) on_invalid: OnInvalid,
+    /// Deliver each publication to one subscriber, in rotation; without ordering or gap notices
+    #[arg(long)]
+    pub(crate) one: bool,
     /// Maximum publications per second
     #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=u32::MAX.into()))]
     pub(crate) rate: Option<u32>,

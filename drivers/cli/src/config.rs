@@ -14,8 +14,10 @@ use tidings::crypto::SecretKey;
 use tidings::{
     ClientConfig, ClientLimits, ConfigError, NodeId, RealmId, StationConfig, StationLimits,
 };
+use tidings_common::PeerAddress;
 use tidings_tokio::{
-    ConnectionLimits, NodeBuilder, StationAddress, StationServer, StationServerBuilder,
+    AddressError, ConnectionLimits, NodeBuilder, StationAddress, StationServer,
+    StationServerBuilder,
 };
 
 use crate::args::ConfigCommand;
@@ -31,10 +33,15 @@ type Limit<L> = (&'static str, fn(&mut L) -> &mut usize);
 
 const STATION_LIMITS: &[Limit<StationLimits>] = &[
     ("answers", |limits| &mut limits.answers),
+    ("claims_per_peer", |limits| &mut limits.claims_per_peer),
+    ("dead_letters", |limits| &mut limits.dead_letters),
     ("dedup_entries", |limits| &mut limits.dedup_entries),
     ("filters_per_link", |limits| &mut limits.filters_per_link),
     ("links", |limits| &mut limits.links),
     ("ones_per_link", |limits| &mut limits.ones_per_link),
+    ("peer_ring_bytes", |limits| &mut limits.peer_ring_bytes),
+    ("peer_ring_items", |limits| &mut limits.peer_ring_items),
+    ("peers", |limits| &mut limits.peers),
     ("publication_bytes", |limits| &mut limits.publication_bytes),
     ("publish_window", |limits| &mut limits.publish_window),
     ("publishers", |limits| &mut limits.publishers),
@@ -127,6 +134,9 @@ pub(crate) struct StationPart {
     max_frame: Option<u32>,
     pins: Vec<RealmId>,
     gateways: Vec<NodeId>,
+    pub(crate) peers: Vec<String>,
+    pub(crate) mesh_name: Option<String>,
+    interest_interval: Option<Duration>,
     pub(crate) limits: StationLimits,
     doors: ConnectionLimits,
 }
@@ -222,6 +232,9 @@ impl StationPart {
                 node::realm_of_name(name).ok_or_else(|| node::REALM_NAME.to_owned())
             }),
             gateways: section.list("gateways", context, parse::node_id),
+            peers: addresses(&mut section, "peers", context, PeerAddress::parse),
+            mesh_name: section.text("mesh_name", context),
+            interest_interval: section.duration("interest_interval", context),
             limits: bounds(
                 section.section("limits", context),
                 context,
@@ -239,13 +252,11 @@ impl StationPart {
             report_error(context, &section.key("listen"), refused);
         }
         section.end(context);
-        report_setting(
-            context,
-            "station",
-            part.core(StationConfig::new(placeholder_key()))
-                .build()
-                .err(),
-        );
+        // One address may be the station's own, which does not count towards `limits.peers`.
+        let peers = part.peers.iter().skip(usize::from(part.peers.len() > 1));
+        let ids = peers.filter_map(|text| Some(PeerAddress::parse(text).ok()?.id()));
+        let config = ids.fold(StationConfig::new(placeholder_key()), StationConfig::peer);
+        report_setting(context, "station", part.core(config).build().err());
         part
     }
 
@@ -256,6 +267,12 @@ impl StationPart {
         }
         if let Some(bytes) = self.max_frame {
             config = config.max_frame(bytes);
+        }
+        if let Some(name) = &self.mesh_name {
+            config = config.mesh_name(name);
+        }
+        if let Some(interval) = self.interest_interval {
+            config = config.interest_interval(interval);
         }
         config = self
             .pins
@@ -278,16 +295,8 @@ impl StationPart {
 
 impl NodePart {
     fn read(mut section: Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
-        let mut named = Vec::new();
         let mut part = Self {
-            stations: section.list("stations", context, |text| {
-                let address = StationAddress::parse(text).map_err(|error| error.to_string())?;
-                let refused = address
-                    .is_none_of(&named)
-                    .map_err(|error| error.to_string());
-                named.push(address);
-                refused.map(|()| text.to_owned())
-            }),
+            stations: addresses(&mut section, "stations", context, |_| Ok(())),
             key: key(&mut section, folder, context),
             epochs: file_path(&mut section, "epochs", folder, context, |_| Ok(())),
             realm: realm(&mut section, context),
@@ -329,6 +338,26 @@ impl NodePart {
             .limits(self.limits.clone())
             .configure(|config| self.core(config))
     }
+}
+
+/// Reads a list of addresses. Each must pass `check` and name a different station.
+fn addresses<T>(
+    section: &mut Section<'_>,
+    key: &'static str,
+    context: &mut Context<'_>,
+    check: fn(&str) -> Result<T, AddressError>,
+) -> Vec<String> {
+    let mut earlier = Vec::new();
+    let mut read = |text: &str| {
+        check(text)?;
+        let address = StationAddress::parse(text)?;
+        address.is_none_of(&earlier)?;
+        earlier.push(address);
+        Ok::<_, AddressError>(text.to_owned())
+    };
+    section.list(key, context, |text| {
+        read(text).map_err(|error| error.to_string())
+    })
 }
 
 /// Reads and validates `realm`.
@@ -434,6 +463,7 @@ fn report_setting(context: &mut Context<'_>, section: &str, refused: Option<Conf
         let of_lookups = SOURCE_LIMITS.iter().any(|(name, _)| *name == error.setting);
         let setting = match error.setting {
             "station" => "stations".to_owned(),
+            "peer" => "peers".to_owned(),
             inner if of_lookups => format!("limits.sources.{inner}"),
             other => other.to_owned(),
         };

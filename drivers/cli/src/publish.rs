@@ -173,6 +173,9 @@ impl Sender<'_> {
         if let Some(group) = self.group {
             request = request.group(group);
         }
+        if self.args.one {
+            request = request.one();
+        }
         self.pace().await;
         match self.outbox.send(request).await {
             Ok(()) => {

@@ -1,5 +1,8 @@
 //! `tidings station`: runs one station until a signal stops it.
 
+mod dead_letters;
+mod peers;
+
 use std::time::Duration;
 
 use tidings::code::DiagnosticCode;
@@ -14,8 +17,10 @@ use crate::node::{counter, start_failure};
 use crate::signals::Shutdown;
 use crate::stderr::log;
 use crate::{format, keyfile};
+use dead_letters::DeadLetterLog;
+use peers::PeerLog;
 
-/// How often rejected connections and TLS failures are logged.
+/// How often the station is checked for changes to log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `tidings station`.
@@ -28,16 +33,30 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
     }
     settings.probe_every = args.probe.or(settings.probe_every);
-    let builder = StationServer::builder(key)
+    settings.mesh_name = args.mesh_name.or(settings.mesh_name);
+    if !args.peers.is_empty() {
+        settings.peers = args.peers;
+    }
+    let mut builder = StationServer::builder(key)
         .listen(listen.as_deref().unwrap_or(DEFAULT_LISTEN))
         .map_err(|error| {
             Failure::usage(format!(
                 "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
             ))
         })?;
+    for peer in &settings.peers {
+        builder = builder
+            .peer(peer)
+            .map_err(|error| Failure::usage(format!("cannot add a peer: {error}")))?;
+    }
+    if !settings.peers.is_empty() && key_file.is_none() {
+        return Err(Failure::usage(
+            "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE",
+        ));
+    }
     let station = settings
         .apply(builder)
-        .on_report(log_refusal)
+        .on_report(log_report)
         .start()
         .await
         .map_err(|error| start_failure(&error))?;
@@ -54,6 +73,8 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     ))?;
     let mut ticks = tokio::time::interval(LOG_INTERVAL);
     let mut logged = TlsFaults::default();
+    let mut peers = PeerLog::new(&settings.peers);
+    let mut dead_letters = DeadLetterLog::default();
     while !Shutdown::is_requested() {
         Shutdown::cancels(ticks.tick()).await;
         std::iter::from_fn(|| station.turned_away()).for_each(log);
@@ -66,6 +87,10 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             );
         }
         logged = faults;
+        if !settings.peers.is_empty() {
+            peers.update(&station.status().peers);
+        }
+        dead_letters.update(&station).await;
     }
     log("closing");
     let totals = totals(&station);
@@ -74,12 +99,14 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Logs refused handshakes and subscriptions. The core reports the first of a kind at once, and
-/// then a count every 10 s.
-fn log_refusal(report: Diagnostic) {
+/// Logs refusals and gaps. The core reports the first of a kind at once, and then a count every
+/// 10 s.
+fn log_report(report: Diagnostic) {
     let what = match report.code {
         DiagnosticCode::HandshakeFailed => "handshake refused or failed",
         DiagnosticCode::RegistrationRefused => "subscription refused",
+        DiagnosticCode::DeliveryGap => "gap reported to subscribers",
+        DiagnosticCode::FactsDropped => "publication not admitted",
         _ => return,
     };
     log_repeated(what, report.count, report.reason);
@@ -116,9 +143,14 @@ fn rejections(station: &StationServer) -> String {
         .chain(limits.filter(|(_, times)| *times > 0))
         .map(|(why, times)| format!("{} {why}", count(times)))
         .collect();
-    match each.is_empty() {
+    clause("turned away", &each)
+}
+
+/// Formats counts as a part of the totals. Returns an empty string if there are none.
+fn clause(label: &str, counts: &[String]) -> String {
+    match counts.is_empty() {
         true => String::new(),
-        false => format!("; turned away {}", each.join(", ")),
+        false => format!("; {label} {}", counts.join(", ")),
     }
 }
 
@@ -127,7 +159,7 @@ fn totals(station: &StationServer) -> String {
     let counted = |name| counter(&status.counters, name);
     let faults: u64 = status.faults.iter().map(|(_, number)| number).sum();
     format!(
-        "admitted {}, events {}, skipped {}, passed over {}; links {}, subscriptions {}, topics {}{}",
+        "admitted {}, events {}, skipped {}, passed over {}; links {}, subscriptions {}, topics {}{}{}",
         count(counted("admitted")),
         count(counted("events")),
         count(counted("skipped")),
@@ -136,5 +168,6 @@ fn totals(station: &StationServer) -> String {
         count(status.subscriptions as u64),
         count(status.topics as u64),
         rejections(station),
+        clause("dead letters", &dead_letters::totals(&status)),
     )
 }

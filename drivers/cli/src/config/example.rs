@@ -13,6 +13,9 @@ probe_every = "30s"                    # keepalive interval; two missed answers 
 max_frame = "1MiB"                     # the longest frame that the station accepts
 pin = []                               # names of realms with a reserved place in subscribed_realms
 gateways = []                          # node ids that may forward publications signed by others
+peers = []                             # all stations of the mesh, as "tls://NODEID@HOST:7400"; may include this one
+#mesh_name = "example"                 # peers with different names refuse each other
+interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
 
 [station.limits]                       # at a limit, the station refuses the request or reports the loss
 links = 16384                          # concurrent links
@@ -30,6 +33,11 @@ answers = 4096                         # unread answers per link
 ones_per_link = 64                     # queued anycast publications per link
 read_bytes = "64MiB"                   # buffers for long incoming frames, on all links together
 publication_bytes = 1048000            # the longest publication
+peers = 64                             # other stations of the mesh
+claims_per_peer = 32768                # topics and filters that one peer may ask for
+peer_ring_items = 100000               # publications retained per peer, for replay after a partition
+peer_ring_bytes = "64MiB"              # their total size, per peer
+dead_letters = 256                     # unread dead letters; with 0 they are counted but not logged
 
 [station.doors]                        # connection limits, checked before any handshake work
 handshakes = 1024                      # concurrent TLS handshakes

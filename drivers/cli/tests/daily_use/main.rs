@@ -9,6 +9,7 @@ mod files;
 mod first_steps;
 mod input;
 mod main_job;
+mod mesh;
 mod positions;
 mod signals;
 mod site;
