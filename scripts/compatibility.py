@@ -12,12 +12,13 @@ import itertools
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -143,6 +144,44 @@ def check_topic_limit(node: Path, station: Path) -> None:
                     pub.expect(code)
 
 
+def check_mesh(node: Path, station: Path, scheme: str) -> None:
+    """Sends facts between nodes at two stations. A restart of one station must cause a gap."""
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+
+        def run(binary: Path, arguments: str) -> Process:
+            return stack.enter_context(start(binary, folder, arguments))
+
+        def run_station(key: str, peer: str) -> tuple[Process, str]:
+            flags = f"--listen {scheme}://127.0.0.1:0 --key {key} --mesh-name demo --peer {peer}"
+            process = run(station, f"station {flags}")
+            return process, process.wait_for(r"--station (\S+)\n")[1]
+
+        ids = {key: run(node, f"keygen {key}").wait_for("[0-9a-f]{64}")[0] for key in "ab"}
+        # B has no port yet, so A gets one that refuses connections. B's dial makes the link.
+        unused = stack.enter_context(socket.socket())
+        unused.bind(("127.0.0.1", 0))
+        a, at_a = run_station("a", f"{scheme}://{ids['b']}@127.0.0.1:{unused.getsockname()[1]}")
+        b, at_b = run_station("b", at_a)
+        a.wait_for("connected to 1 of 1 peers")
+
+        lines = "".join(f"line {number}\n" for number in range(200))
+        (folder / "input").write_text(lines)
+        for source, destination in [(at_a, at_b), (at_b, at_a)]:
+            sub = run(node, f"sub demo/** --from open --count 200 --station {destination}")
+            sub.wait_for("carried by 1 of")
+            run(node, f"pub demo/lines input --station {source}").expect()
+            sub.expect(stdout=lines)
+
+        sub = run(node, f"sub demo/lines --from open --json --station {at_a}")
+        sub.wait_for("carried by 1 of")
+        b.child.kill()
+        _, at_b = run_station("b", at_a)
+        sub.wait_for('"gap".*"peer_interrupted"')
+        run(node, f"pub demo/lines input --station {at_b}").expect()
+        sub.wait_for("line 199")
+
+
 def check_wire() -> None:
     versions = {"released": build_released(), "current": build_current()}
     for names in itertools.product(versions, repeat=3):
@@ -154,6 +193,9 @@ def check_wire() -> None:
             check_exchange(publisher, station, subscriber, scheme)
     print("released nodes at the topic limit of a current station", flush=True)
     check_topic_limit(versions["released"], versions["current"])
+    for scheme in ("tcp", "tls"):
+        print("released nodes across a current mesh,", scheme, flush=True)
+        check_mesh(versions["released"], versions["current"], scheme)
 
 
 def check_source() -> None:

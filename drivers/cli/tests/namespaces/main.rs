@@ -2,7 +2,7 @@
 //!
 //! Each driver provides a station, a publisher and a subscriber. The test confirms that each fault
 //! takes effect, and waits for full recovery before the next one. At the end, each subscriber's
-//! ledger must balance.
+//! ledger must balance. A second test, in `mesh`, partitions a mesh of stations.
 //!
 //! The test needs Linux, root and iproute2, and otherwise prints why it is skipped.
 //! `TIDINGS_NAMESPACES=required` makes that a failure for root. `TIDINGS_NAMESPACES=later` always
@@ -14,6 +14,7 @@ mod audit;
 mod balance;
 #[path = "../common/mod.rs"]
 mod common;
+mod mesh;
 mod mio;
 #[path = "../../src/missing.rs"]
 #[allow(unused_imports, reason = "its tests are run where it belongs")]
@@ -32,9 +33,27 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use net::{Net, address};
-use party::{Driver, Reader, Station, Writer};
+use party::{Driver, Pace, Reader, Station, Writer};
 
-const NAME: &str = "every_trouble_of_a_network_is_on_the_ledger";
+/// A test's name, its namespaces and its function.
+type Test = (&'static str, &'static [&'static str], fn(&Net));
+
+const TESTS: [Test; 2] = [
+    (
+        "every_trouble_of_a_network_is_on_the_ledger",
+        &PARTIES,
+        every_trouble_of_a_network_is_on_the_ledger,
+    ),
+    (
+        "mesh::partitions_end_in_a_replay_or_a_gap",
+        &mesh::SITES,
+        mesh::partitions_end_in_a_replay_or_a_gap,
+    ),
+];
+const PACE: Pace = Pace {
+    interval: Duration::from_millis(10),
+    limit: u64::MAX,
+};
 /// The timeout for any expected event, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// Longer than two probes without an answer.
@@ -58,11 +77,9 @@ fn main() -> ExitCode {
 /// Behaves like the standard test harness towards test runners.
 fn as_a_test(args: &[String]) -> ExitCode {
     if args.iter().any(|arg| arg == "--list") {
-        println!("{NAME}: test");
-        return ExitCode::SUCCESS;
-    }
-    let mut filters = args.iter().filter(|arg| !arg.starts_with('-')).peekable();
-    if filters.peek().is_some() && !filters.any(|filter| NAME.contains(filter.as_str())) {
+        for (name, ..) in TESTS {
+            println!("{name}: test");
+        }
         return ExitCode::SUCCESS;
     }
     balance::bites();
@@ -71,12 +88,22 @@ fn as_a_test(args: &[String]) -> ExitCode {
         println!("namespaces: nothing done, they have a stage of their own");
         return ExitCode::SUCCESS;
     }
-    match Net::make(&PARTIES) {
-        Ok(net) => every_trouble_of_a_network_is_on_the_ledger(&net),
-        Err(why) => {
-            println!("namespaces: nothing done, they cannot be made here ({why})");
-            if wish == "required" {
-                return ExitCode::FAILURE;
+    let filters: Vec<_> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
+    for (name, parties, test) in TESTS {
+        if !filters.is_empty() && !filters.iter().any(|filter| name.contains(*filter)) {
+            continue;
+        }
+        match Net::make(parties) {
+            Ok(net) => {
+                let began = Instant::now();
+                test(&net);
+                println!("test {name} ... ok, {:.0?}", began.elapsed());
+            }
+            Err(why) => {
+                println!("namespaces: nothing done, they cannot be made here ({why})");
+                if wish == "required" {
+                    return ExitCode::FAILURE;
+                }
             }
         }
     }
@@ -155,8 +182,8 @@ fn every_trouble_of_a_network_is_on_the_ledger(net: &Net) {
         std::thread::sleep(Duration::from_millis(50));
     }
     let writers = [
-        Writer::start(net, "n1", Driver::Tokio, "faults/tokio", &at, &folder),
-        Writer::start(net, "n3", Driver::Mio, "faults/mio", &at, &folder),
+        Writer::start(net, "n1", Driver::Tokio, "faults/tokio", &at, &folder, PACE),
+        Writer::start(net, "n3", Driver::Mio, "faults/mio", &at, &folder, PACE),
     ];
     let mut scene = Scene {
         net,
@@ -193,7 +220,6 @@ fn every_trouble_of_a_network_is_on_the_ledger(net: &Net) {
     for heard in readers.map(Reader::end) {
         balance::check(&heard, &written);
     }
-    println!("test {NAME} ... ok, {:.0} s", began.elapsed().as_secs_f64());
     std::fs::remove_dir_all(folder).ok();
 }
 

@@ -12,11 +12,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::common::{Running, run};
+use crate::common::{Running, run, wait_until};
 use crate::net::Net;
 
-/// The interval between two publications.
-const EVERY: Duration = Duration::from_millis(10);
 /// The keepalive interval. Two unanswered probes close a link.
 pub(crate) const PROBE: &str = "1s";
 
@@ -31,7 +29,7 @@ fn here() -> String {
     own.to_str().expect("in plain letters").to_owned()
 }
 
-fn command() -> &'static str {
+pub(crate) fn command() -> &'static str {
     env!("CARGO_BIN_EXE_tidings")
 }
 
@@ -110,12 +108,20 @@ fn own((left, right): (&str, &str)) -> (String, String) {
     (left.to_owned(), right.to_owned())
 }
 
+/// How fast a [`Writer`] publishes, and after how many facts it pauses.
+#[derive(Clone, Copy)]
+pub(crate) struct Pace {
+    pub(crate) interval: Duration,
+    pub(crate) limit: u64,
+}
+
 /// A publisher that sends a number every few milliseconds, starting at 0.
 pub(crate) struct Writer {
     pub(crate) topic: &'static str,
     process: Running,
     said: PathBuf,
     fed: Arc<AtomicU64>,
+    limit: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
     feeder: Option<JoinHandle<()>>,
 }
@@ -136,6 +142,7 @@ impl Writer {
         topic: &'static str,
         stations: &[String],
         folder: &Path,
+        pace: Pace,
     ) -> Self {
         let said = folder.join(format!("{name}.said"));
         let mut publisher = match driver {
@@ -160,12 +167,20 @@ impl Writer {
         let mut process = Running::start(&mut publisher);
         let stdin = process.0.stdin.take().unwrap();
         let (fed, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
-        let feeder = feed(stdin, Arc::clone(&fed), Arc::clone(&stop));
+        let limit = Arc::new(AtomicU64::new(pace.limit));
+        let feeder = feed(
+            stdin,
+            pace.interval,
+            Arc::clone(&limit),
+            Arc::clone(&fed),
+            Arc::clone(&stop),
+        );
         Self {
             topic,
             process,
             said,
             fed,
+            limit,
             stop,
             feeder: Some(feeder),
         }
@@ -174,6 +189,20 @@ impl Writer {
     /// How many numbers it was given.
     pub(crate) fn fed(&self) -> u64 {
         self.fed.load(Ordering::Relaxed)
+    }
+
+    /// Raises the limit by `count` facts.
+    pub(crate) fn allow(&self, count: u64) {
+        self.limit.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Waits until the publisher has been given all numbers below the limit, and returns the limit.
+    pub(crate) fn await_limit(&self) -> u64 {
+        let limit = self.limit.load(Ordering::Relaxed);
+        for number in self.fed()..limit {
+            wait_until(|| self.fed() > number);
+        }
+        limit
     }
 
     /// Ends the input and waits for all outcomes.
@@ -204,15 +233,23 @@ impl Drop for Writer {
     }
 }
 
-fn feed(mut stdin: ChildStdin, fed: Arc<AtomicU64>, stop: Arc<AtomicBool>) -> JoinHandle<()> {
+fn feed(
+    mut stdin: ChildStdin,
+    interval: Duration,
+    limit: Arc<AtomicU64>,
+    fed: Arc<AtomicU64>,
+    stop: Arc<AtomicBool>,
+) -> JoinHandle<()> {
     std::thread::spawn(move || {
         while !stop.load(Ordering::Relaxed) {
             let number = fed.load(Ordering::Relaxed);
-            if writeln!(stdin, "{number}").is_err() {
-                return;
+            if number < limit.load(Ordering::Relaxed) {
+                if writeln!(stdin, "{number}").is_err() {
+                    return;
+                }
+                fed.store(number + 1, Ordering::Relaxed);
             }
-            fed.store(number + 1, Ordering::Relaxed);
-            std::thread::sleep(EVERY);
+            std::thread::sleep(interval);
         }
     })
 }
@@ -309,12 +346,17 @@ impl Reader {
             .unwrap();
         let mut tail = Vec::new();
         file.read_to_end(&mut tail).unwrap();
-        let tail = String::from_utf8_lossy(&tail);
-        let topic = format!("\"topic\":\"{topic}\"");
-        tail.lines()
-            .filter(|line| line.contains(&topic) && line.ends_with('}'))
-            .filter_map(|line| line.split_once("\"payload\":\"")?.1.strip_suffix("\"}"))
-            .any(|payload| payload.parse().is_ok_and(|heard: u64| heard >= number))
+        reaches(&String::from_utf8_lossy(&tail), topic, number)
+    }
+
+    /// Like [`Self::has_heard`], but searches the whole output.
+    pub(crate) fn has_ever_heard(&self, topic: &str, number: u64) -> bool {
+        reaches(&self.output(), topic, number)
+    }
+
+    /// The output so far.
+    pub(crate) fn output(&self) -> String {
+        std::fs::read_to_string(&self.out).unwrap()
     }
 
     /// Stops the subscriber gracefully.
@@ -326,7 +368,7 @@ impl Reader {
         self.process.wait(Duration::from_secs(30));
         Heard {
             name: self.name,
-            lines: std::fs::read_to_string(&self.out).unwrap(),
+            lines: self.output(),
             said: std::fs::read_to_string(&self.said).unwrap(),
         }
     }
@@ -335,4 +377,15 @@ impl Reader {
     pub(crate) fn words(&self) -> String {
         std::fs::read_to_string(&self.said).unwrap()
     }
+}
+
+/// Whether `output` contains this number of a topic, or a later one.
+fn reaches(output: &str, topic: &str, number: u64) -> bool {
+    let topic = format!("\"topic\":\"{topic}\"");
+    output
+        .lines()
+        .rev()
+        .filter(|line| line.contains(&topic) && line.ends_with('}'))
+        .filter_map(|line| line.split_once("\"payload\":\"")?.1.strip_suffix("\"}"))
+        .any(|payload| payload.parse().is_ok_and(|heard: u64| heard >= number))
 }
