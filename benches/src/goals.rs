@@ -9,6 +9,7 @@ pub(crate) mod drivers;
 pub mod fanout;
 pub(crate) mod machines;
 pub(crate) mod memory;
+pub(crate) mod mesh;
 pub(crate) mod order;
 pub(crate) mod publish;
 pub(crate) mod receive;
@@ -85,6 +86,11 @@ pub const TIMED: &[Timed] = &[
         goals: &[19],
         group: || Box::new(attack::Attack::new()),
     },
+    Timed {
+        name: "mesh",
+        goals: &[20],
+        group: || Box::new(mesh::Forwarding::new()),
+    },
 ];
 
 /// All benchmarks without rounds.
@@ -112,5 +118,9 @@ pub const COUNTED: &[Counted] = &[
     Counted {
         goals: &[18],
         lines: allocations::lines,
+    },
+    Counted {
+        goals: &[20],
+        lines: mesh::subscription_lines,
     },
 ];
