@@ -18,7 +18,7 @@ use crate::{format, keyfile};
 /// Longer than two missed probes.
 const SUSPENSION: Duration = Duration::from_millis(4500);
 const DOWN: Duration = Duration::from_millis(700);
-/// The stations' keepalive interval.
+/// The keepalive interval of the slow station, which must detect the suspended node.
 const PROBE: Duration = Duration::from_secs(1);
 
 /// A station that restarts with the same address and key, but no state.
@@ -47,10 +47,13 @@ pub(super) async fn station(
     listen: &str,
     slowed_by: Duration,
 ) -> Result<StationServer, Failure> {
-    let builder = StationServer::builder(key)
+    let mut builder = StationServer::builder(key)
         .listen(&format!("tcp://{listen}"))
         .map_err(|error| broken(&error))?;
-    let builder = builder.probe_every(PROBE).delay_writes(slowed_by);
+    // The other stations keep the default, so a busy machine does not disconnect the publisher.
+    if !slowed_by.is_zero() {
+        builder = builder.probe_every(PROBE).delay_writes(slowed_by);
+    }
     builder.start().await.map_err(|error| broken(&error))
 }
 
