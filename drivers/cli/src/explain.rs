@@ -34,6 +34,53 @@ fn about(set: &str) -> &str {
 /// The heading for link errors. They are local and have no wire numbers.
 const LINKS: &str = "the local cause of a closed link";
 
+/// The heading for the reasons that only a station's log shows.
+const MESH: &str = "what a station logs about its mesh";
+
+/// Each reason with its meaning and advice.
+const MESH_REASONS: [[&str; 3]; 5] = [
+    [
+        "not_a_peer",
+        "a station that is not listed here tried to join",
+        "add it with --peer, or remove this station from its list",
+    ],
+    [
+        "mesh_mismatch",
+        "the two stations have different mesh names",
+        "give all stations the same --mesh-name",
+    ],
+    [
+        "mesh_unsupported",
+        "the other station has no mesh support, or a max_frame below 4096",
+        "upgrade that station, or raise its max_frame",
+    ],
+    [
+        "too_many_claims",
+        "a peer asked for more topics and filters than the limit allows",
+        "raise station.limits.claims_per_peer",
+    ],
+    [
+        "misrouted_anycast",
+        "a peer sent an anycast that no subscriber here could take",
+        "publish it again if it is still needed",
+    ],
+];
+
+/// The next step for one of the mesh's own reasons.
+pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
+    let found = MESH_REASONS.iter().find(|[text, ..]| *text == reason);
+    found.map(|[.., advice]| *advice)
+}
+
+/// Codes without a wire number: the heading, and the name, meaning and advice.
+fn local_codes() -> impl Iterator<Item = (&'static str, [&'static str; 3])> {
+    let links = link_errors().map(|error| {
+        let [means, advice] = error.explain();
+        (LINKS, [error.text(), means, advice])
+    });
+    links.chain(MESH_REASONS.map(|reason| (MESH, reason)))
+}
+
 fn link_errors() -> impl Iterator<Item = LinkError> {
     let cbor = CborFault::ALL.iter().map(|fault| LinkError::Cbor(*fault));
     LinkError::PLAIN.iter().copied().chain(cbor)
@@ -42,7 +89,7 @@ fn link_errors() -> impl Iterator<Item = LinkError> {
 /// The names of all codes.
 fn texts() -> impl Iterator<Item = &'static str> {
     let codes = code::all().map(|code| code.text);
-    codes.chain(link_errors().map(LinkError::text))
+    codes.chain(local_codes().map(|(_, [name, ..])| name))
 }
 
 /// Explains the code `wanted`, or lists all codes.
@@ -70,11 +117,10 @@ pub(crate) fn run(wanted: Option<&str>) -> Result<Exit, Failure> {
         )
         .unwrap_or_default();
     }
-    for error in link_errors().filter(|error| error.text() == text) {
-        let [means, advice] = error.explain();
+    for (heading, [_, means, advice]) in local_codes().filter(|(_, [name, ..])| *name == text) {
         write!(
             shown,
-            "{text} ({LINKS})\n  means: {means}\n  do: {advice}\n"
+            "{text} ({heading})\n  means: {means}\n  do: {advice}\n"
         )
         .unwrap_or_default();
     }
@@ -101,10 +147,11 @@ fn list() -> String {
         )
         .unwrap_or_default();
     }
-    writeln!(text, "\n{LINKS}").unwrap_or_default();
-    for error in link_errors() {
-        let [means, _] = error.explain();
-        writeln!(text, "      {:<22} {means}", error.text()).unwrap_or_default();
+    for (heading, [name, means, _]) in local_codes() {
+        if std::mem::replace(&mut set, heading) != heading {
+            writeln!(text, "\n{heading}").unwrap_or_default();
+        }
+        writeln!(text, "      {name:<22} {means}").unwrap_or_default();
     }
     text
 }

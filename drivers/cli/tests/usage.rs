@@ -313,6 +313,7 @@ fn explain_finds_codes_by_text_and_number() {
         ("required", "what a sealed group asks"),
         ("not_delegated", "why a source does not admit"),
         ("keys_failed", "what a node reports"),
+        ("not_a_peer", "do: add it with --peer"),
     ] {
         let told = stdout(&run(&["explain", word]));
         assert!(told.contains(what), "{told}");

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tidings::{NodeId, PeerStatus};
 use tidings_common::PeerAddress;
 
+use crate::explain;
 use crate::stderr::log;
 
 /// Logs each change in the state of a peer.
@@ -81,10 +82,8 @@ impl Peer {
 
 fn advice(reason: &str) -> &'static str {
     match reason {
-        "not_a_peer" => "give that station this one's address with --peer",
-        "mesh_mismatch" => "give all stations the same --mesh-name",
-        "mesh_unsupported" => "start that station with --peer, and upgrade it if it lacks the flag",
+        "not_accepted" => "list this station there with --peer, and check that station's log",
         "wrong_station" => "another key answers there; compare the address with tidings id KEYFILE",
-        _ => "retrying",
+        _ => explain::mesh_advice(reason).unwrap_or("retrying"),
     }
 }

@@ -43,7 +43,7 @@ fn workers_at_two_stations_share_jobs_and_the_operator_sees_what_happens() {
     drop(misnamed.awaits("mesh_mismatch. give all stations the same --mesh-name"));
     site.keygen("c.key");
     let (unlisted, _) = station(&site, &format!("--key c.key --peer {at_a}"));
-    drop(unlisted.awaits("not_a_peer. give that station"));
+    drop(unlisted.awaits("not_accepted. list this station there"));
 
     let (b, at_b) = station(&site, "--key b.key --config mesh.toml");
     let [a, b] = [a, b].map(|station| station.awaits("connected to 1 of 1 peers"));

@@ -179,7 +179,7 @@ fn a_removed_peer_causes_a_gap_and_is_refused() {
         until("the removed peer is refused", || {
             b.peers()
                 .iter()
-                .any(|peer| peer.last_error == Some("not_a_peer"))
+                .any(|peer| peer.last_error == Some("not_accepted"))
         });
     }
 }
