@@ -102,6 +102,12 @@ class K:
     interest_bytes = 16
     id_low = 1
     flow_control = 1
+    mesh_label = b"TIDINGS-MESH-ID-V1"
+    mesh_accepted_bytes = 512
+    mesh_answer_ms = 1000
+    mesh_sync_ms = 5000
+    mesh_hole_ms = 120_000
+    mesh_retention_ms = 120_000
     subscribe_answer_ms = 30_000
     publish_answer_ms = 30_000
     stream_silence_ms = 30_000

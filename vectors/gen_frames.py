@@ -25,6 +25,10 @@ GOOD = {
     "goodbye": {"detail": "", "reason": "normal"},
     "interest": {"add": [HASHED], "remove": [], "to_version": 1, "from_version": 0},
     "interest_wanted": {},
+    "interest_ack": {"accepted": b"\x05", "to_version": 1},
+    "interest_idle": {"entries": [HASHED]},
+    "feed_open": {},
+    "feed_sync": {"offset": 42},
 }
 OPENING = {
     "opener": {"last": 1, "first": 1},
@@ -84,6 +88,9 @@ VARIANTS = {
         ("filter_without_wildcards", {"add": [{"realm": REALM, "filter": TOPIC}]}),
         ("later", {"to_version": 9, "from_version": 8}),
     ),
+    "interest_ack": (("empty", {"accepted": b""}), ("longest", {"accepted": bytes(512)})),
+    "interest_idle": (("filter", {"entries": [{"realm": REALM, "filter": "a/*"}]}),),
+    "feed_open": (("named", {"mesh": STATION.id}), ("resume", {"resume": POSITION})),
     "opener": (("to_255", {"last": 255}), ("beyond_ours", {"first": 2, "last": 9})),
     "challenge": (
         ("max_frame_lowest", {"max_frame": 512}),
@@ -106,6 +113,8 @@ def wrong_values(name, good):
             out.append(("256", 256))
         if name == "max_frame":
             out += [("511", 511), ("16777216", 0x1000000), ("0", 0)]
+    elif name == "accepted":
+        out = [one for one in out if one[0] != "bytes"] + [("513_bytes", bytes(513))]
     elif type(good) is bytes:
         out = [one for one in out if one[0] != "bytes"]
         out += [("one_byte_short", good[:-1]), ("one_byte_long", good + b"\x00"), ("no_bytes", b"")]
@@ -117,7 +126,7 @@ def wrong_values(name, good):
             out.append(("letters_of_258_bytes", "水" * 86))
     elif name == "publication":
         out = [one for one in out if one[0] != "map"]
-    elif name in ("add", "remove"):
+    elif name in ("add", "remove", "entries"):
         out += [
             ("of_15_bytes", [HASHED[:15]]),
             ("of_17_bytes", [HASHED + b"\x00"]),
@@ -189,6 +198,8 @@ def family():
 def faults(f, put, phase, kind, good, table):
     body = frame(kind, **good)
     every = {**good}
+    if kind == "feed_open":
+        every.update(mesh=STATION.id, resume=POSITION)
     if kind == "subscribe":
         every["resume"] = POSITION
     if kind == "skipped":

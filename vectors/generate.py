@@ -11,6 +11,7 @@ import gen_handshake
 import gen_hub
 import gen_keys
 import gen_links
+import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
@@ -50,6 +51,7 @@ FAMILIES = (
     gen_seal_limits.family,
     gen_station.family,
     gen_node.family,
+    gen_mesh.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,
 )

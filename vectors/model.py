@@ -12,6 +12,7 @@ import model_keys
 import model_resume
 import model_frames as frames
 import model_links
+import model_mesh
 import model_node
 import model_outcomes
 import model_seal
@@ -163,7 +164,7 @@ def codes(entry):
 
 TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_guess.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
-TRACES |= {"hub": model_hub.Topic}
+TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
 
 FAMILIES = {
     "cbor": cbor,

@@ -180,6 +180,13 @@ FRAMES = {
     },
     "interest": {"add": (YES, interests), "remove": (YES, interests), "to_version": (YES, uint), "from_version": (YES, uint)},
     "interest_wanted": {},
+    "interest_ack": {
+        "accepted": (YES, lambda v: type(v) is bytes and len(v) <= K.mesh_accepted_bytes),
+        "to_version": (YES, uint),
+    },
+    "interest_idle": {"entries": (YES, interests)},
+    "feed_open": {"mesh": (NO, bytes_of("mesh_bytes")), "resume": (NO, is_position)},
+    "feed_sync": {"offset": (YES, uint)},
 }
 
 

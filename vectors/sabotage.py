@@ -9,7 +9,7 @@ import model_wire
 from constants import K
 
 # Families that answer quickly stand first.
-ORDER = ("ids", "positions", "topics", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "backoff", "outcomes", "node", "codes", "keys", "seal", "handshake", "objects", "publications", "station", "cbor")
+ORDER = ("ids", "positions", "topics", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "backoff", "outcomes", "node", "codes", "keys", "seal", "handshake", "objects", "publications", "station", "mesh", "cbor")
 
 # The inputs of traces that are constants of an implementation: family, key of `config`.
 CONFIG = (
@@ -30,6 +30,8 @@ CONFIG = (
     ("station", "publication_bytes"),
     ("station", "topics"),
     ("station", "ones_per_link"),
+    ("mesh", "claims_per_peer"),
+    ("mesh", "peer_ring_items"),
     ("continuity", "slots"),
     ("sources", "max_publishers"),
     ("sources", "held_per_key"),
@@ -72,10 +74,11 @@ def changes(families, agrees):
     """(what was changed, the vector that noticed it or None)."""
     for constant in sorted(name for name in vars(K) if not name.startswith("_")):
         kept = getattr(K, constant)
+        likely_first = sorted(ORDER, key=lambda name: not constant.startswith(name))
         for value in other_values(kept):
             setattr(K, constant, value)
             try:
-                yield f"{constant} = {value!r}", noticed(families, agrees)
+                yield f"{constant} = {value!r}", noticed(families, agrees, names=likely_first)
             finally:
                 setattr(K, constant, kept)
     for left_out in sorted(ed25519.CHECKS):

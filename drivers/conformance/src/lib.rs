@@ -35,6 +35,7 @@ const FAMILIES: &[(&str, Runner)] = &[
     ("keys", wire::keys::run),
     ("links", traces::links::run),
     ("liveness", traces::liveness::run),
+    ("mesh", traces::mesh::run),
     ("node", traces::node::run),
     ("objects", wire::objects::run),
     ("order", traces::order::run),

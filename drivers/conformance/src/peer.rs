@@ -76,6 +76,8 @@ pub(crate) struct Peer {
     pub(crate) link: LinkId,
     /// Bytes that were sent and that the machine has not consumed yet.
     pending: BytesMut,
+    /// The bodies that arrived together with the end of the handshake.
+    pub(crate) early: Vec<Vec<u8>>,
 }
 
 impl Peer {
@@ -86,7 +88,17 @@ impl Peer {
         key: &SecretKey,
         capabilities: u64,
     ) -> Result<Self> {
-        let mut settings = local_settings(key, Role::Node);
+        Self::dial(station, now, key, Role::Node, capabilities)
+    }
+
+    pub(crate) fn dial(
+        station: &mut Station,
+        now: Now,
+        key: &SecretKey,
+        role: Role,
+        capabilities: u64,
+    ) -> Result<Self> {
+        let mut settings = local_settings(key, role);
         settings.capabilities = capabilities;
         let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32])?;
         let mut peer = Self::open(station, now, None)?;
@@ -123,6 +135,7 @@ impl Peer {
         Ok(Self {
             link: machine.handle_link(now, LinkEvent::Up { dialled, binding })?,
             pending: BytesMut::new(),
+            early: Vec::new(),
         })
     }
 
@@ -143,6 +156,10 @@ impl Peer {
                 return Ok(());
             }
             for body in self.receive(machine, now)? {
+                if link.is_up() {
+                    self.early.push(body);
+                    continue;
+                }
                 match (link.handle_frame(now, &body, key)?, refusal) {
                     (HandshakeStep::Verified(_), Some(refusal)) => _ = link.refuse(refusal),
                     (HandshakeStep::Verified(_), None) => link.admit(key)?,

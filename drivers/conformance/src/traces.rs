@@ -7,6 +7,7 @@ mod exchange;
 pub(crate) mod hub;
 pub(crate) mod links;
 pub(crate) mod liveness;
+pub(crate) mod mesh;
 pub(crate) mod node;
 pub(crate) mod order;
 pub(crate) mod outcomes;

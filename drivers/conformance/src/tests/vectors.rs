@@ -31,8 +31,8 @@ macro_rules! families {
 
 families! {
     "": cbor codes frames handshake ids keys objects positions publications seal seal_limits topics
-        backoff continuity dedup guess hub links liveness node order outcomes resume ring sources
-        station;
+        backoff continuity dedup guess hub links liveness mesh node order outcomes resume ring
+        sources station;
     "rfc/": rfc8032 rfc8949;
 }
 

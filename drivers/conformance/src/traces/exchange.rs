@@ -1,4 +1,4 @@
-//! Frame input and output in the format of the `station` and `node` families.
+//! Frame input and output in the format of the `station`, `node` and `mesh` families.
 
 use serde_json::Value;
 use tidings::Now;
@@ -24,11 +24,16 @@ pub(super) fn receive(machine: &mut dyn Machine, peer: &Peer, now: Now) -> Resul
     for body in peer.receive(machine, now)? {
         let frame = decode(&body)?;
         if !matches!(frame, Frame::Ping(_) | Frame::Progress(_)) {
-            let mut fields = fields(&frame)?;
-            fields["frame_type"] = frame.frame_type().into();
-            fields["publication"] = Value::Null;
-            out.push(without_nulls(fields));
+            out.push(describe(&frame)?);
         }
     }
     Ok(out)
+}
+
+/// A frame's type and fields, without its publication.
+pub(super) fn describe(frame: &Frame<'_>) -> Result<Value> {
+    let mut fields = fields(frame)?;
+    fields["frame_type"] = frame.frame_type().into();
+    fields["publication"] = Value::Null;
+    Ok(without_nulls(fields))
 }

@@ -106,6 +106,14 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "to_version": frame.to_version, "from_version": frame.from_version,
         }),
         Frame::InterestWanted => json!({}),
+        Frame::InterestAck(frame) => json!({
+            "accepted": hex(frame.accepted), "to_version": frame.to_version,
+        }),
+        Frame::InterestIdle(entries) => json!({ "entries": interests(*entries)? }),
+        Frame::FeedOpen(frame) => json!({
+            "mesh": frame.mesh.map(|id| hex(id)), "resume": frame.resume.map(position),
+        }),
+        Frame::FeedSync(offset) => json!({ "offset": offset }),
         other => return unknown("frame", other),
     }))
 }
