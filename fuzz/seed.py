@@ -6,6 +6,8 @@ import json
 import pathlib
 import sys
 
+import seed_mesh
+
 HERE = pathlib.Path(__file__).resolve().parent
 VECTORS = HERE.parent / "vectors"
 LONGEST = 4096  # what fuzz/run mutates; longer cases are the vector runner's
@@ -213,6 +215,7 @@ def station():
         data = bytes.fromhex(entry["hex"])
         if entry["kind"] == "body" and entry["phase"] == "open" and len(data) < 256:
             yield b"\0" + bytes([0, len(data), 0, 0]) + data
+    yield from seed_mesh.inputs()
 
 
 def seal():

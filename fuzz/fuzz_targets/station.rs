@@ -1,10 +1,11 @@
-//! A station connected to three hostile nodes. Checks that:
+//! A station connected to three hostile nodes, or to two hostile peers and a node. Checks that:
 //!
 //! - each `routed` publication reaches every existing subscription once, or a `skipped` counts it;
+//! - a peer's publication is delivered or reported, and never forwarded;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`).
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh.rs`).
 
 #![no_main]
 
@@ -12,14 +13,15 @@ use libfuzzer_sys::fuzz_target;
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::{Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
-use tidings_fuzz::draft::realm;
+use tidings_fuzz::draft::{node, realm};
 use tidings_fuzz::hostile::{DriverStyle, Harness, LINKS, Options, Subject, compare};
+use tidings_fuzz::mesh::{self, PEERS, Peers};
+use tidings_fuzz::peer::key_of;
 use tidings_fuzz::steps;
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
-/// `tight` selects limits small enough to be reached.
-fn station(tight: bool) -> Station {
+fn station(Options { tight, mesh, .. }: Options) -> Station {
     let mut limits = StationLimits::default();
     limits.links = 4;
     limits.subscribed_realms = 2;
@@ -34,9 +36,17 @@ fn station(tight: bool) -> Station {
     limits.publishers = 4;
     limits.answers = if tight { 16 } else { 1024 };
     limits.ones_per_link = if tight { 2 } else { 1024 };
-    let config = StationConfig::new(fake_signer(6))
+    limits.claims_per_peer = 3;
+    limits.peer_ring_items = 4;
+    limits.peer_ring_bytes = 2048;
+    limits.dead_letters = 2;
+    let mut config = StationConfig::new(fake_signer(6))
         .allow_local(true)
         .limits(limits);
+    if mesh {
+        let peers = (0..PEERS).map(|at| node(key_of(at)));
+        config = peers.fold(config.mesh_name("fuzz"), StationConfig::peer);
+    }
     let config = config.build().expect("limits of this file");
     let now = Now::new(Instant::ORIGIN, START);
     Station::new(config, Seed::new([3; 32]), entropy(4), now)
@@ -49,9 +59,10 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         answered: false,
         ..setup
     };
-    let under = Subject::Station(Box::new(station(setup.tight)));
+    let under = Subject::Station(Box::new(station(setup)));
     let mut harness = Harness::new(under, style, setup, Bounds::default());
     harness.anycast = true;
+    harness.peers = setup.mesh.then(Peers::default);
     for at in 0..LINKS {
         harness.connect(at);
     }
@@ -59,6 +70,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. => own(&mut harness, bytes),
+                _ if mesh::step(&mut harness, kind, bytes) => {}
                 // Also send frames that only a station may send.
                 _ => steps::station(&mut harness, kind, bytes),
             }

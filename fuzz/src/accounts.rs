@@ -122,6 +122,8 @@ struct LinkSubscription {
     got: BTreeSet<PublicationHash>,
     offset: u64,
     skipped: u64,
+    /// The number of `skipped` frames.
+    notices: usize,
 }
 
 /// An unanswered publish, and the subscriptions that existed when it arrived.
@@ -140,6 +142,7 @@ pub struct Books {
     pub roomy: bool,
     /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
+    pub forged: BTreeSet<Vec<u8>>,
     genuine: BTreeMap<PublicationHash, Sent>,
     /// Keyed by the encoded object.
     objects: BTreeMap<Vec<u8>, PublicationHash>,
@@ -178,6 +181,14 @@ impl Books {
         Some(self.genuine[self.objects.get(object)?])
     }
 
+    /// The id of each accepted subscription to a topic, with its count of events and notices.
+    pub fn frames_per_subscriber(&self, name: &str) -> BTreeSet<(u64, usize)> {
+        let all = self.wired.iter().flatten();
+        all.filter(|(_, wired)| wired.accepted && topic::matches(&wired.filter, name))
+            .map(|(id, wired)| (*id, wired.got.len() + wired.notices))
+            .collect()
+    }
+
     fn is_read(&self, filter: &str) -> bool {
         let mut readers = self.readers.iter();
         readers.any(|reader| reader.filter == filter && reader.is_there())
@@ -205,7 +216,8 @@ impl Books {
                 }
             }
             Frame::Refused(refused) => {
-                if self.wired[at].remove(&refused.id).is_none() {
+                let known = self.wired[at].remove(&refused.id);
+                if known.is_none() {
                     self.refused.insert((at, refused.id));
                 }
             }
@@ -305,6 +317,10 @@ impl Books {
                 self.wired[at].remove(&refused.id);
             }
             Frame::Event(event) => {
+                assert!(
+                    !self.forged.contains(event.publication),
+                    "a forgery was routed"
+                );
                 let sent = self.sent(event.publication);
                 let Some(wired) = self.wired[at].get_mut(&event.id) else {
                     return; // it was unsubscribed while this was on its way
@@ -329,6 +345,7 @@ impl Books {
             Frame::Skipped(skipped) => {
                 if let Some(wired) = self.wired[at].get_mut(&skipped.id) {
                     wired.skipped += skipped.count;
+                    wired.notices += 1;
                 }
             }
             Frame::Published(published) => {

@@ -109,7 +109,7 @@ impl<'a> Parser<'a> {
         }
         if major == 7 {
             let named = (20..=22).contains(&info);
-            if !(25..=27).contains(&info) && !(named && self.simples) {
+            if !((25..=27).contains(&info) || named && self.simples) {
                 return Err("simple");
             }
             if info == 25 || info == 26 || (info == 27 && !f64::from_bits(argument).is_finite()) {

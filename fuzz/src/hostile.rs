@@ -10,7 +10,7 @@ use std::fmt::Write;
 use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::START;
-use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, next_frame};
+use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, Role, next_frame};
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
     PublicationHash, Question, Station, StationRef, SubscriptionId, Turn, WallMs,
@@ -20,6 +20,7 @@ use crate::accounts::{Books, Reader};
 use crate::asks::{Asks, Bounds};
 use crate::cuts;
 use crate::draft::PublicationSpec;
+use crate::mesh::{PEERS, Peers};
 use crate::peer::{ONES, PeerLink, honest, stream_of};
 
 /// The maximum number of links. The last peer is honest.
@@ -80,6 +81,8 @@ pub struct Options {
     pub guarded: bool,
     /// Answers all open questions at each wait.
     pub answered: bool,
+    /// Gives a station peers.
+    pub mesh: bool,
 }
 
 #[derive(Debug)]
@@ -90,6 +93,8 @@ pub struct Harness<'a> {
     pub anycast: bool,
     pub setup: Options,
     pub asks: Asks,
+    /// Present for a station with peers.
+    pub peers: Option<Peers>,
     style: DriverStyle<'a>,
     mono_us: u64,
     wall_ms: i64,
@@ -127,6 +132,7 @@ pub fn compare(
         tight: first & 8 == 0,
         guarded: matches!(first >> 4, 1 | 4),
         answered: first >> 4 == 4,
+        mesh: first >> 3 == 0x10,
     };
     if setup.tight {
         let whole = harness(eager, steps, setup);
@@ -150,6 +156,7 @@ impl<'a> Harness<'a> {
             anycast: setup.tight,
             setup,
             asks: Asks::new(asked),
+            peers: None,
             style,
             mono_us: 0,
             wall_ms: START.as_millis() as i64,
@@ -242,7 +249,13 @@ impl<'a> Harness<'a> {
             return;
         };
         self.connections += 1;
-        let wire = PeerLink::new(id, self.connections, at, dialled.is_some(), now);
+        let is_station = dialled.is_some() || (self.peers.is_some() && at < PEERS);
+        let role = if is_station {
+            Role::Station
+        } else {
+            Role::Node
+        };
+        let wire = PeerLink::new(id, self.connections, at, role, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for _ in 0..6 {
             let mut bytes = Vec::new();
@@ -283,6 +296,11 @@ impl<'a> Harness<'a> {
         taken
     }
 
+    /// Whether a link is open and the machine has consumed all its input as whole frames.
+    pub fn is_clean(&self, at: usize) -> bool {
+        self.links[at].as_ref().is_some_and(|wire| wire.clean)
+    }
+
     /// A frame from the other end arrives.
     pub fn frame(&mut self, at: usize, frame: &Frame<'_>) {
         let mut framed = Vec::new();
@@ -293,6 +311,9 @@ impl<'a> Harness<'a> {
         }
         let taken = self.feed(at, &framed);
         self.books.record_arrival(frame, now, taken);
+        if let Some(peers) = &mut self.peers {
+            peers.record_arrival(frame);
+        }
         if taken {
             self.books.record_input(at, frame, now);
         }
@@ -312,6 +333,8 @@ impl<'a> Harness<'a> {
         let (object, sent) = PublicationSpec { one, ..*spec }.sign();
         if let Some(sent) = sent {
             self.books.signed(&object, sent);
+        } else {
+            self.books.forged.insert(object.clone());
         }
         object
     }
@@ -512,6 +535,9 @@ impl<'a> Harness<'a> {
         let (books, streams) = (&mut self.books, &mut self.streams);
         wire.read_written(now, at, |frame, replies| {
             books.wrote(at, frame);
+            if let Some(peers) = &mut self.peers {
+                peers.wrote(at, frame);
+            }
             if let Some(name) = stream_of(frame) {
                 let stream = streams.entry((connection, name)).or_default();
                 match frame {

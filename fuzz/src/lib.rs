@@ -8,6 +8,7 @@ pub mod draft;
 pub mod hostile;
 pub mod keys;
 pub mod ledger;
+pub mod mesh;
 pub mod peer;
 pub mod positions;
 pub mod publication;

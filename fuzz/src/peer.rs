@@ -15,6 +15,9 @@ use tidings::{Binding, Intake, LinkId, Now};
 pub const ONES: u64 = 1 << 61;
 const ANSWERS: u64 = 1 << 60;
 
+/// The capability bit `mesh`.
+const MESH: u64 = 2;
+
 /// One link: the driver's half, and the peer.
 #[derive(Debug)]
 pub struct PeerLink {
@@ -32,18 +35,23 @@ pub struct PeerLink {
 }
 
 impl PeerLink {
-    /// `is_station` gives the peer's role, and `at` selects its key.
-    pub fn new(id: LinkId, connection: u32, at: usize, is_station: bool, now: Now) -> Self {
-        let role = if is_station {
-            Role::Station
-        } else {
-            Role::Node
-        };
-        let settings = LinkSettings {
+    /// `dialled` says whether the machine dialled, and `at` selects the peer's key.
+    pub fn new(
+        id: LinkId,
+        connection: u32,
+        at: usize,
+        role: Role,
+        dialled: bool,
+        now: Now,
+    ) -> Self {
+        let mut settings = LinkSettings {
             allow_local: true,
             ..LinkSettings::new(FAKE_PROFILE, fake_signer(key_of(at)).public_key(), role)
         };
-        let peer = if is_station {
+        if role == Role::Station && !dialled {
+            settings.capabilities |= MESH;
+        }
+        let peer = if dialled {
             Link::accept(now.mono, settings, Binding::Local, [7; 32])
         } else {
             Link::dial(now.mono, settings, None, Binding::Local, [7; 32])

@@ -16,7 +16,7 @@ use crate::peer::key_of;
 pub const TOPICS: [&str; 4] = ["a/b", "a/c", "_system/x", "d"];
 /// Topics for scripts with groups. `a/b/x` lies under two nested groups.
 pub const GUARDED: [&str; 4] = ["a/b", "a/c", "a/b/x", "d"];
-const FILTERS: [&str; 6] = ["a/b", "a/*", "**", "a/b/**", "d", "bad//filter"];
+pub const FILTERS: [&str; 6] = ["a/b", "a/*", "**", "a/b/**", "d", "bad//filter"];
 
 /// The granularity of publication times in scripts with groups.
 const SIGNED_EVERY_MS: i64 = 600_000;
@@ -40,7 +40,7 @@ pub fn steps(mut data: &[u8], mut step: impl FnMut(u8, [u8; 3], &[u8])) {
 }
 
 /// The link a step is about.
-fn link(kind: u8) -> usize {
+pub fn link(kind: u8) -> usize {
     usize::from(kind >> 4) % LINKS
 }
 
@@ -184,7 +184,7 @@ fn publish(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) {
     );
 }
 
-fn spec(harness: &Harness<'_>, key: u64, b: u8, c: u8) -> PublicationSpec {
+pub fn spec(harness: &Harness<'_>, key: u64, b: u8, c: u8) -> PublicationSpec {
     let (topics, at) = if harness.setup.guarded {
         // Round the time, so that repeated steps produce duplicates.
         let since = harness.now().wall.since(START);
