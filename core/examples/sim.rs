@@ -8,6 +8,7 @@
 //! | Option | Effect |
 //! |---|---|
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
+//! | `--mesh` | Simulate meshes of stations. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
 //! | `--check-habits` | Require the same trace from a repeat and from small, delayed reads. |
@@ -29,6 +30,7 @@ struct Args {
     seeds: std::ops::Range<u64>,
     step: u64,
     single: bool,
+    mesh: bool,
     trace: bool,
     json: bool,
     habits: bool,
@@ -39,12 +41,21 @@ struct Args {
     threads: usize,
 }
 
+impl Args {
+    fn options(&self) -> Options {
+        let mut options = Options::default();
+        options.mesh = self.mesh;
+        options
+    }
+}
+
 fn parse() -> Result<Args, String> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let mut args = Args {
         seeds: 0..2000,
         step: 1,
         single: false,
+        mesh: false,
         trace: false,
         json: false,
         habits: false,
@@ -76,6 +87,7 @@ fn parse() -> Result<Args, String> {
             "--step" => args.step = number(&value()?)?.max(1),
             "--count" => args.seeds = 0..number(&value()?)?,
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
+            "--mesh" => args.mesh = true,
             "--trace" => args.trace = true,
             "--json" => args.json = true,
             "--check-habits" => args.habits = true,
@@ -125,7 +137,7 @@ fn lazily(seed: u64) -> Habit {
 
 /// Runs a seed, and compares the requested variants with the first run.
 fn check_seed(seed: u64, args: &Args) -> Outcomes {
-    let options = Options::default();
+    let options = args.options();
     let mut outcome = run(seed, &options);
     if args.habits {
         let mut other = options.clone();
@@ -157,12 +169,12 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
-    if !args.json {
+    if !args.json && !args.mesh {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);
     if args.trace {
-        let mut options = Options::default();
+        let mut options = args.options();
         options.trace = true;
         if args.lazily {
             options.habit = lazily(seed);
@@ -246,7 +258,7 @@ fn print_failure(outcome: &Outcomes, args: &Args) {
     if !args.shrink {
         return;
     }
-    if let Some(short) = shrink(seed, &Options::default(), 400) {
+    if let Some(short) = shrink(seed, &args.options(), 400) {
         let left = outcome.acts - short.without.len();
         println!(
             "  shrunk to {left} acts of {} in {} runs; without {:?}",

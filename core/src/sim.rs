@@ -1,6 +1,7 @@
 //! Deterministic simulation and test peers (feature `sim`).
 //!
 //! - [`Net`] connects clients and stations in one thread, on a clock that the test advances.
+//!   Stations that list each other as peers form a mesh.
 //! - [`ScriptedStation`] refuses, withholds, delays and restarts on command. It runs in a `Net` or
 //!   under your own driver.
 //! - [`run`] generates hosts, limits, subscriptions, publications and faults from a seed. It then
@@ -24,6 +25,7 @@ mod hash;
 mod held_subscription;
 mod keys;
 mod lookups;
+mod mesh;
 mod net;
 mod observe;
 mod oracle;
@@ -65,6 +67,8 @@ pub struct Options {
     pub real_keys: bool,
     /// Indices of the acts to omit, in ascending order.
     pub without: Vec<usize>,
+    /// Whether the seed generates a mesh of stations. [`drawn`] does not describe such a run.
+    pub mesh: bool,
 }
 
 impl Options {
@@ -91,6 +95,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.mesh {
+        return mesh::run(seed, options);
+    }
     let plan = plan::Plan::draw(seed);
     let mut run = run::Run::new(plan, options.clone());
     let acts = run.plan.acts.len();

@@ -16,6 +16,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub(super) use self::resources::{check_wakeups, memory_violations};
 use super::hash::Hash;
 use super::report::Broken;
 use super::run::{Run, StreamItem};
@@ -120,7 +121,7 @@ impl Run {
         self.reassign_upstreams();
         self.correct_arrivals();
         let index = Index::new(self);
-        let mut found = Findings(Vec::new());
+        let mut found = Findings::default();
         let mut tally = super::Tally::default();
         for sub in 0..self.subs.len() {
             let sorted = self.summarize_stream(sub);
@@ -139,9 +140,9 @@ impl Run {
         self.check_epochs(&mut found);
         self.check_stations(&mut found);
         self.check_tickets(&mut found);
-        self.check_wakeups(&mut found);
+        check_wakeups(&self.net, &mut found);
         self.tally.add(&tally);
-        found.0
+        found.into_broken()
     }
 
     fn summarize_stream(&self, sub: usize) -> StreamSummary<'_> {
@@ -251,10 +252,14 @@ impl Run {
 }
 
 /// The violations found so far.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Findings(Vec<Broken>);
 
 impl Findings {
+    pub(super) fn into_broken(self) -> Vec<Broken> {
+        self.0
+    }
+
     /// Records a violation. At most four are kept for each rule.
     pub(super) fn add(&mut self, rule: &'static str, how: impl FnOnce() -> String) {
         if self.0.iter().filter(|broken| broken.rule == rule).count() < 4 {

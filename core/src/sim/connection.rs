@@ -8,9 +8,9 @@ use super::timing_bounds::Moment;
 use crate::pump::LinkIo;
 use crate::{Duration, Instant, Rng, StationRef};
 
-/// The index of the client's end, and of the pipe towards it.
+/// The index of the dialler's end, and of the pipe towards it.
 pub(super) const CLIENT: usize = 0;
-/// The index of the station's end, and of the pipe towards it.
+/// The index of the listener's end, and of the pipe towards it.
 pub(super) const STATION: usize = 1;
 
 /// The network conditions for all connections between two hosts.
@@ -26,8 +26,18 @@ pub(super) struct LinkModel {
     pub(super) budget: usize,
     /// Whether the hosts are partitioned. Sent bytes wait until the partition ends.
     pub(super) partitioned: bool,
+    /// The host that a one-way partition cuts off. Bytes from it still arrive.
+    pub(super) blocked_to: Option<usize>,
     /// Whether connection attempts fail.
     pub(super) refuses: bool,
+}
+
+impl LinkModel {
+    /// Returns the conditions for bytes that travel to `host`.
+    pub(super) fn towards(mut self, host: usize) -> Self {
+        self.partitioned |= self.blocked_to == Some(host);
+        self
+    }
 }
 
 impl Default for LinkModel {
@@ -38,6 +48,7 @@ impl Default for LinkModel {
             rate: 0,
             budget: usize::MAX,
             partitioned: false,
+            blocked_to: None,
             refuses: false,
         }
     }
@@ -189,6 +200,6 @@ pub(super) struct Connection {
     /// For each end, whether its machine must be notified of the close when it wakes.
     pub(super) close_pending: [bool; 2],
     pub(super) rng: Rng,
-    /// The station's index in the client's configuration.
+    /// The station's index in the dialler's configuration.
     pub(super) station: StationRef,
 }

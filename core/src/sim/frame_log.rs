@@ -17,7 +17,8 @@ pub(super) enum FrameSummary {
     },
     Goodbye(CloseReason),
     Handshake,
-    Other,
+    /// A frame of which only the type is recorded.
+    Other(&'static str),
     Ping([u8; 16]),
     Pong([u8; 16]),
     Progress {
@@ -123,7 +124,7 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
                 fact,
                 offset: event.offset,
             },
-            None => FrameSummary::Other,
+            None => FrameSummary::Other("event"),
         },
         Frame::Goodbye(goodbye) => FrameSummary::Goodbye(goodbye.reason),
         Frame::Ping(nonce) => FrameSummary::Ping(*nonce),
@@ -139,7 +140,7 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
                 fact,
                 refused: false,
             },
-            None => FrameSummary::Other,
+            None => FrameSummary::Other("publish"),
         },
         Frame::Published(p) => FrameSummary::Published {
             id: p.id,
@@ -169,7 +170,12 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
             offset: s.position.offset,
         },
         Frame::Unsubscribe(id) => FrameSummary::Unsubscribe { id },
-        _ => FrameSummary::Other,
+        Frame::FeedOpen(_) => FrameSummary::Other("feed_open"),
+        Frame::FeedSync(_) => FrameSummary::Other("feed_sync"),
+        Frame::Interest(_) => FrameSummary::Other("interest"),
+        Frame::InterestAck(_) => FrameSummary::Other("interest_ack"),
+        Frame::InterestIdle(_) => FrameSummary::Other("interest_idle"),
+        _ => FrameSummary::Other("other"),
     }
 }
 

@@ -9,7 +9,7 @@ use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::{Duration, Instant, Rng, Seed};
 
-fn ms(millis: u64) -> Duration {
+pub(super) fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
@@ -21,28 +21,28 @@ pub(super) fn rng(seed: u64, label: &str) -> Rng {
 }
 
 /// Random choices from one stream.
-struct Draw(Rng);
+pub(super) struct Draw(pub(super) Rng);
 
 impl Draw {
-    fn below(&mut self, bound: usize) -> usize {
+    pub(super) fn below(&mut self, bound: usize) -> usize {
         self.0.below(bound as u64) as usize
     }
 
-    fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0.between(low, high)
     }
 
     /// Returns true with probability `1 / many`.
-    fn once_in(&mut self, many: usize) -> bool {
+    pub(super) fn once_in(&mut self, many: usize) -> bool {
         self.below(many) == 0
     }
 
-    fn of<T: Copy>(&mut self, choices: &[T]) -> T {
+    pub(super) fn of<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len())]
     }
 
     /// Returns `low` to `high` milliseconds, biased towards short times.
-    fn time(&mut self, low: u64, high: u64) -> Duration {
+    pub(super) fn time(&mut self, low: u64, high: u64) -> Duration {
         let most = self.between(low, high);
         ms(self.between(low, most))
     }

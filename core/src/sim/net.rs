@@ -3,6 +3,7 @@
 //! The network drives machines only through their public API and [`LinkIo`](crate::pump::LinkIo).
 //! The same calls give the same [`Net::trace`].
 
+mod conditions;
 mod host;
 mod io;
 
@@ -13,7 +14,7 @@ use core::cmp::Reverse;
 
 use super::clock::Clock;
 pub use super::clock::START;
-use super::connection::{CLIENT, Connection, LinkModel, STATION};
+use super::connection::{Connection, LinkModel, STATION};
 use super::frame_log::FrameSummary;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;
@@ -22,12 +23,13 @@ use super::plan::Topics;
 use super::sabotage::Saboteur;
 use super::scripted::ScriptedStation;
 use super::timing_bounds::Moment;
+use super::{Habit, Options};
 use crate::code::CloseReason;
 use crate::crypto::Profile;
 use crate::pump::Machine;
 use crate::{
-    Action, Client, ClientConfig, Duration, Entropy, Instant, Item, LinkError, Now, Outcome, Ready,
-    Seed, Station, StationConfig, SubscriptionId, Ticket, Turn, soonest,
+    Action, Client, ClientConfig, Duration, Entropy, Instant, Item, LinkError, NodeId, Now,
+    Outcome, Ready, Seed, Station, StationConfig, SubscriptionId, Ticket, Turn, soonest,
 };
 pub(super) use host::{Host, Kind};
 
@@ -110,6 +112,8 @@ pub struct Net {
     pub(super) hosts: Vec<Host>,
     clients: Vec<usize>,
     stations: Vec<usize>,
+    /// The host of each station that has run.
+    hosts_by_id: BTreeMap<NodeId, usize>,
     pub(super) connections: Vec<Connection>,
     ways: BTreeMap<(usize, usize), LinkModel>,
     default_model: LinkModel,
@@ -139,13 +143,14 @@ impl Net {
         Self::seeded([seed; 8])
     }
 
-    pub(super) fn seeded(seed: [u8; 8]) -> Self {
+    fn seeded(seed: [u8; 8]) -> Self {
         Self {
             now: Instant::ORIGIN,
             seed,
             hosts: Vec::new(),
             clients: Vec::new(),
             stations: Vec::new(),
+            hosts_by_id: BTreeMap::new(),
             connections: Vec::new(),
             ways: BTreeMap::new(),
             default_model: LinkModel::default(),
@@ -163,9 +168,20 @@ impl Net {
         }
     }
 
-    /// Starts recording observations.
-    pub(super) fn watch(&mut self, topics: Topics, profile: Profile) {
-        self.watch = Some((topics, profile));
+    /// An empty network that records observations.
+    pub(super) fn observed(
+        seed: u64,
+        topics: &Topics,
+        profile: Profile,
+        options: &Options,
+    ) -> Self {
+        let mut net = Self::seeded(seed.to_be_bytes());
+        net.watch = Some((topics.clone(), profile));
+        net.saboteur.plant(options.sabotage);
+        if let Habit::Small { cut, .. } = options.habit {
+            net.cut_reads(cut);
+        }
+        net
     }
 
     /// Limits each read to `bytes` bytes.
@@ -227,7 +243,7 @@ impl Net {
         self.add_station_host(Some(Kind::Scripted(Box::new(station))))
     }
 
-    fn add_station_host(&mut self, kind: Option<Kind>) -> usize {
+    pub(super) fn add_station_host(&mut self, kind: Option<Kind>) -> usize {
         self.stations.push(self.hosts.len());
         self.hosts.push(Host {
             kind,
@@ -246,6 +262,7 @@ impl Net {
             .expect("a valid configuration");
         let now = self.now_of(host);
         let station = Station::new(config, seed, entropy, now);
+        self.hosts_by_id.insert(station.id(), host);
         self.hosts[host].kind = Some(Kind::Station(Box::new(station)));
         self.hosts[host].dirty = true;
     }
@@ -290,52 +307,6 @@ impl Net {
 
     pub(super) fn station_host(&self, station: usize) -> usize {
         self.stations[station]
-    }
-
-    /// Sets the one-way delay between a client and a station.
-    pub fn delay(&mut self, client: usize, station: usize, delay: Duration) {
-        self.model_mut(client, station).delay = delay;
-    }
-
-    fn model_mut(&mut self, client: usize, station: usize) -> &mut LinkModel {
-        let key = (self.clients[client], self.stations[station]);
-        let default_model = self.default_model;
-        self.ways.entry(key).or_insert(default_model)
-    }
-
-    pub(super) fn model(&self, client: usize, station: usize) -> LinkModel {
-        let key = (self.clients[client], self.stations[station]);
-        self.ways.get(&key).copied().unwrap_or(self.default_model)
-    }
-
-    /// Changes the network conditions. Bytes held by a partition are sent when it ends.
-    pub(super) fn set_model(&mut self, client: usize, station: usize, model: LinkModel) {
-        *self.model_mut(client, station) = model;
-        if model.partitioned {
-            return;
-        }
-        for conn in self.between(client, station) {
-            for side in [CLIENT, STATION] {
-                let Connection { pipes, rng, .. } = &mut self.connections[conn];
-                for at in pipes[side].change(self.now, &model, rng) {
-                    self.due.push(Reverse((at, EventKind::Arrive, conn, side)));
-                }
-                self.reschedule_close(conn, side);
-            }
-        }
-    }
-
-    fn model_of(&self, conn: &Connection) -> LinkModel {
-        let key = (conn.hosts[CLIENT], conn.hosts[STATION]);
-        self.ways.get(&key).copied().unwrap_or(self.default_model)
-    }
-
-    /// Returns the connections between a client and a station.
-    pub(super) fn between(&self, client: usize, station: usize) -> Vec<usize> {
-        let (client, station) = (self.clients[client], self.stations[station]);
-        let all = self.hosts[client].connections.iter().copied();
-        all.filter(|conn| self.connections[*conn].hosts[STATION] == station)
-            .collect()
     }
 
     /// Returns a client for direct calls.
@@ -402,23 +373,6 @@ impl Net {
             self.end(conn, side, CloseReason::Io);
             // The peer receives the bytes in flight, followed by the close.
             self.schedule_close(conn, 1 - side);
-        }
-    }
-
-    /// Cuts the link between a client and a station. Bytes in flight are lost.
-    pub fn cut(&mut self, client: usize, station: usize) {
-        self.cut_after(client, station, [Duration::ZERO; 2]);
-    }
-
-    /// Cuts a link. Each end notices after its delay in `after`.
-    pub(super) fn cut_after(&mut self, client: usize, station: usize, after: [Duration; 2]) {
-        for conn in self.between(client, station) {
-            for side in [CLIENT, STATION] {
-                self.connections[conn].lost = true;
-                self.connections[conn].pipes[side].lose();
-                let at = self.now.saturating_add(after[side]);
-                self.due.push(Reverse((at, EventKind::Down, conn, side)));
-            }
         }
     }
 

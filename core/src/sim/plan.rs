@@ -316,4 +316,7 @@ faults! {
     Unsubscribe = "unsubscribed",
     SmallLimits = "very small limits",
     RefusedAtLimit = "publication refused at a limit",
+    PeerPartition = "partition between peers",
+    PeerPartitionOneWay = "one-way partition between peers",
+    PeerRemoved = "peer removed and added again",
 }

@@ -24,6 +24,8 @@ pub struct Tally {
     pub owed: u64,
     /// Owed publications excused because a copy arrived before the subscription existed.
     pub excused_copy: u64,
+    /// How many of the runs had a mesh.
+    mesh_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -42,6 +44,14 @@ impl Default for Faults {
 }
 
 impl Tally {
+    pub(super) fn of_mesh_run() -> Self {
+        Self {
+            runs: 1,
+            mesh_runs: 1,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fault(&mut self, fault: Fault, times: u64) {
         self.faults.0[fault as usize] += times;
     }
@@ -62,6 +72,7 @@ impl Tally {
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
         self.runs += other.runs;
+        self.mesh_runs += other.mesh_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -118,18 +129,29 @@ impl Tally {
     /// Returns the possible events that never occurred. They show gaps in the seeds' coverage.
     pub fn absent(&self) -> Vec<(&'static str, &'static str)> {
         let lines = self.lines().into_iter();
-        let absent =
-            lines.filter(|(set, name, count)| *count == 0 && !OPTIONAL.contains(&(set, name)));
+        let absent = lines.filter(|(set, name, count)| *count == 0 && self.expects((set, name)));
         absent.map(|(set, name, _)| (set, name)).collect()
+    }
+
+    fn expects(&self, event: (&str, &str)) -> bool {
+        let only_meshes = self.mesh_runs > 0 && self.mesh_runs == self.runs;
+        match MESH.contains(&event) {
+            true => self.mesh_runs > 0,
+            false => !only_meshes && !OPTIONAL.contains(&event),
+        }
     }
 }
 
-/// Events that a range of seeds is not required to produce.
-const OPTIONAL: &[(&str, &str)] = &[
+/// Events that only mesh runs produce.
+const MESH: &[(&str, &str)] = &[
+    ("fault", Fault::PeerPartition.text()),
+    ("fault", Fault::PeerPartitionOneWay.text()),
+    ("fault", Fault::PeerRemoved.text()),
     ("gap", "peer_interrupted"),
-    ("dropped", "conflict_full"),
-    ("dropped", "verify_full"),
 ];
+
+/// Events that a range of seeds is not required to produce.
+const OPTIONAL: &[(&str, &str)] = &[("dropped", "conflict_full"), ("dropped", "verify_full")];
 
 /// A rule that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]

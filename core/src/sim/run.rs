@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use super::Options;
 use super::clock_skew::ClockSkew;
 use super::extra_faults::ExtraFaults;
 use super::group_keys::GroupKeys;
@@ -17,7 +18,6 @@ use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
 use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
-use super::{Habit, Options};
 use crate::notice::Notice;
 use crate::{Delivery, Duration, Instant, LinkState, NodeId, PublisherId, SubscriptionId};
 
@@ -161,7 +161,8 @@ impl Run {
         let extra = ExtraFaults::draw(&plan);
         plan.acts.extend_from_slice(&extra.acts);
         plan.calm = plan.calm.max(extra.calm);
-        let mut net = Net::seeded(plan.seed.to_be_bytes());
+        let keys = Keys::new(options.real_keys, plan.nodes.len(), plan.stations.len());
+        let mut net = Net::observed(plan.seed, &plan.topics, keys.profile(), &options);
         net.group_keys = GroupKeys::draw(&plan);
         net.lookups = Lookups::draw(&plan);
         let skew = ClockSkew::draw(&plan, net.group_keys.on, net.lookups.on, &extra.commits);
@@ -176,13 +177,7 @@ impl Run {
         let small_limits = SmallLimits::draw(&plan);
         plan.acts
             .extend(small_limits.iter().flat_map(|small| &small.acts));
-        let keys = Keys::new(options.real_keys, plan.nodes.len(), plan.stations.len());
         net.lookups.name(&keys, plan.nodes.len());
-        net.watch(plan.topics.clone(), keys.profile());
-        net.saboteur.plant(options.sabotage);
-        if let Habit::Small { cut, .. } = options.habit {
-            net.cut_reads(cut);
-        }
         let mut run = Self {
             oracle: Oracle::default(),
             net,

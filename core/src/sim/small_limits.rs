@@ -14,7 +14,7 @@ use crate::{ClientLimits, Duration, Instant, Rng, StationLimits};
 pub(super) const MAX_FRAME: u32 = 1024;
 
 /// A field of the limits `L`, with the small values that it can take.
-struct Field<L> {
+pub(super) struct Field<L> {
     name: &'static str,
     values: &'static [usize],
     set: fn(&mut L, usize),
@@ -45,6 +45,19 @@ const STATION: &[Field<StationLimits>] = fields! {
     publication_bytes: [400, 500],
 };
 
+/// The limits that mesh runs vary.
+pub(super) const MESH: &[Field<StationLimits>] = fields! {
+    topics: [1, 2],
+    ring_items: [1, 4],
+    dedup_entries: [4, 16],
+    answers: [1, 2],
+    ones_per_link: [0, 1],
+    claims_per_peer: [1, 2],
+    peer_ring_items: [1, 2, 8],
+    peer_ring_bytes: [1000, 3000],
+    dead_letters: [0, 1],
+};
+
 const CLIENT: &[Field<ClientLimits>] = fields! {
     subscriptions: [1, 2],
     publish_window: [1, 2, 4],
@@ -61,7 +74,7 @@ const CLIENT: &[Field<ClientLimits>] = fields! {
 };
 
 /// The names and values of one host's small limits.
-type Chosen = Vec<(&'static str, usize)>;
+pub(super) type Chosen = Vec<(&'static str, usize)>;
 
 /// The small limits of one run.
 #[derive(Clone, Debug)]
@@ -114,7 +127,7 @@ impl fmt::Display for SmallLimits {
     }
 }
 
-fn choose<L>(fields: &[Field<L>], rng: &mut Rng) -> Chosen {
+pub(super) fn choose<L>(fields: &[Field<L>], rng: &mut Rng) -> Chosen {
     let chosen = fields.iter().filter_map(|field| {
         let value = field.values[rng.below(field.values.len() as u64) as usize];
         (rng.below(5) == 0).then_some((field.name, value))
@@ -122,7 +135,7 @@ fn choose<L>(fields: &[Field<L>], rng: &mut Rng) -> Chosen {
     chosen.collect()
 }
 
-fn apply<L>(fields: &[Field<L>], chosen: &Chosen, limits: &mut L) {
+pub(super) fn apply<L>(fields: &[Field<L>], chosen: &Chosen, limits: &mut L) {
     for field in fields {
         if let Some((_, value)) = chosen.iter().find(|(name, _)| *name == field.name) {
             (field.set)(limits, *value);

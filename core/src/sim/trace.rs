@@ -58,6 +58,10 @@ impl Trace {
         }
     }
 
+    pub(super) fn is_wanted(&self) -> bool {
+        self.wanted
+    }
+
     pub(super) fn line(&mut self, at: Instant, who: Name, what: fmt::Arguments<'_>) {
         if self.wanted {
             let (seconds, micros) = (at.as_micros() / 1_000_000, at.as_micros() % 1_000_000);
@@ -242,12 +246,12 @@ impl Run {
     }
 }
 
-fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
+pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
     let words: [u64; 5] = match *note {
         FrameSummary::Event { id, fact, offset } => [1, id, fact.number.into(), fact.seq, offset],
         FrameSummary::Goodbye(reason) => [2, reason.number().into(), 0, 0, 0],
         FrameSummary::Handshake => [3, 0, 0, 0, 0],
-        FrameSummary::Other => [4, 0, 0, 0, 0],
+        FrameSummary::Other(_) => [4, 0, 0, 0, 0],
         FrameSummary::Ping(_) => [5, 0, 0, 0, 0],
         FrameSummary::Pong(_) => [6, 0, 0, 0, 0],
         FrameSummary::Progress {
@@ -280,7 +284,7 @@ fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
     words.iter().for_each(|word| hash.word(*word));
 }
 
-fn describe_frame(note: &FrameSummary) -> String {
+pub(super) fn describe_frame(note: &FrameSummary) -> String {
     match note {
         FrameSummary::Event { id, fact, offset } => {
             alloc::format!(
@@ -329,6 +333,7 @@ fn describe_frame(note: &FrameSummary) -> String {
         }
         FrameSummary::Unsubscribe { id } => alloc::format!("unsubscribe {id}"),
         FrameSummary::Goodbye(reason) => alloc::format!("goodbye {reason}"),
+        FrameSummary::Other(frame_type) => (*frame_type).into(),
         other => alloc::format!("{other:?}"),
     }
 }

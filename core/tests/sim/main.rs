@@ -2,6 +2,7 @@
 //! range of seeds passes.
 
 mod deadlines;
+mod mesh;
 mod regressions;
 mod rig;
 mod scripted;
@@ -19,14 +20,18 @@ fn with(sabotage: Sabotage) -> Options {
 
 /// Returns the first seed that breaks one of `rules`.
 fn caught(sabotage: Sabotage, rules: &[&str]) -> u64 {
-    let options = with(sabotage);
+    caught_with(&with(sabotage), rules)
+}
+
+fn caught_with(options: &Options, rules: &[&str]) -> u64 {
+    let sabotage = options.sabotage;
     let breaks = |outcome: &Outcomes| {
         outcome
             .broken
             .iter()
             .any(|broken| rules.contains(&broken.rule))
     };
-    let first = (0..SEEDS).find(|seed| breaks(&run(*seed, &options)));
+    let first = (0..SEEDS).find(|seed| breaks(&run(*seed, options)));
     first.unwrap_or_else(|| panic!("{sabotage:?} is not seen by {rules:?} within {SEEDS} seeds"))
 }
 

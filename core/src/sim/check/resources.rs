@@ -1,8 +1,11 @@
 //! Checks that tickets settle, memory stays within its limits, and timers fire only when needed.
 
 use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::Findings;
+use crate::sim::Net;
 use crate::sim::plan::Op;
 use crate::sim::run::Run;
 use crate::{Duration, Instant, MemoryReport, Outcome};
@@ -79,7 +82,7 @@ impl Run {
             || from <= self.plan.calm && to >= self.plan.calm
     }
 
-    /// Checks a machine's memory against its limits. At rest, its transient tables must be empty.
+    /// Checks a machine's memory against its limits.
     pub(in crate::sim) fn check_memory(
         &mut self,
         host: usize,
@@ -91,50 +94,55 @@ impl Run {
             Some(node) => self.client_limits(node).worst_case_bytes(),
             None => self.station_limits(host).worst_case_bytes(0),
         };
-        let bytes = report.bytes();
-        if bytes > most {
-            self.violation(
-                "memory",
-                format!("host {host} keeps {bytes} bytes, at most {most} are allowed"),
-            );
-        }
-        for line in &report.lines {
-            if line.used > line.capacity {
-                self.violation(
-                    "memory",
-                    format!(
-                        "host {host}: {} holds {} of {}",
-                        line.name, line.used, line.capacity
-                    ),
-                );
-            }
-            let idle = matches!(
-                line.name,
-                "tickets" | "verifications" | "held_bytes" | "read_bytes"
-            );
-            if at_rest && idle && line.used > 0 {
-                self.violation(
-                    "memory",
-                    format!("host {host} at rest: {} holds {}", line.name, line.used),
-                );
-            }
+        for how in memory_violations(host, report, most, at_rest) {
+            self.violation("memory", how);
         }
     }
+}
 
-    /// Checks that no machine wakes much more often than its inputs and the elapsed time explain.
-    pub(super) fn check_wakeups(&self, found: &mut Findings) {
-        let seconds = self.net.true_time().as_micros() / 1_000_000;
-        for (index, host) in self.net.hosts.iter().enumerate() {
-            let most = 200 + 8 * seconds + 4 * host.inputs;
-            let wakeups = host.wakeups;
-            if wakeups > most {
-                found.add("deadlines", || {
-                    format!(
-                        "host {index} was woken {wakeups} times in {seconds} s, with {} inputs",
-                        host.inputs
-                    )
-                });
-            }
+/// Describes each table that exceeds its limit. At rest, transient tables must be empty.
+pub(in crate::sim) fn memory_violations(
+    host: usize,
+    report: &MemoryReport,
+    most: usize,
+    at_rest: bool,
+) -> Vec<String> {
+    let mut violations = Vec::new();
+    let bytes = report.bytes();
+    if bytes > most {
+        violations.push(format!(
+            "host {host} keeps {bytes} bytes, at most {most} are allowed"
+        ));
+    }
+    for line in &report.lines {
+        let (name, used, capacity) = (line.name, line.used, line.capacity);
+        if used > capacity {
+            violations.push(format!("host {host}: {name} holds {used} of {capacity}"));
+        }
+        let transient = matches!(
+            name,
+            "tickets" | "verifications" | "held_bytes" | "read_bytes"
+        );
+        if at_rest && transient && used > 0 {
+            violations.push(format!("host {host} at rest: {name} holds {used}"));
+        }
+    }
+    violations
+}
+
+/// Checks that no machine wakes much more often than its inputs and the elapsed time explain.
+pub(in crate::sim) fn check_wakeups(net: &Net, found: &mut Findings) {
+    let seconds = net.true_time().as_micros() / 1_000_000;
+    for (index, host) in net.hosts.iter().enumerate() {
+        let most = 200 + 8 * seconds + 4 * host.inputs;
+        let wakeups = host.wakeups;
+        if wakeups > most {
+            found.add("deadlines", || {
+                format!(
+                    "host {index} was woken {wakeups} times in {seconds} s, with {} inputs",
+                    host.inputs
+                )
+            });
         }
     }
 }

@@ -117,8 +117,34 @@ impl Net {
         }
     }
 
+    /// Returns the host that a machine means by `station`.
+    fn resolve(&mut self, host: usize, station: StationRef) -> Option<usize> {
+        let host = &mut self.hosts[host];
+        let peer = match host.kind.as_mut()? {
+            Kind::Client(_) => return Some(self.stations[host.stations[usize::from(station.0)]]),
+            Kind::Station(dialler) => dialler.peer_id(station),
+            Kind::Scripted(dialler) => dialler.station().peer_id(station),
+        };
+        self.hosts_by_id.get(&peer?).copied()
+    }
+
+    fn fail_dial(&mut self, host: usize, station: StationRef) {
+        let now = self.now_of(host);
+        // A restarted machine does not know this attempt.
+        let _forgotten = match &mut self.hosts[host].kind {
+            Some(Kind::Client(client)) => client.handle_dial_failed(now, station, "refused"),
+            Some(Kind::Station(dialler)) => dialler.handle_dial_failed(now, station, "refused"),
+            Some(Kind::Scripted(dialler)) => dialler
+                .station()
+                .handle_dial_failed(now, station, "refused"),
+            None => Ok(()),
+        };
+    }
+
     pub(super) fn dial(&mut self, host: usize, station: StationRef) {
-        let there = self.stations[self.hosts[host].stations[usize::from(station.0)]];
+        let Some(there) = self.resolve(host, station) else {
+            return self.fail_dial(host, station);
+        };
         let index = self.connections.len();
         let rng = self.seeds(3, index, 0).0.fork("cable");
         let conn = Connection {
@@ -150,8 +176,9 @@ impl Net {
             dialled,
             binding: Binding::Local,
         };
-        if self.hosts[hosts[CLIENT]].kind.is_none() {
-            return;
+        if self.resolve(hosts[CLIENT], station) != Some(hosts[STATION]) {
+            // The dialler has stopped, or has removed this peer.
+            return self.fail_dial(hosts[CLIENT], station);
         }
         if !awake[CLIENT] {
             let at = self.now.saturating_add(Duration::from_secs(1));
@@ -160,22 +187,18 @@ impl Net {
             return;
         }
         let (here, there) = (self.now_of(hosts[CLIENT]), self.now_of(hosts[STATION]));
-        let open = awake[STATION] && !model.partitioned && !model.refuses;
+        let open =
+            awake[STATION] && !model.partitioned && model.blocked_to.is_none() && !model.refuses;
         let listener = self.hosts[hosts[STATION]].machine().filter(|_| open);
         let accepted = listener.and_then(|station| station.handle_link(there, up(None)).ok());
         let dialler = &mut self.hosts[hosts[CLIENT]];
         dialler.dirty = true;
         dialler.inputs += 1;
         dialler.touched = self.now;
-        let Some(Kind::Client(client)) = &mut dialler.kind else {
-            return;
+        let (Some(dialler), Some(accepted)) = (dialler.machine(), accepted) else {
+            return self.fail_dial(hosts[CLIENT], station);
         };
-        let Some(accepted) = accepted else {
-            // A restarted client does not know this attempt.
-            let _forgotten = client.handle_dial_failed(here, station, "refused");
-            return;
-        };
-        let Ok(dialled) = client.handle_link(here, up(Some(station))) else {
+        let Ok(dialled) = dialler.handle_link(here, up(Some(station))) else {
             let Some(machine) = self.hosts[hosts[STATION]].machine() else {
                 return;
             };
@@ -272,7 +295,8 @@ impl Net {
     }
 
     fn write_all(&mut self, index: usize, side: usize, budget: usize) {
-        let model = self.model_of(&self.connections[index]);
+        let conn = &self.connections[index];
+        let model = self.model_of(conn).towards(conn.hosts[1 - side]);
         let Connection {
             hosts,
             ends,

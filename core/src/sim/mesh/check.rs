@@ -1,0 +1,300 @@
+//! The rules of a mesh run.
+//!
+//! - `ledger`: an admitted publication is delivered, or a gap's window contains its admission.
+//!   `Skipped` does not suffice, because it cannot report a publisher's last publication.
+//! - `cause`: a gap needs a fault that can lose publications for that subscriber. Together with
+//!   `ledger`, this shows that a short partition loses nothing.
+//! - `once`, `order`, `unwanted`, `tickets`: as without a mesh.
+//! - `anycast`: a routed anycast reaches a worker, unless a fault explains its loss.
+//! - `hop`: a station forwards only what its own nodes submitted, once per link.
+//! - `liveness`: after the faults, all links return and new publications arrive.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::disruptions::Disruptions;
+use super::history::{History, Publication, Sub};
+use super::scenario::Scenario;
+use crate::code::{GapReason, HandshakeRefusal};
+use crate::sim::START;
+use crate::sim::check::Findings;
+use crate::sim::frame_log::number_of;
+use crate::{Duration, Instant, Item, LinkError, Notice, Outcome};
+
+/// A connected subscriber gets a publication or its gap within two minutes, plus network delay.
+const DEADLINE: Duration = Duration::from_secs(122);
+
+/// The delivery time of each publication in one stream.
+type Delivered = BTreeMap<usize, Instant>;
+
+pub(super) struct Checker<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) history: &'a History,
+    pub(super) disruptions: &'a Disruptions,
+}
+
+impl Checker<'_> {
+    /// Checks every rule, and returns the number of owed deliveries.
+    pub(super) fn check(&self, found: &mut Findings) -> u64 {
+        for (host, error) in &self.history.link_errors {
+            if !is_expected(error) {
+                found.add("wire", || format!("{host} closed a link: {error:?}"));
+            }
+        }
+        let Some(recovered) = self.history.recovered else {
+            found.add("liveness", || {
+                "not every link came back after the faults ended".into()
+            });
+            return 0;
+        };
+        let (mut owed, mut streams) = (0, Vec::new());
+        for index in 0..self.history.subs.len() {
+            let delivered = self.check_stream(index, found);
+            self.check_order(index, found);
+            owed += self.check_ledger(index, &delivered, found);
+            streams.push(delivered);
+        }
+        for (number, made) in self.history.publications.iter().enumerate() {
+            if made.outcomes.len() != 1 {
+                found.add("tickets", || {
+                    format!("#{number} was settled {:?}", made.outcomes)
+                });
+            }
+            check_hops(number, made, found);
+            let got = streams.iter().filter(|stream| stream.contains_key(&number));
+            self.check_receivers(number, got.count(), recovered, found);
+        }
+        owed
+    }
+
+    fn wants(&self, sub: &Sub, made: &Publication) -> bool {
+        self.scenario.topics.matches(sub.filter, made.topic)
+    }
+
+    fn is_spared(&self, node: usize) -> bool {
+        let host = self.scenario.stations.len() + node;
+        self.disruptions
+            .spared(host, &self.scenario.nodes[node].stations)
+    }
+
+    /// Checks that each item of a stream belongs there.
+    fn check_stream(&self, index: usize, found: &mut Findings) -> Delivered {
+        let sub = &self.history.subs[index];
+        let mut delivered = Delivered::new();
+        for (at, item) in &sub.items {
+            match item {
+                Item::Fact(fact) => {
+                    let number = number_of(fact.payload()).unwrap_or(u32::MAX) as usize;
+                    let made = self.history.publications.get(number);
+                    if !made.is_some_and(|made| self.wants(sub, made) && !made.admitted.is_empty())
+                    {
+                        found.add("unwanted", || format!("q{index} got #{number}"));
+                    }
+                    if delivered.insert(number, *at).is_some() {
+                        found.add("once", || format!("q{index} got #{number} twice"));
+                    }
+                }
+                Item::Notice(notice) if !self.has_cause(sub, *at, notice) => {
+                    found.add("cause", || format!("q{index} got {notice:?} at {at:?}"));
+                }
+                Item::Notice(_) => {}
+            }
+        }
+        delivered
+    }
+
+    fn has_cause(&self, sub: &Sub, at: Instant, notice: &Notice) -> bool {
+        match notice {
+            // A node cannot resume at a station that did not carry its subscription before.
+            Notice::Gap {
+                reason: GapReason::Lost,
+                ..
+            } if self.scenario.nodes[sub.node].stations.len() > 1 => !self.is_spared(sub.node),
+            Notice::Gap { .. } => {
+                let mut stations = self.scenario.nodes[sub.node].stations.iter();
+                self.scenario.has_small_limits()
+                    || stations.any(|station| self.may_lose(sub, *station, at))
+            }
+            Notice::Interrupted { .. }
+            | Notice::Resumed { .. }
+            | Notice::SubscriptionRefused { .. } => !self.is_spared(sub.node),
+            Notice::Ended { .. } => sub.ended.is_some(),
+            // A publisher's sequence may take several paths, or lose a number on the way in.
+            Notice::Skipped { .. } | Notice::Resynced { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Whether a subscription may have lost something through one of its stations by `at`.
+    fn may_lose(&self, sub: &Sub, station: usize, at: Instant) -> bool {
+        let stations = self.scenario.stations.len();
+        let peers = || (0..stations).filter(move |peer| *peer != station);
+        let mut others = peers().chain([stations + sub.node]);
+        if others.any(|other| self.disruptions.is_lossy([station, other], at)) {
+            return true;
+        }
+        // An answer that a peer could not confirm opens a hole for its filter. A node that resumes
+        // is affected by any hole in the realm.
+        self.history.answers.iter().any(|(by, filter, when)| {
+            *by == station
+                && *when <= at
+                && (*filter == sub.filter || !self.is_spared(sub.node))
+                && peers().any(|peer| self.disruptions.is_down([station, peer], *when))
+        })
+    }
+
+    /// Checks that punctual facts and skipped ranges count each sequence up without a hole.
+    fn check_order(&self, index: usize, found: &mut Findings) {
+        let mut edges = BTreeMap::new();
+        for (_, item) in &self.history.subs[index].items {
+            let (sequence, first, last) = match item {
+                Item::Fact(fact) if fact.late() || fact.anycast() => continue,
+                Item::Fact(fact) => ((fact.publisher(), fact.topic()), fact.seq(), fact.seq()),
+                Item::Notice(notice) => match &**notice {
+                    Notice::Skipped { of, first, last } => {
+                        ((of.publisher, &*of.topic), *first, *last)
+                    }
+                    Notice::Resynced { of } => {
+                        edges.remove(&(of.publisher, &*of.topic));
+                        continue;
+                    }
+                    _ => continue,
+                },
+            };
+            if let Some(edge) = edges
+                .insert(sequence, last)
+                .filter(|edge| first != edge + 1)
+            {
+                found.add("order", || format!("q{index} got seq {first} after {edge}"));
+            }
+        }
+    }
+
+    fn check_ledger(&self, index: usize, delivered: &Delivered, found: &mut Findings) -> u64 {
+        let sub = &self.history.subs[index];
+        let mut owed = 0;
+        for (number, made) in self.history.publications.iter().enumerate() {
+            let Some((_, last)) = made.admitted.last().filter(|_| self.is_owed(sub, made)) else {
+                continue;
+            };
+            let deadline = self
+                .is_spared(sub.node)
+                .then(|| last.saturating_add(DEADLINE));
+            if sub
+                .ended
+                .is_some_and(|end| deadline.is_none_or(|deadline| end <= deadline))
+            {
+                continue;
+            }
+            owed += 1;
+            let reported = crate::soonest(delivered.get(&number).copied(), self.gap_for(sub, made));
+            if reported.is_none_or(|at| deadline.is_some_and(|deadline| at > deadline)) {
+                found.add("ledger", || {
+                    format!(
+                        "q{index} was owed #{number}, admitted {:?}, accounted for {reported:?}",
+                        made.admitted
+                    )
+                });
+            }
+        }
+        owed
+    }
+
+    /// Whether a station of the subscriber's mesh admitted a publication after `subscribed`.
+    fn is_owed(&self, sub: &Sub, made: &Publication) -> bool {
+        let stations = &self.scenario.nodes[sub.node].stations;
+        let listed = |(origin, at): &(usize, Instant)| {
+            !stations
+                .iter()
+                .any(|station| self.disruptions.is_removed([*station, *origin], *at))
+        };
+        let first = made.admitted.first().map(|(_, at)| *at);
+        !made.one
+            && self.wants(sub, made)
+            && sub.accepted.is_some_and(|accepted| first > Some(accepted))
+            && made.admitted.iter().any(listed)
+    }
+
+    /// Returns the time of the first gap whose window contains an admission of the publication.
+    fn gap_for(&self, sub: &Sub, made: &Publication) -> Option<Instant> {
+        sub.items.iter().find_map(|(at, item)| {
+            let Item::Notice(notice) = item else {
+                return None;
+            };
+            let Notice::Gap { from, to, .. } = **notice else {
+                return None;
+            };
+            // Ages are rounded to milliseconds.
+            let window = from.since(START) - 2..=to.since(START) + 2;
+            let mut times = made
+                .admitted
+                .iter()
+                .map(|(_, at)| (at.as_micros() / 1000) as i64);
+            times.any(|time| window.contains(&time)).then_some(*at)
+        })
+    }
+
+    /// Checks the number of subscriptions that got a publication.
+    fn check_receivers(&self, number: usize, got: usize, recovered: Instant, found: &mut Findings) {
+        let made = &self.history.publications[number];
+        if made.one && got > 1 {
+            found.add("once", || {
+                format!("anycast #{number} reached {got} workers")
+            });
+        }
+        let Some(&(origin, at)) = made
+            .admitted
+            .first()
+            .filter(|_| !self.scenario.has_small_limits())
+        else {
+            return;
+        };
+        let mut matching = self.history.subs.iter().filter(|sub| self.wants(sub, made));
+        if at > recovered {
+            let open = matching.filter(|sub| sub.ended.is_none()).count();
+            let expected = if made.one { open.min(1) } else { open };
+            if got != expected {
+                found.add("liveness", || {
+                    format!("#{number} reached {got} of {expected} after recovery")
+                });
+            }
+        } else if made.one && got == 0 && matches!(made.outcomes[..], [Outcome::Routed { .. }]) {
+            let mut stations = 0..self.scenario.stations.len();
+            if matching.all(|sub| sub.ended.is_none() && self.is_spared(sub.node))
+                && !stations.any(|peer| self.disruptions.is_lossy([origin, peer], recovered))
+            {
+                found.add("anycast", || {
+                    format!("#{number} was routed and reached no worker")
+                });
+            }
+        }
+    }
+}
+
+fn check_hops(number: usize, made: &Publication, found: &mut Findings) {
+    let mut links = BTreeSet::new();
+    for (conn, from) in &made.forwarded {
+        if !made.admitted.iter().any(|(station, _)| station == from) {
+            found.add("hop", || format!("s{from} forwarded #{number} from a peer"));
+        }
+        if !links.insert((conn, from)) {
+            found.add("hop", || {
+                format!("s{from} sent #{number} twice on link {conn}")
+            });
+        }
+    }
+}
+
+/// Whether a partition, a removed peer or a draining station explains the error.
+fn is_expected(error: &LinkError) -> bool {
+    match error {
+        LinkError::Refused(reason) | LinkError::RefusedByStation(reason) => {
+            matches!(
+                reason,
+                HandshakeRefusal::NotAccepted | HandshakeRefusal::Draining
+            )
+        }
+        other => *other == LinkError::HandshakeTimeout,
+    }
+}

@@ -1,0 +1,121 @@
+//! Records which faults may justify a gap. It uses only the injected faults, never machine state.
+
+use alloc::vec::Vec;
+
+use super::scenario::{Op, Pair};
+use crate::{Duration, Instant};
+
+/// The longest outage that must lose nothing. With [`RECOVERY`], it stays below two minutes.
+const SHORT: Duration = Duration::from_secs(65);
+/// The time that a link may need to return: the longest backoff plus a failed handshake.
+const RECOVERY: Duration = Duration::from_secs(42);
+/// The time in which the stations first connect.
+const STARTUP: Instant = Instant::from_millis(1500);
+
+/// Faults between two hosts that left no time to recover between them.
+#[derive(Debug)]
+struct Outage {
+    hosts: Pair,
+    from: Instant,
+    /// `None` until the network heals.
+    to: Option<Instant>,
+}
+
+impl Outage {
+    fn is_between(&self, [a, b]: Pair) -> bool {
+        self.hosts == [a, b] || self.hosts == [b, a]
+    }
+
+    fn affects(&self, at: Instant) -> bool {
+        self.from <= at && self.to.is_none_or(|to| at <= to.saturating_add(RECOVERY))
+    }
+
+    fn is_long(&self) -> bool {
+        self.to
+            .is_none_or(|to| to.saturating_since(self.from) > SHORT)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Disruptions {
+    outages: Vec<Outage>,
+    /// The periods in which the first host did not list the second as a peer.
+    removals: Vec<Outage>,
+    /// Each station that stopped or was suspended, with the time.
+    stops: Vec<(usize, Instant)>,
+}
+
+impl Disruptions {
+    fn current(&mut self, now: Instant, hosts: Pair) -> Option<&mut Outage> {
+        let mut all = self.outages.iter_mut();
+        all.find(|outage| outage.is_between(hosts) && outage.affects(now))
+    }
+
+    pub(super) fn record(&mut self, now: Instant, op: Op) {
+        match op {
+            Op::Degrade(hosts, _) => self.degrade(now, hosts, None),
+            Op::Cut(hosts, after) => self.degrade(now, hosts, Some(now.saturating_add(after))),
+            Op::Heal(hosts) => {
+                if let Some(outage) = self.current(now, hosts) {
+                    outage.to.get_or_insert(now);
+                }
+            }
+            Op::Crash(station) | Op::Drain(station) | Op::Suspend(station, _) => {
+                self.stops.push((station, now))
+            }
+            Op::Remove(hosts) => self.removals.push(Outage {
+                hosts,
+                from: now,
+                to: None,
+            }),
+            Op::Add(hosts) => {
+                for removal in self.removals.iter_mut().filter(|r| r.hosts == hosts) {
+                    removal.to.get_or_insert(now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn degrade(&mut self, from: Instant, hosts: Pair, to: Option<Instant>) {
+        match self.current(from, hosts) {
+            Some(outage) => outage.to = outage.to.zip(to).map(|(old, new)| old.max(new)),
+            None => self.outages.push(Outage { hosts, from, to }),
+        }
+    }
+
+    /// Whether the first station did not list the second at `at`.
+    pub(super) fn is_removed(&self, hosts: Pair, at: Instant) -> bool {
+        let mut all = self.removals.iter();
+        all.any(|r| r.hosts == hosts && r.from <= at && r.to.is_none_or(|to| at <= to))
+    }
+
+    /// Whether a fault that began by `at` may have lost publications between two hosts.
+    pub(super) fn is_lossy(&self, hosts: Pair, at: Instant) -> bool {
+        let long = self.outages.iter().filter(|outage| outage.is_long());
+        let mut faults = long.chain(&self.removals);
+        faults.any(|fault| fault.is_between(hosts) && fault.from <= at)
+            || self
+                .stops
+                .iter()
+                .any(|(station, from)| hosts.contains(station) && *from <= at)
+    }
+
+    /// Whether the link between two hosts may have been unusable at `at`.
+    pub(super) fn is_down(&self, hosts: Pair, at: Instant) -> bool {
+        let mut all = self.outages.iter();
+        at < STARTUP || all.any(|o| o.is_between(hosts) && o.affects(at))
+    }
+
+    /// Whether no fault ever touched a node's links or stations.
+    pub(super) fn spared(&self, host: usize, stations: &[usize]) -> bool {
+        !self
+            .outages
+            .iter()
+            .any(|outage| outage.hosts.contains(&host))
+            && !self
+                .stops
+                .iter()
+                .any(|(station, _)| stations.contains(station))
+    }
+}

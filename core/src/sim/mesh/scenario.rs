@@ -1,0 +1,270 @@
+//! Generates a mesh, its nodes, and timed operations and faults from a seed.
+
+use alloc::vec::Vec;
+
+use crate::sim::generate::{Draw, ms, rng};
+use crate::sim::plan::Topics;
+use crate::sim::small_limits::{Chosen, MESH, apply, choose};
+use crate::{Duration, Instant, StationLimits};
+
+/// Two hosts. Stations have the first indices, and nodes follow.
+pub(super) type Pair = [usize; 2];
+
+/// An operation, the start of a fault, or its end.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Op {
+    Publish {
+        node: usize,
+        topic: u8,
+        one: bool,
+    },
+    Subscribe {
+        node: usize,
+        filter: u8,
+    },
+    Unsubscribe {
+        node: usize,
+        filter: u8,
+    },
+    Degrade(Pair, Condition),
+    Heal(Pair),
+    /// Cuts the link. One end notices after the given time.
+    Cut(Pair, Duration),
+    Crash(usize),
+    Drain(usize),
+    Restart(usize),
+    /// Suspends a station. The flag says whether its monotonic clock stops.
+    Suspend(usize, bool),
+    Wake(usize),
+    /// The first station removes the second from its peers.
+    Remove(Pair),
+    Add(Pair),
+}
+
+/// A bad state of the network between two hosts.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Condition {
+    /// Bytes wait in both directions.
+    Partitioned,
+    /// Bytes to the second host wait.
+    OneWay,
+    /// The link is cut, and dials fail.
+    Unreachable,
+    /// The rate is low, and the socket buffer is small.
+    Slow,
+}
+
+/// Where the faults of a run concentrate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Focus {
+    PeerLinks,
+    /// The first node has all subscriptions and keeps moving between its stations.
+    Failover,
+    Mixed,
+}
+
+/// Timed operations that the shrinker keeps or omits together.
+pub(super) type Act = Vec<(Instant, Op)>;
+
+#[derive(Debug)]
+pub(super) struct StationPlan {
+    pub(super) small_limits: Chosen,
+    pub(super) interest_interval: Duration,
+    /// The offset of the wall clock, in milliseconds.
+    pub(super) skew: i64,
+}
+
+impl StationPlan {
+    pub(super) fn limits(&self) -> StationLimits {
+        let mut limits = StationLimits {
+            links: 32,
+            topics: 8,
+            ring_items: 1024,
+            ring_bytes: 4 << 20,
+            dedup_entries: 1 << 14,
+            publishers: 16,
+            publication_bytes: 900,
+            peers: 3,
+            ..StationLimits::default()
+        };
+        apply(MESH, &self.small_limits, &mut limits);
+        limits
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct NodePlan {
+    pub(super) stations: Vec<usize>,
+    pub(super) replication: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Scenario {
+    pub(super) seed: u64,
+    pub(super) topics: Topics,
+    /// Whether the stations share a mesh name.
+    pub(super) named: bool,
+    pub(super) stations: Vec<StationPlan>,
+    pub(super) nodes: Vec<NodePlan>,
+    /// Each host's part of the one-way delay.
+    pub(super) delays: Vec<Duration>,
+    pub(super) acts: Vec<Act>,
+}
+
+impl Scenario {
+    pub(super) fn draw(seed: u64) -> Self {
+        let draw = &mut Draw(rng(seed, "mesh"));
+        let (stations, nodes) = (draw.of(&[2, 2, 3, 3, 3, 4]), 2 + draw.below(3));
+        let small = draw.once_in(3);
+        let focus = draw.of(&[
+            Focus::PeerLinks,
+            Focus::Failover,
+            Focus::Mixed,
+            Focus::Mixed,
+        ]);
+        let mut scenario = Self {
+            seed,
+            topics: Topics::new(1 + draw.below(3)),
+            named: !draw.once_in(4),
+            stations: (0..stations).map(|_| station(draw, small)).collect(),
+            nodes: (0..nodes)
+                .map(|index| node(draw, index, stations, focus))
+                .collect(),
+            delays: (0..stations + nodes).map(|_| draw.time(1, 20)).collect(),
+            acts: Vec::new(),
+        };
+        scenario.draw_acts(draw, focus);
+        scenario
+    }
+
+    pub(super) fn has_small_limits(&self) -> bool {
+        self.stations
+            .iter()
+            .any(|plan| !plan.small_limits.is_empty())
+    }
+
+    /// Places most acts close to the start or end of a fault, where races are likely.
+    fn draw_acts(&mut self, draw: &mut Draw, focus: Focus) {
+        let mut moments = alloc::vec![Instant::from_millis(8000)];
+        let failover = focus == Focus::Failover;
+        for index in 0..draw.below(5) + 4 * usize::from(failover) {
+            // A fault from the start makes a node's stations accept at different times.
+            let at = if failover && index < 2 {
+                Instant::ORIGIN
+            } else {
+                near(draw, &moments)
+            };
+            let fault = self.fault(draw, at, focus);
+            moments.extend(fault.iter().map(|(at, _)| *at));
+            self.acts.push(fault);
+        }
+        let stable = draw.once_in(3);
+        for index in 0..2 + draw.below(4) {
+            let node = self.subscriber(draw, focus);
+            let filter = draw.below(usize::from(self.topics.count()) + 1) as u8;
+            let at = match index < 2 || stable {
+                true if draw.once_in(10) => Instant::ORIGIN,
+                true => Instant::from_millis(draw.between(2000, 3000)),
+                false => near(draw, &moments),
+            };
+            let mut act = alloc::vec![(at, Op::Subscribe { node, filter })];
+            if !stable && draw.once_in(3) {
+                let end = near(draw, &moments).max(at);
+                act.push((end, Op::Unsubscribe { node, filter }));
+                if draw.once_in(2) {
+                    let again = end.saturating_add(duration(draw));
+                    act.push((again, Op::Subscribe { node, filter }));
+                }
+            }
+            moments.extend(act.iter().map(|(at, _)| *at));
+            self.acts.push(act);
+        }
+        for _ in 0..3 + draw.below(6) {
+            let publish = Op::Publish {
+                node: draw.below(self.nodes.len()),
+                topic: draw.below(self.topics.count().into()) as u8,
+                one: draw.once_in(6),
+            };
+            let (start, every) = (near(draw, &moments), ms(draw.of(&[0, 7, 60, 400, 3000])));
+            let times = (0..draw.of(&[1, 1, 3, 6, 12])).map(|n| start.saturating_add(every * n));
+            self.acts.push(times.map(|at| (at, publish)).collect());
+        }
+    }
+
+    fn subscriber(&self, draw: &mut Draw, focus: Focus) -> usize {
+        match focus {
+            Focus::Failover => 0,
+            _ => draw.below(self.nodes.len()),
+        }
+    }
+
+    fn fault(&self, draw: &mut Draw, at: Instant, focus: Focus) -> Act {
+        let stations = self.stations.len();
+        let station = draw.below(stations);
+        let peers = [station, (station + 1 + draw.below(stations - 1)) % stations];
+        let node = self.subscriber(draw, focus);
+        let access = [draw.of(&self.nodes[node].stations), stations + node];
+        let condition = draw.of(&[
+            Condition::Partitioned,
+            Condition::OneWay,
+            Condition::Unreachable,
+            Condition::Unreachable,
+            Condition::Slow,
+        ]);
+        let kind = match focus {
+            Focus::PeerLinks => draw.between(0, 4),
+            Focus::Failover => draw.between(3, 9),
+            Focus::Mixed => draw.between(0, 13),
+        };
+        let (start, end) = match kind {
+            0 => return alloc::vec![(at, Op::Cut(peers, draw.time(0, 20_000)))],
+            1..=4 => (Op::Degrade(peers, condition), Op::Heal(peers)),
+            5 => return alloc::vec![(at, Op::Cut(access, draw.time(0, 5000)))],
+            6..=8 => (Op::Degrade(access, condition), Op::Heal(access)),
+            9 | 10 => (Op::Crash(station), Op::Restart(station)),
+            11 => (Op::Drain(station), Op::Restart(station)),
+            12 => (Op::Suspend(station, draw.once_in(2)), Op::Wake(station)),
+            _ => (Op::Remove(peers), Op::Add(peers)),
+        };
+        alloc::vec![(at, start), (at.saturating_add(duration(draw)), end)]
+    }
+}
+
+fn station(draw: &mut Draw, small: bool) -> StationPlan {
+    StationPlan {
+        small_limits: choose(if small { MESH } else { &[] }, &mut draw.0),
+        interest_interval: ms(draw.of(&[0, 50, 50, 500])),
+        skew: draw.of(&[0, 0, -20_000, 20_000]),
+    }
+}
+
+fn node(draw: &mut Draw, index: usize, stations: usize, focus: Focus) -> NodePlan {
+    let least = if focus == Focus::Failover && index == 0 {
+        2
+    } else {
+        1
+    };
+    let count = draw.of(&[1, 1, 1, 2, 2, 3]).clamp(least, stations);
+    NodePlan {
+        stations: (0..count).map(|n| (index + n) % stations).collect(),
+        replication: 1 + draw.below(count),
+    }
+}
+
+/// Returns a time shortly before one of `moments`, or somewhat after it.
+fn near(draw: &mut Draw, moments: &[Instant]) -> Instant {
+    let spread = draw.of(&[100, 100, 2000, 2000, 15_000]);
+    let at = draw.of(moments).as_micros() / 1000 + draw.between(0, spread);
+    Instant::from_millis(at.saturating_sub(spread.min(2000) / 2))
+}
+
+/// Returns the length of a fault. Some are close to the two minutes for which a feed is kept.
+fn duration(draw: &mut Draw) -> Duration {
+    match draw.below(12) {
+        0..=3 => draw.time(1, 1500),
+        4..=6 => draw.time(1000, 15_000),
+        7..=9 => draw.time(10_000, 60_000),
+        10 => ms(draw.between(100_000, 130_000)),
+        _ => draw.time(125_000, 300_000),
+    }
+}
