@@ -89,6 +89,18 @@ def family():
         [{"resume": None}],
     )
     trace("br_02_a_reconnect_with_replay", accept(0, "a1"), event(10, "a1", 1), end(20, "a1"), interrupted(0), accept(26, "a2", "resumed", 2, count=1), resumed(1))
+    trace(
+        "a_replay_covers_nothing_before_its_station_carried",
+        accept(0, "a1"),
+        progress(9000, "a1", 0, behind=8000),
+        accept(9500, "b1"),
+        end(10_000, "a1"),
+        end(11_000, "b1"),
+        interrupted(9500),
+        accept(12_000, "b2", "resumed", count=0),
+        timeout(130_000),
+        gap(1000, 9500, "lost"),
+    )
     trace("six_hours", accept(0, "a1"), progress(10_000, "a1", 5), end(20_000, "a1"), interrupted(10_000), accept(21_600_000, "a2", "expired", 9, "s"), gap(10_000, 21_600_000, "expired"))
     trace("br_04_a_another_carries", accept(0, "a1"), accept(0, "b1"), end(10, "a1"), accept(20, "a2", "expired", 0, "s"))
     trace(

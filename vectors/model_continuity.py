@@ -110,7 +110,8 @@ class Continuity:
             before["replay"] = {"until": given["offset"], "left": given["count"], "asked": asked, "told": False}
             self.replayed(before, before["offset"])
             for one in mates:
-                one["owes"] = False
+                if one["station"] == before["station"] or one["told"] or before["whole_since"] <= one.get("hole", 0):
+                    one["owes"] = False
             if self.since and was_waited:
                 self.recovered += given["count"]
             return self.resumed()
@@ -199,7 +200,7 @@ class Continuity:
         told = one["replay"] is not None and one["replay"]["told"]
         broken = one["lagging"] or one["replay"] is not None
         hole = one["level"][0] if broken else self.at
-        one.update(link=None, replay=None, ended=self.at)
+        one.update(link=None, replay=None, ended=self.at, hole=hole)
         mates = [mate for mate in self.stations if mate["mesh"] == one["mesh"] and mate is not one]
         carrying = [mate for mate in mates if mate["link"] is not None]
         one["owes"] = not any(mate["whole_since"] <= hole for mate in carrying)
