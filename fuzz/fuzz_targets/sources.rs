@@ -121,7 +121,7 @@ impl<S: AsRef<[VerdictSlot<u64>]> + AsMut<[VerdictSlot<u64>]>> Harness<S> {
             }
             12 => {
                 let by = u64::from(b) << (c % 8);
-                self.wall = if a % 2 == 0 {
+                self.wall = if a.is_multiple_of(2) {
                     self.wall + by
                 } else {
                     self.wall.saturating_sub(by)
