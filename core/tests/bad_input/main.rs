@@ -49,6 +49,8 @@ trait Honest {
     fn stranger(&mut self, now: Now) -> Far;
     /// Sends the answers that a newly connected peer owes.
     fn welcome(&mut self, far: &mut Far);
+    /// Sends the `progress` that the well-behaved peer owes, if it is a station.
+    fn keep_alive(&mut self, _: Now) {}
     /// Asserts that the well-behaved link still delivers.
     fn still_delivers(&mut self, now: Now);
     fn links_failed(&self) -> u64;
@@ -151,6 +153,10 @@ impl Honest for HonestClient {
 
     fn welcome(&mut self, far: &mut Far) {
         far.accept(&mut self.client, at(0), 1);
+    }
+
+    fn keep_alive(&mut self, now: Now) {
+        self.honest.keep_alive(&mut self.client, now);
     }
 
     fn still_delivers(&mut self, now: Now) {

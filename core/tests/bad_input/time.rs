@@ -21,6 +21,7 @@ fn a_handshake_of_thirty_seconds_ends_the_link() {
     both(|honest, far| {
         drop(closed(honest.machine()));
         move_to(honest.machine(), at(29_999));
+        honest.keep_alive(at(29_999));
         assert!(closed(honest.machine()).is_empty());
         move_to(honest.machine(), at(30_000));
         let ended = closed(honest.machine());
@@ -36,6 +37,7 @@ fn a_handshake_that_goes_on_byte_by_byte_gains_no_time() {
         drop(closed(honest.machine()));
         for second in 0..30 {
             move_to(honest.machine(), at(second * 1000));
+            honest.keep_alive(at(second * 1000));
             // The first bytes of a frame that will not end.
             let bytes: &[u8] = if second == 0 { &[0, 0, 15, 0] } else { b"x" };
             assert_eq!(
@@ -56,11 +58,13 @@ fn a_frame_not_whole_in_thirty_seconds_ends_the_link_however_it_trickles() {
         honest.welcome(&mut far);
         drop(far.read(honest.machine(), at(0)));
         drop(closed(honest.machine()));
+        far.keep_alive(honest.machine(), at(1000));
         // Send the length over three seconds, then 27 of the 200 announced bytes.
         let trickle = [0, 0, 0, 200].into_iter().chain(core::iter::repeat(b'x'));
         for (second, byte) in (1..=30).zip(trickle) {
             let now = at(second * 1000);
             move_to(honest.machine(), now);
+            honest.keep_alive(now);
             let taken = far.append(honest.machine(), now, &[byte]);
             assert_eq!(taken, Ok(Intake::Open));
         }
