@@ -58,8 +58,8 @@ fn an_answer_at_the_deadline_settles_nothing_in_any_order() {
             let mut rig = Rig::new();
             let told = play(&mut rig, order, 5000, admits);
             assert_eq!(told, Err(Misuse::DeadHandle), "{order:?}");
-            let anew = rig.one();
-            rig.told(5001, anew, admitted());
+            let fresh = rig.one();
+            rig.told(5001, fresh, admitted());
             let wanted = ["2", "dropped unanswered 1"];
             assert_eq!(rig.later(9000), wanted, "{order:?}");
             assert_eq!(rig.dropped(DropReason::Unanswered), 1, "{order:?}");
@@ -78,7 +78,7 @@ fn the_first_fact_after_a_suspend_starts_a_new_lookup() {
     }
     let _asleep = rig.one();
     rig.fact(60_000, 65);
-    let anew = rig.one();
-    rig.told(60_001, anew, admitted());
+    let fresh = rig.one();
+    rig.told(60_001, fresh, admitted());
     assert_eq!(rig.later(70_000), ["65", "dropped unanswered 64"]);
 }

@@ -164,7 +164,7 @@ pub(super) struct BatchCache {
 impl BatchCache {
     /// Writes the next event or batch. Returns the number of events and the next unread offset.
     ///
-    /// No event is written if the subscription is caught up or must first be told of a loss.
+    /// No event is written if the subscription is caught up or a loss must be reported first.
     #[inline]
     pub(super) fn write(
         &mut self,

@@ -55,7 +55,7 @@ pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     let node = driver
         .start_node(key(2), &[nowhere])
         .expect("a node starts");
-    until("it is told", || {
+    until("the failure is reported", || {
         driver.failure(&node) == Some("unknown_host")
     });
     // A name that resolves connects.

@@ -70,7 +70,10 @@ pub fn what_speaks_no_tls_is_said_on_both_sides<D: Driver>(driver: &D) {
     request.expect("written");
     let mut answer = Vec::new();
     socket.read_to_end(&mut answer).ok();
-    assert!(!answer.is_empty(), "it is told why before the end");
+    assert!(
+        !answer.is_empty(),
+        "the peer gets a reason before the close"
+    );
     drop(socket);
     let counts = |fault| driver.seen(&secure).tls_faults.of(fault) > 0;
     until("it is counted", || counts(TlsFault::NotTls));

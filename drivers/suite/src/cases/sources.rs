@@ -49,7 +49,7 @@ impl Resolver for Stuck {
         publisher: NodeId,
         reply: Reply<SourceAnswer>,
     ) {
-        self.1.recv().expect("it is told to");
+        self.1.recv().expect("the test releases it");
         self.0.source(realm, source, publisher, reply);
     }
 }
