@@ -130,6 +130,7 @@ class K:
     # Publishing.
     publish_patience_ms = 5_000
     backlog_publications = 4
+    backlog_answer_ms = 10_000
     backlog_patience_ms = 60_000
     unresponsive_ms = 10_000
     outcome_order = "unknown refused no_subscriber routed"

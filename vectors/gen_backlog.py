@@ -37,7 +37,7 @@ def family() -> Family:
 
     for name, count, answered, deadline in (
         ("three_publications_are_no_backlog", 3, [1], 5000),
-        ("an_answer_to_the_oldest_extends_a_backlog", 4, [1], 9000),
+        ("an_answer_to_the_oldest_extends_a_backlog", 4, [1], 14_000),
         ("another_answer_does_not_extend_a_backlog", 4, [2], 5000),
         ("a_backlog_waits_at_most_a_minute", 16, list(range(1, 15)), 60_000),
     ):

@@ -42,7 +42,11 @@ class Outcomes:
     def time(self, at, _=None):
         self.now = at
         for ticket in list(self.open):
-            if at >= self.open[ticket]["until"]:
+            one = self.open[ticket]
+            if at >= one["until"]:
+                waits = [self.links[station]["backlog"].wait_until for station in one["asked"]]
+                one["until"] = min(max(waits, default=0), one["created"] + K.backlog_patience_ms)
+            if at >= one["until"]:
                 self.settle(ticket, self.open[ticket]["best"])
         self.place()
 
@@ -115,9 +119,7 @@ class Outcomes:
 
     def answer(self, to, step):
         station, ticket = to
-        for other in self.open.values():
-            if station in other["asked"] and self.links[station]["backlog"].extends_deadlines(ticket):
-                other["until"] = min(self.now + K.publish_patience_ms, other["created"] + K.backlog_patience_ms)
+        self.links[station]["backlog"].answer(self.now, ticket)
         self.links[station]["open"].remove(ticket)
         if ticket in self.open:
             one = self.open[ticket]

@@ -24,9 +24,12 @@ use crate::time::{Duration, Instant, Now};
 use crate::wire::{Body, Draft, Published, Route};
 use crate::{LinkId, NodeId, PublisherId, Ticket};
 
-/// How long a publication waits for the stations' answers. In a backlog, the wait restarts each
-/// time the station answers its oldest publication.
+/// How long a publication waits for the stations' answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a backlog waits after the station has answered its oldest publication. A station can
+/// defer a link for 4 s, and must then also work through the windows of the other deferred links.
+const BACKLOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest total wait in a backlog.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -91,7 +94,7 @@ impl Unsettled {
             .awaiting
             .iter()
             .filter_map(|link| links.backlog_advanced_at(*link));
-        let deadline = advances.max()?.saturating_add(ANSWER_TIMEOUT);
+        let deadline = advances.max()?.saturating_add(BACKLOG_ANSWER_TIMEOUT);
         Some(deadline.min(self.created.saturating_add(BACKLOG_TIMEOUT)))
     }
 

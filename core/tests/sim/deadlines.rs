@@ -242,12 +242,12 @@ fn a_backlog_waits_while_the_station_keeps_answering() {
 }
 
 #[test]
-fn a_backlog_times_out_five_seconds_after_the_last_answer() {
+fn a_backlog_times_out_ten_seconds_after_the_last_answer() {
     let mut rig = Rig::new(1);
     rig.publish_to_slow_station(2, 4);
     rig.script(withhold(FrameKind::Published));
     (0..5).for_each(|_| rig.publish());
-    rig.run_ms(12_999);
+    rig.run_ms(17_999);
     assert_eq!(rig.outcomes(), [Outcome::NoSubscriber; 2]);
     rig.run_ms(1);
     assert_eq!(rig.outcomes(), [Outcome::Unknown; 5]);

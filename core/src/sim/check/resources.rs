@@ -13,6 +13,9 @@ use crate::{Duration, Instant, MemoryReport, Outcome};
 /// How long a publication may stay unsettled while no station answers anything.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a backlog may stay unsettled after an answer.
+const BACKLOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// How long a publication may stay unsettled in a backlog.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -31,8 +34,8 @@ impl Run {
             };
             let mut deadline = made.at.saturating_add(TIMEOUT);
             for answered in &client_run.answered_at {
-                if (made.at..=deadline).contains(answered) {
-                    deadline = answered.saturating_add(TIMEOUT);
+                if *answered <= deadline {
+                    deadline = deadline.max(answered.saturating_add(BACKLOG_ANSWER_TIMEOUT));
                 }
             }
             let deadline = deadline.min(made.at.saturating_add(BACKLOG_TIMEOUT));
