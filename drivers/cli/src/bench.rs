@@ -15,7 +15,7 @@ use crate::format::count;
 use crate::publish::{Ledger, Outbox, Unsent};
 use crate::signals::Shutdown;
 use crate::stderr::log;
-use crate::{keyfile, node};
+use crate::{keyfile, node, realm};
 
 const TOPIC: &str = "bench/facts";
 /// After the first fact, this much silence ends the run.
@@ -112,7 +112,7 @@ async fn station(tls: bool) -> Result<StationServer, Failure> {
 }
 
 fn subscribe(node: &Node, args: &NodeArgs, sources: Sources) -> Result<Subscription, Failure> {
-    let request = Subscribe::new(node::realm(args.realm.as_deref(), TOPIC)?, TOPIC, sources)
+    let request = Subscribe::new(realm::select(args.realm.as_deref(), TOPIC)?, TOPIC, sources)
         .on_full(OnFull::Pause);
     node.subscribe(request).map_err(|refused| {
         Failure::usage(format!("cannot subscribe to {TOPIC}: {refused}. try again"))
@@ -134,7 +134,7 @@ async fn publish(
     args: &NodeArgs,
     load: &LoadArgs,
 ) -> Result<(Duration, Ledger), Failure> {
-    let realm = node::realm(args.realm.as_deref(), TOPIC)?;
+    let realm = realm::select(args.realm.as_deref(), TOPIC)?;
     let began = Instant::now();
     let ledger = Ledger::new();
     let mut outbox = Outbox::new(node, args, &ledger);

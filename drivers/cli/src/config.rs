@@ -20,13 +20,14 @@ use tidings_tokio::{
     StationServerBuilder,
 };
 
-use crate::args::ConfigCommand;
 use crate::exit::{Exit, Failure, print};
 use crate::stderr::log;
-use crate::{groupfile, keyfile, node, parse, sourcefile, textfile};
+use crate::{groupfile, keyfile, parse, realm, sourcefile, textfile};
 use reading::{Context, Fault, Section};
 
 const MAX_BYTES: u64 = 1 << 20;
+/// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A limit's key and an accessor for its field.
 type Limit<L> = (&'static str, fn(&mut L) -> &mut usize);
@@ -172,7 +173,7 @@ impl Default for NodePart {
             replication_factor: None,
             order_timeout: None,
             max_frame: None,
-            limits: node::default_limits(),
+            limits: default_limits(),
         }
     }
 }
@@ -229,7 +230,7 @@ impl StationPart {
             probe_every: section.duration("probe_every", context),
             max_frame: frame(&mut section, context),
             pins: section.list("pin", context, |name| {
-                node::realm_of_name(name).ok_or_else(|| node::REALM_NAME.to_owned())
+                realm::of_name(name).ok_or_else(|| realm::NAME_RULE.to_owned())
             }),
             gateways: section.list("gateways", context, parse::node_id),
             peers: addresses(&mut section, "peers", context, PeerAddress::parse),
@@ -328,7 +329,7 @@ impl NodePart {
         if let Some(bytes) = self.max_frame {
             config = config.max_frame(bytes);
         }
-        let timeout = self.order_timeout.unwrap_or(node::ORDER_TIMEOUT);
+        let timeout = self.order_timeout.unwrap_or(ORDER_TIMEOUT);
         config.order_timeout(timeout).limits(self.limits.clone())
     }
 
@@ -363,8 +364,8 @@ fn addresses<T>(
 /// Reads and validates `realm`.
 fn realm(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String> {
     let name = section.text("realm", context)?;
-    if node::realm_of_name(&name).is_none() {
-        context.report(&section.key("realm"), node::REALM_NAME);
+    if realm::of_name(&name).is_none() {
+        context.report(&section.key("realm"), realm::NAME_RULE);
     }
     Some(name)
 }
@@ -417,9 +418,21 @@ fn bounds<L>(
     limits
 }
 
+/// The command's default limits.
+///
+/// A station lets a subscriber fall half a ring behind before it slows publishers down. A station
+/// that has just started has no backlog, so its events can be that far ahead. The reorder buffer
+/// must hold them until the slower station catches up.
+fn default_limits() -> ClientLimits {
+    let mut limits = ClientLimits::default();
+    limits.order_max_buffer = StationLimits::default().ring_items;
+    limits.held_bytes = 256 << 20;
+    limits
+}
+
 /// Reads `node.limits` and `node.limits.sources`.
 fn node_limits(mut table: Option<Section<'_>>, context: &mut Context<'_>) -> ClientLimits {
-    let mut limits = node::default_limits();
+    let mut limits = default_limits();
     let inner = table
         .as_mut()
         .and_then(|table| table.section("sources", context));
@@ -471,27 +484,27 @@ fn report_setting(context: &mut Context<'_>, section: &str, refused: Option<Conf
     }
 }
 
-/// Runs `tidings config`.
-pub(crate) fn run(command: &ConfigCommand) -> Result<Exit, Failure> {
-    match command {
-        ConfigCommand::Example => print(example::TEXT),
-        ConfigCommand::Check { file, json } => {
-            let faults = Config::load(file).err().unwrap_or_default();
-            if *json {
-                print(&reading::json(file, &faults))?;
-            } else {
-                faults.iter().for_each(log);
-                if faults.is_empty() {
-                    print(&format!("{}: valid\n", file.display()))?;
-                }
-            }
-            Ok(if faults.is_empty() {
-                Exit::Done
-            } else {
-                Exit::Usage
-            })
+/// Runs `tidings config example`.
+pub(crate) fn print_example() -> Result<Exit, Failure> {
+    print(example::TEXT)
+}
+
+/// Runs `tidings config check`.
+pub(crate) fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
+    let faults = Config::load(file).err().unwrap_or_default();
+    if json {
+        print(&reading::json(file, &faults))?;
+    } else {
+        faults.iter().for_each(log);
+        if faults.is_empty() {
+            print(&format!("{}: valid\n", file.display()))?;
         }
     }
+    Ok(if faults.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Usage
+    })
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! for every published record.
 
 mod data;
+mod error;
 mod faults;
 mod ledger;
 mod proxy;
@@ -29,10 +30,11 @@ use crate::format;
 use crate::signals::Shutdown;
 use crate::stderr::log;
 use data::Day;
+use error::broken;
 use ledger::Row;
 use screen::Screen;
 use sealed_group::{Report, SealedGroup};
-use setup::{Setup, broken};
+use setup::Setup;
 
 const REALM: &str = "demo";
 const TOPIC: &str = "demo/noaa/weather/seattle/day_v1";

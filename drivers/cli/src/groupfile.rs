@@ -7,33 +7,29 @@
 use std::path::Path;
 use std::time::Duration;
 
-use tidings::RealmId;
 use tidings::code::SealPolicy;
-use tidings_tokio::{SharedKeys, StaticResolver};
+use tidings_tokio::SharedKeys;
 
-use crate::args::{GroupCommand, SealArgs};
 use crate::config::reading::{self, Context, Section};
 use crate::exit::{Exit, Failure, print};
-use crate::{keyfile, node};
+use crate::{keyfile, realm};
 
 const MAX_BYTES: u64 = 64 << 10;
 const ROTATION: Duration = Duration::from_secs(900);
 
-/// Runs `tidings group`.
-pub(crate) fn run(command: &GroupCommand) -> Result<Exit, Failure> {
-    let GroupCommand::Keygen {
-        prefix,
-        file,
-        realm,
-        rotation,
-        policy,
-    } = command;
-    let name = node::realm_name(realm.as_deref(), prefix);
+/// Runs `tidings group keygen`.
+pub(crate) fn generate(
+    file: &Path,
+    prefix: &str,
+    realm: Option<&str>,
+    rotation: Option<Duration>,
+    policy: SealPolicy,
+) -> Result<Exit, Failure> {
+    let name = realm::name(realm, prefix);
     let rotation = rotation.unwrap_or(ROTATION);
     let secret = keyfile::random_seed()?;
-    let id = node::realm(Some(name), prefix)?;
-    let policy = SealPolicy::from(*policy);
-    SharedKeys::new(id, prefix.as_str(), policy, millis(rotation), &secret)
+    let id = realm::select(Some(name), prefix)?;
+    SharedKeys::new(id, prefix, policy, millis(rotation), &secret)
         .map_err(|fault| Failure::usage(format!("cannot make keys for {prefix:?}: {fault}")))?;
     let (prefix, name) = (toml_text(prefix), toml_text(name));
     let (policy, secret) = (policy.text(), keyfile::hex(&*secret));
@@ -93,75 +89,14 @@ fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<SharedKey
     let named = section.key("realm");
     section.end(context);
     let (prefix, policy, rotation, secret) = (prefix?, policy?, rotation?, secret?);
-    let realm = node::realm_name(realm.as_deref(), &prefix);
-    let Some(realm) = node::realm_of_name(realm) else {
-        context.report(&named, node::REALM_NAME);
+    let realm = realm::name(realm.as_deref(), &prefix);
+    let Some(realm) = realm::of_name(realm) else {
+        context.report(&named, realm::NAME_RULE);
         return None;
     };
     SharedKeys::new(realm, prefix, policy, millis(rotation), &secret)
         .map_err(|fault| context.report(&name, fault.to_string()))
         .ok()
-}
-
-/// The secrets of a run and the group that it uses.
-#[derive(Debug, Default)]
-pub(crate) struct Sealing {
-    pub(crate) keys: Vec<SharedKeys>,
-    /// The group's prefix. `None` means that nothing is sealed.
-    pub(crate) prefix: Option<String>,
-}
-
-impl Sealing {
-    /// A resolver that provides these keys.
-    pub(crate) fn resolver(&self) -> StaticResolver {
-        let keys = self.keys.iter().cloned();
-        keys.fold(StaticResolver::new(), StaticResolver::group)
-    }
-}
-
-/// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
-/// prefix. A file named on the command line must contain a match. A `configured` file need not.
-pub(crate) fn choose(
-    args: &SealArgs,
-    configured: Option<&Path>,
-    realm: RealmId,
-    name: &str,
-) -> Result<Sealing, Failure> {
-    let (named, wanted) = (args.keys.as_deref(), args.group.as_deref());
-    let Some(file) = named.or(configured) else {
-        return match wanted {
-            Some(prefix) => Err(Failure::usage(format!(
-                "cannot use group {prefix:?}: its keys are missing. give --keys FILE; tidings group keygen makes one"
-            ))),
-            None => Ok(Sealing::default()),
-        };
-    };
-    let keys = load(file)?;
-    let here = keys.iter().filter(|keys| keys.realm() == realm);
-    let fitting = here.filter(|keys| wanted.is_none_or(|prefix| keys.prefix() == prefix));
-    let covering = fitting.filter(|keys| keys.covers(name));
-    let prefix = covering
-        .max_by_key(|keys| keys.prefix().len())
-        .map(|keys| keys.prefix().to_owned());
-    if prefix.is_none() && (named.is_some() || wanted.is_some()) {
-        let here = keys.iter().filter(|keys| keys.realm() == realm);
-        let here: Vec<&str> = here.map(SharedKeys::prefix).collect();
-        let which = match (&here[..], wanted) {
-            ([], _) => "no group of this realm. name theirs with --realm".to_owned(),
-            (all, Some(prefix)) if !all.contains(&prefix) => {
-                format!("no group {prefix:?} but {}. omit --group", all.join(", "))
-            }
-            (all, _) => format!(
-                "keys for topics at or below {}. choose a topic or filter there, or another file",
-                all.join(", ")
-            ),
-        };
-        return Err(Failure::usage(format!(
-            "cannot seal or open {name:?}: {} holds {which}",
-            file.display()
-        )));
-    }
-    Ok(Sealing { keys, prefix })
 }
 
 fn millis(span: Duration) -> u64 {

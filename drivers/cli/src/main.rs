@@ -20,7 +20,9 @@ mod parse;
 mod payload;
 mod print;
 mod publish;
+mod realm;
 mod resume;
+mod sealing;
 mod signals;
 mod sourcefile;
 mod station;
@@ -33,7 +35,7 @@ use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use args::Command;
+use args::{Command, ConfigCommand, GroupCommand};
 use exit::{Exit, Failure};
 use signals::Shutdown;
 
@@ -56,11 +58,18 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Bench(command) => block_on(bench::run(command)),
-        Command::Config(command) => config::run(&command),
+        Command::Config(ConfigCommand::Check { file, json }) => config::check(&file, json),
+        Command::Config(ConfigCommand::Example) => config::print_example(),
         Command::Conformance(args) => conformance::run(&args),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Explain { code } => explain::run(code.as_deref()),
-        Command::Group(command) => groupfile::run(&command),
+        Command::Group(GroupCommand::Keygen {
+            prefix,
+            file,
+            realm,
+            rotation,
+            policy,
+        }) => groupfile::generate(&file, &prefix, realm.as_deref(), rotation, policy.into()),
         Command::Id { file } => exit::print(&format!("{}\n", keyfile::load(&file)?.node_id())),
         Command::Keygen { file } => {
             let key = keyfile::generate(&file)?;

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings::code::HandshakeRefusal;
-use tidings::{ClientLimits, Group, GroupId, LinkError, RealmId, StationLimits};
+use tidings::{Group, GroupId, LinkError, RealmId};
 use tidings_tokio::{Node, StartError, StaticResolver, TlsFault, WaitError};
 
 use crate::args::NodeArgs;
@@ -13,8 +13,6 @@ use crate::signals::Shutdown;
 use crate::stderr::log;
 use crate::{format, keyfile};
 
-/// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
-pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default of `--wait` for the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `--wait` for a publisher that has lost all stations.
@@ -24,47 +22,6 @@ const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
 pub(crate) const SYSTEM_TOPIC: &str =
     "topics that begin with _ belong to the system. choose another";
-pub(crate) const REALM_NAME: &str = "a realm's name has 1 to 255 bytes";
-
-/// The realm with this name, or `None` if the name is invalid (WIRE.md section 4).
-pub(crate) fn realm_of_name(name: &str) -> Option<RealmId> {
-    (1..=255)
-        .contains(&name.len())
-        .then(|| RealmId::of_name(name))
-}
-
-/// The name given, or the first segment of `topic`.
-pub(crate) fn realm_name<'a>(named: Option<&'a str>, topic: &'a str) -> &'a str {
-    named.unwrap_or_else(|| topic.split('/').next().unwrap_or_default())
-}
-
-/// The realm named, or the first segment of `topic`.
-pub(crate) fn realm(named: Option<&str>, topic: &str) -> Result<RealmId, Failure> {
-    let name = realm_name(named, topic);
-    if named.is_none() && name.contains('*') {
-        return Err(Failure::usage(format!(
-            "cannot derive the realm of {topic:?}: its first segment is a wildcard. name it with --realm"
-        )));
-    }
-    realm_of_name(name).ok_or_else(|| {
-        Failure::usage(format!(
-            "cannot use a realm name of {} bytes: 1 to 255 are allowed. choose another with --realm",
-            name.len()
-        ))
-    })
-}
-
-/// The command's default limits.
-///
-/// A station lets a subscriber fall half a ring behind before it slows publishers down. A station
-/// that has just started has no backlog, so its events can be that far ahead. The reorder buffer
-/// must hold them until the slower station catches up.
-pub(crate) fn default_limits() -> ClientLimits {
-    let mut limits = ClientLimits::default();
-    limits.order_max_buffer = StationLimits::default().ring_items;
-    limits.held_bytes = 256 << 20;
-    limits
-}
 
 /// Starts a node that connects to the configured stations. A node that `publishes` with a key file
 /// also records its epochs.

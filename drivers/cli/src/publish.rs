@@ -17,7 +17,7 @@ use crate::exit::{Exit, Failure};
 use crate::format::count;
 use crate::signals::Shutdown;
 use crate::stderr::log;
-use crate::{groupfile, keyfile, node, payload};
+use crate::{keyfile, node, payload, realm, sealing};
 use input::{Input, Source};
 pub(crate) use ledger::Ledger;
 use ledger::add_one;
@@ -32,8 +32,8 @@ const MAX_CATCH_UP: Duration = Duration::from_secs(1);
 /// Runs `tidings pub`.
 pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     check(&args)?;
-    let realm = node::realm(args.node.realm.as_deref(), &args.topic)?;
-    let sealing = groupfile::choose(
+    let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
+    let sealing = sealing::choose(
         &args.seal,
         args.node.file.keys.as_deref(),
         realm,

@@ -8,7 +8,7 @@ use tidings_tokio::StaticResolver;
 
 use crate::config::reading::{self, Context, Section};
 use crate::exit::Failure;
-use crate::{node, parse, textfile};
+use crate::{parse, realm, textfile};
 
 const MAX_BYTES: u64 = 1 << 20;
 
@@ -42,7 +42,7 @@ impl AllowedPublishers {
     /// Checks that the file lists the realm `name` and the organisation in `sources`. Otherwise the
     /// subscription could never accept a publisher.
     pub(crate) fn check(&self, file: &Path, name: &str, sources: &Sources) -> Result<(), Failure> {
-        let id = node::realm_of_name(name);
+        let id = realm::of_name(name);
         let found: Vec<&Realm> = self.0.iter().filter(|realm| Some(realm.id) == id).collect();
         let shown = file.display();
         if found.is_empty() {
@@ -87,7 +87,7 @@ pub(crate) fn load(file: &Path) -> Result<AllowedPublishers, Failure> {
 
 fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<Realm> {
     let id = section.required("name", context, |name| {
-        node::realm_of_name(name).ok_or_else(|| node::REALM_NAME.to_owned())
+        realm::of_name(name).ok_or_else(|| realm::NAME_RULE.to_owned())
     });
     let members = section.list("members", context, parse::node_id);
     let orgs = section.sections("org", context);

@@ -12,7 +12,7 @@ use crate::resume::PositionFile;
 use crate::signals::Shutdown;
 use crate::sourcefile::{self, AllowedPublishers};
 use crate::stderr::log;
-use crate::{groupfile, keyfile, node};
+use crate::{keyfile, node, realm, sealing};
 use reader::Reader;
 
 /// Runs `tidings sub`.
@@ -35,14 +35,14 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
             "hint: {foreign} is a plain character here, not a wildcard. segments are joined by /; {WILDCARDS}"
         ));
     }
-    let realm = node::realm(args.node.realm.as_deref(), filter)?;
+    let realm = realm::select(args.node.realm.as_deref(), filter)?;
     let sources = args::sources(&args.from)?;
     let position_file = args
         .resume
         .as_ref()
         .map(|path| PositionFile::open(path, realm, filter))
         .transpose()?;
-    let sealing = groupfile::choose(&args.seal, args.node.file.keys.as_deref(), realm, filter)?;
+    let sealing = sealing::choose(&args.seal, args.node.file.keys.as_deref(), realm, filter)?;
     let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
     let node = node::start(&args.node, false, resolver)?;
 
@@ -84,7 +84,7 @@ fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<AllowedPublis
     if !matches!(sources, Sources::Members | Sources::Org(_)) {
         return Ok(AllowedPublishers::default());
     }
-    let realm = node::realm_name(args.node.realm.as_deref(), &args.filter);
+    let realm = realm::name(args.node.realm.as_deref(), &args.filter);
     let Some(file) = args.sources.as_ref().or(args.node.file.sources.as_ref()) else {
         return Err(Failure::usage(format!(
             "cannot subscribe: no file lists the members. pass --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.sources in the configuration"

@@ -10,7 +10,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::setup::broken;
+use super::error::broken;
 use crate::exit::Failure;
 use crate::signals::Shutdown;
 use crate::{format, keyfile};

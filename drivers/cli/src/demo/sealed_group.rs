@@ -17,8 +17,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::error::broken;
 use super::proxy::RecordingProxy;
-use super::setup::{WITHIN, broken};
+use super::setup::WITHIN;
 use crate::exit::Failure;
 use crate::format::{self, count};
 use crate::keyfile;

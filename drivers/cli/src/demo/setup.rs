@@ -11,13 +11,14 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::data::{self, Day};
+use super::error::broken;
 use super::faults::{self, Faults, RestartableStation};
 use super::ledger::{self, Account};
 use super::proxy::Proxy;
 use super::screen::Progress;
 use super::suspend::SuspendableRuntime;
 use super::{REALM, SLOWED_BY};
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::node::counter;
 use crate::signals::Shutdown;
 use crate::{format, keyfile};
@@ -269,13 +270,6 @@ fn headline(name: &str, notice: &Notice) -> Option<String> {
         _ => return None,
     };
     Some(format!("{name}: {what}"))
-}
-
-pub(super) fn broken(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(
-        Exit::NoStation,
-        format!("cannot set the demo up: {error}. are loopback sockets allowed here?"),
-    )
 }
 
 /// A node with one subscription and its record.
