@@ -10,10 +10,14 @@ use crate::stderr;
 
 /// How long a shutdown may take. Container runtimes commonly send SIGKILL after 10 s.
 const DEADLINE: Duration = Duration::from_secs(8);
-/// How long a shutdown may go on after a second signal.
-const DEADLINE_AFTER_REPEAT: Duration = Duration::from_secs(1);
+/// How long waits continue after a second signal. `timeout` sends each signal twice, so a second
+/// signal must leave time for a healthy station to answer.
+const GRACE_AFTER_REPEAT: Duration = Duration::from_millis(500);
+/// How long an urgent shutdown may take to save its position and log its ledger.
+const URGENT_DEADLINE: Duration = Duration::from_millis(1500);
 
 static REQUESTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+static URGENT: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
 
 /// The process-wide request to shut down. Once made, it stays in effect.
 #[derive(Debug)]
@@ -27,9 +31,13 @@ impl Shutdown {
         tokio::spawn(async move {
             signals.next().await;
             REQUESTED.send_replace(true);
-            if tokio::time::timeout(DEADLINE, signals.next()).await.is_ok() {
-                tokio::time::sleep(DEADLINE_AFTER_REPEAT).await;
-            }
+            let repeated = async {
+                signals.next().await;
+                tokio::time::sleep(GRACE_AFTER_REPEAT).await;
+                URGENT.send_replace(true);
+                tokio::time::sleep(URGENT_DEADLINE).await;
+            };
+            tokio::time::timeout(DEADLINE, repeated).await.ok();
             stderr::log("shutdown did not finish in time. the output may be incomplete");
             stderr::flush(stderr::SHORT_WAIT);
             std::process::exit(Exit::Lost as i32);
@@ -47,6 +55,16 @@ impl Shutdown {
             .wait_for(|requested| *requested)
             .await
             .ok();
+    }
+
+    /// Whether a second signal has ended all waits for stations and readers.
+    pub(crate) fn is_urgent() -> bool {
+        *URGENT.borrow()
+    }
+
+    /// Waits until the shutdown is urgent. Cancel safe.
+    pub(crate) async fn urgent() {
+        URGENT.subscribe().wait_for(|urgent| *urgent).await.ok();
     }
 
     /// Runs `work` to completion, or cancels it and returns `None` on shutdown.

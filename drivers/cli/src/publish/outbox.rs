@@ -74,7 +74,10 @@ impl<'a> Outbox<'a> {
     pub(crate) async fn settle_all(&mut self) {
         let mut all = std::pin::pin!(async { while self.settle_next().await {} });
         if Shutdown::cancels(&mut all).await.is_none() {
-            tokio::time::timeout(SETTLE_AFTER_SIGNAL, all).await.ok();
+            tokio::select! {
+                _ = tokio::time::timeout(SETTLE_AFTER_SIGNAL, all) => {}
+                () = Shutdown::urgent() => {}
+            }
         }
     }
 

@@ -312,6 +312,7 @@ impl<'a> Reader<'a> {
                     .map_or(STALL_AFTER_SIGNAL, |_| DRAIN_TIMEOUT);
                 signalled.get_or_insert_with(Instant::now).elapsed() >= limit
                     || progressed.elapsed() >= STALL_AFTER_SIGNAL
+                    || Shutdown::is_urgent()
             } else {
                 // A parent process may wait for the exit before it reads.
                 all_written && progressed.elapsed() >= DRAIN_TIMEOUT

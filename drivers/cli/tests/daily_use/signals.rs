@@ -1,6 +1,8 @@
 //! Every long-running subcommand ends with its ledger on SIGINT, SIGTERM and SIGHUP.
 
-use std::process::Command;
+use std::io::Read;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use crate::common::{numbers, stdout};
 use crate::site::{Process, Site, is_available};
@@ -52,6 +54,39 @@ fn an_interrupted_publisher_accounts_for_every_line_of_its_file() {
     publisher
         .logged(&format!("not sent {};", 900 - published))
         .logged(&format!("stopped at line {}:", published + 1));
+}
+
+#[test]
+fn pub_logs_its_ledger_after_two_signals_while_the_station_hangs() {
+    let site = Site::new();
+    let publisher = site.publish("--json --on-invalid skip", "").awaits("key: ");
+    site.station.process.signal("-STOP");
+    // The message about line 2 shows that line 1 has been sent.
+    let publisher = publisher.feed("1\nx\n").awaits("line 2 skipped");
+    publisher.running.signal("-INT");
+    publisher.stops("-TERM", 1).logged("published 1: routed 0");
+}
+
+#[test]
+fn sub_logs_its_ledger_after_two_signals_while_its_reader_is_slow() {
+    let site = Site::new();
+    let mut sub = site.sub_with("--resume positions", |command| {
+        command.stdout(Stdio::piped())
+    });
+    let mut pipe = sub.running.0.stdout.take().unwrap();
+    site.publish("", "x".repeat(2000)).exits(0);
+    pipe.read_exact(&mut [0]).unwrap();
+    std::thread::scope(|scope| {
+        let stopping = scope.spawn(|| {
+            sub.running.signal("-INT");
+            sub.stops("-TERM", 0)
+                .logged("the next run repeats them")
+                .logged("delivered 1,");
+        });
+        while !stopping.is_finished() && pipe.read_exact(&mut [0]).is_ok() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    });
 }
 
 #[test]
@@ -113,9 +148,6 @@ fn process_1_ends_on_sigterm() {
             .unwrap()
             .success()
     );
-    assert_eq!(
-        publisher.running.wait(std::time::Duration::from_secs(60)),
-        0
-    );
+    assert_eq!(publisher.running.wait(Duration::from_secs(60)), 0);
     publisher.logged("published 0");
 }
