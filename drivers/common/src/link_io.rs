@@ -1,5 +1,7 @@
 //! Moves the bytes of one link between its transport and the core.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 use tidings::code::CloseReason;
 use tidings::pump::{LinkIo, Machine};
@@ -8,6 +10,12 @@ use tidings_tls::TlsFault;
 
 use crate::transport::SLICES;
 use crate::{IoCounters, Socket, Transport, not_now, timeouts};
+
+/// How often a blocked write is retried without a readiness event.
+///
+/// Linux reports a socket as writable only when a third of its send buffer is free. A slow
+/// subscriber can need many seconds for that, and the station would treat it as stalled.
+const WRITE_RETRY: Duration = Duration::from_millis(250);
 
 /// The driver's state for one link.
 ///
@@ -25,6 +33,8 @@ pub struct LinkTask {
     intake: Intake,
     /// When to retry after `Intake::Later`.
     retry_at: Option<Instant>,
+    /// When to retry a blocked write.
+    write_retry_at: Option<Instant>,
     /// Whether the core has output for this link.
     has_output: bool,
     /// Whether the core has rejected this link's input.
@@ -55,6 +65,7 @@ impl LinkTask {
             new_input,
             intake: Intake::Open,
             retry_at: None,
+            write_retry_at: None,
             has_output: false,
             input_rejected: false,
             write_failed: false,
@@ -107,7 +118,7 @@ impl LinkTask {
 
     /// When to poll the link even without an event.
     pub fn deadline(&self) -> Option<Instant> {
-        soonest(self.close_at, self.retry_at)
+        soonest(self.close_at, soonest(self.retry_at, self.write_retry_at))
     }
 
     /// Whether input is discarded.
@@ -206,8 +217,12 @@ impl LinkTask {
         now: Now,
         counters: &mut IoCounters,
     ) -> bool {
+        let mut retry_at = self.write_retry_at.take();
         if !self.writes(transport) {
             return false;
+        }
+        if retry_at.take_if(|at| *at <= now.mono).is_some() {
+            transport.socket().assume_writable();
         }
         let mut chunks = [&[][..]; SLICES];
         let count = self.io.chunks(&mut chunks);
@@ -219,7 +234,11 @@ impl LinkTask {
                 counters.partial_writes += u64::from(written.partial);
                 true
             }
-            Err(error) if not_now(&error) => false,
+            Err(error) if not_now(&error) => {
+                self.write_retry_at =
+                    retry_at.or_else(|| Some(now.mono.saturating_add(WRITE_RETRY)));
+                false
+            }
             // The peer is gone, but data that it sent may still be readable.
             Ok(_) | Err(_) => {
                 self.write_failed = true;

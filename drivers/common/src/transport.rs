@@ -39,6 +39,10 @@ pub trait Socket {
     /// The socket's errors.
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
 
+    /// Makes the next write reach the operating system even without a readiness event. Only a
+    /// socket that caches its readiness needs to implement this.
+    fn assume_writable(&mut self) {}
+
     /// Shuts down the sending half.
     ///
     /// # Errors

@@ -44,6 +44,10 @@ impl Socket for EdgeTriggered {
         edge(&mut self.writable, || stream.write_vectored(slices))
     }
 
+    fn assume_writable(&mut self) {
+        self.writable = true;
+    }
+
     fn shut(&mut self) -> io::Result<()> {
         self.stream.shutdown(Shutdown::Write)
     }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
 use bytes::BytesMut;
+use socket2::SockRef;
 use tidings::Binding;
 use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport};
 use tidings_tls::{Session, TlsFault};
@@ -14,27 +15,47 @@ use tokio::time::timeout;
 
 /// A non-blocking TCP stream.
 #[derive(Debug)]
-pub(crate) struct Stream(TcpStream);
+pub(crate) struct Stream {
+    socket: TcpStream,
+    /// Whether writes ignore tokio's cached readiness, until one of them blocks.
+    assumed_writable: bool,
+}
 
 impl Stream {
+    fn new(socket: TcpStream) -> Self {
+        Self {
+            socket,
+            assumed_writable: false,
+        }
+    }
+
     /// Waits for readiness, which may be spurious.
     pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
-        self.0.ready(interest).await
+        self.socket.ready(interest).await
     }
 }
 
 impl Socket for Stream {
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.0.try_read(into)
+        self.socket.try_read(into)
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(slices)
+        if !self.assumed_writable {
+            return self.socket.try_write_vectored(slices);
+        }
+        let written = SockRef::from(&self.socket).send_vectored(slices);
+        self.assumed_writable = written.is_ok();
+        written
+    }
+
+    fn assume_writable(&mut self) {
+        self.assumed_writable = true;
     }
 
     fn shut(&mut self) -> io::Result<()> {
         let mut context = Context::from_waker(Waker::noop());
-        match Pin::new(&mut self.0).poll_shutdown(&mut context) {
+        match Pin::new(&mut self.socket).poll_shutdown(&mut context) {
             Poll::Ready(shut) => shut,
             // A TCP shutdown never blocks.
             Poll::Pending => Ok(()),
@@ -62,7 +83,7 @@ pub(crate) async fn open(
 ) -> Result<Connected, Failed> {
     // Frames are already batched, so Nagle's algorithm would only add delay.
     stream.set_nodelay(true).ok();
-    let transport = Transport::new(Stream(stream), session, permit);
+    let transport = Transport::new(Stream::new(stream), session, permit);
     let mut connecting = Connecting::new(transport, clock.now());
     loop {
         let opened = connecting.step(clock.now());
@@ -84,5 +105,26 @@ pub(crate) async fn open(
         if let Ok(Err(_)) = ready.await {
             return Err((TlsFault::Io.text(), Some(TlsFault::Io)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_assumed_writable_socket_needs_no_readiness_event() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        socket.set_nonblocking(true).unwrap();
+        // The test never yields, so the runtime delivers no event.
+        let mut stream = Stream::new(TcpStream::from_std(socket).unwrap());
+        let data = [IoSlice::new(b"data")];
+        assert_eq!(
+            stream.try_write(&data).unwrap_err().kind(),
+            io::ErrorKind::WouldBlock
+        );
+        stream.assume_writable();
+        assert_eq!(stream.try_write(&data).unwrap(), 4);
     }
 }

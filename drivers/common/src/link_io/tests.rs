@@ -1,3 +1,5 @@
+use std::io::{self, ErrorKind, IoSlice};
+
 use super::*;
 use crate::transport::tests::{Pipe, ends, sessions};
 use crate::{StationParts, StationSettings};
@@ -108,4 +110,46 @@ fn a_peer_that_closes_first_gets_close_notify() {
         peer.receive(&far.hear(), &mut BytesMut::new()).unwrap();
         assert!(over && peer.has_ended() && far.has_ended(), "{notifies}");
     }
+}
+
+/// A socket that has room but never gets a readiness event.
+struct Unsignalled {
+    writable: bool,
+}
+
+impl Socket for Unsignalled {
+    fn try_read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(ErrorKind::WouldBlock.into())
+    }
+
+    fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self.writable {
+            true => Ok(slices.iter().map(|slice| slice.len()).sum()),
+            false => Err(ErrorKind::WouldBlock.into()),
+        }
+    }
+
+    fn assume_writable(&mut self) {
+        self.writable = true;
+    }
+
+    fn shut(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_blocked_write_is_retried_without_an_event() {
+    let (_, _, mut link, ..) = linked();
+    // A new dialling session has its ClientHello to send.
+    let mut transport = Transport::new(Unsignalled { writable: false }, Some(sessions().0), None);
+    let mut write_at = |millis| {
+        let now = Now::new(Instant::from_millis(millis), WallMs::new(0));
+        let wrote = link.write(&mut transport, now, &mut IoCounters::default());
+        (wrote, link.deadline())
+    };
+    let blocked = (false, Some(Instant::from_millis(250)));
+    assert_eq!(write_at(0), blocked);
+    assert_eq!(write_at(249), blocked);
+    assert_eq!(write_at(250), (true, None));
 }
