@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::Station;
 use super::publish::{Checked, Destination, Submission};
 use super::types::CursorId;
+use crate::StationRef;
 use crate::code::PublishRefusal;
 use crate::time::Now;
 use crate::wire::{Publication, Via};
@@ -78,26 +79,45 @@ impl Station {
     }
 
     /// The matching subscriptions that have received `subscribed`.
-    ///
-    /// A peer can use a claim while the subscription still waits for other peers. Its anycast
-    /// then waits too, because an early answer causes a gap. Only an overdue feed cannot wait.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
         let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
         if input.via == Via::Mesh
             && cursors.iter().all(|cursor| self.pending.contains(*cursor))
-            && let Some(first) = cursors.first()
+            && let Some(sender) = self.mesh.find(input.sender)
         {
-            let peer = self
-                .mesh
-                .find(input.sender)
-                .and_then(|peer| self.mesh.get_mut(peer));
-            if peer.is_some_and(|peer| peer.defer_anycast(now.mono)) {
-                return Err(PublishRefusal::QueueFull.into());
-            }
-            self.answer_pending(now, *first);
+            self.answer_for_anycast(now, sender, &cursors)?;
         }
         cursors.retain(|cursor| !self.pending.contains(*cursor));
         Ok(cursors)
+    }
+
+    /// Answers the waiting subscription whose claim attracted a peer's anycast.
+    ///
+    /// If another peer lacks the claim, the answer would cause a gap, so the anycast waits if it
+    /// can. It never waits for its own sender, whose `interest_ack` would be stuck behind it.
+    fn answer_for_anycast(
+        &mut self,
+        now: Now,
+        sender: StationRef,
+        cursors: &[CursorId],
+    ) -> Checked<()> {
+        let worker = cursors
+            .iter()
+            .filter_map(|cursor| Some((*cursor, self.pending.filter(*cursor)?)))
+            .find(|(_, key)| self.mesh.lacking(key).all(|peer| peer != sender));
+        let Some((cursor, key)) = worker else {
+            return Ok(());
+        };
+        if self.mesh.lacking(key).next().is_some()
+            && self
+                .mesh
+                .get_mut(sender)
+                .is_some_and(|peer| peer.defer_anycast(now.mono))
+        {
+            return Err(PublishRefusal::QueueFull.into());
+        }
+        self.answer_pending(now, cursor);
+        Ok(())
     }
 }

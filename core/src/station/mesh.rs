@@ -226,6 +226,14 @@ impl Mesh {
             .all(|peer| peer.announcer.is_confirmed(key))
     }
 
+    /// The peers that hold no version of a claim.
+    pub(super) fn lacking(&self, key: &FilterKey) -> impl Iterator<Item = StationRef> {
+        self.peers
+            .iter()
+            .filter(|peer| peer.announcer.is_missing(key))
+            .map(|peer| peer.station)
+    }
+
     /// Records that a subscription is answered, whether or not the peers hold its claim.
     pub(super) fn rely_on(&mut self, now: Now, key: &FilterKey) {
         for peer in &mut self.peers {
@@ -292,7 +300,7 @@ impl Mesh {
             })
     }
 
-    /// Retries the anycasts that wait for room in a subscriber's queue.
+    /// Retries the anycasts that wait for a subscription's answer or for room in its queue.
     pub(super) fn retry_anycasts(&self, links: &mut impl PeerLinks) {
         for peer in &self.peers {
             if let Some(link) = peer.reader.anycast_deadline.and(peer.link) {

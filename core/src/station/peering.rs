@@ -240,7 +240,10 @@ impl Station {
                     let cursors = self.realms.interrupt_filter(&key);
                     self.report_hole(now, &cursors, hole);
                 }
-                MeshEvent::Answered(key) => self.answer_if_confirmed(now, &key),
+                MeshEvent::Answered(key) => {
+                    self.answer_if_confirmed(now, &key);
+                    self.mesh.retry_anycasts(&mut self.links);
+                }
                 MeshEvent::ClaimsDropped(peer, count) => {
                     self.counts.peer_claims_dropped += count;
                     self.report_peer(

@@ -49,6 +49,10 @@ impl PendingAnswers {
         self.answers.contains_key(&cursor)
     }
 
+    pub(super) fn filter(&self, cursor: CursorId) -> Option<&FilterKey> {
+        self.answers.get(&cursor).map(|(_, key, _)| key)
+    }
+
     /// One of the subscriptions that wait for a filter.
     pub(super) fn waiting_for(&self, key: &FilterKey) -> Option<CursorId> {
         self.by_filter.get(key)?.first().copied()

@@ -104,14 +104,17 @@ impl Announcer {
 
     /// Records that a subscriber expects the publications of a claim from `since` on.
     pub(super) fn rely_on(&mut self, key: &FilterKey, since: Now) {
-        let missing = self
-            .claims
-            .get(key)
-            .is_some_and(|claim| claim.accepted.is_none());
-        if missing && !self.exposed.contains_key(key) {
+        if self.is_missing(key) && !self.exposed.contains_key(key) {
             self.exposed.insert(key.clone(), since);
             self.by_age.insert((since.mono, key.clone()));
         }
+    }
+
+    /// Whether the peer holds no version of a claim.
+    pub(super) fn is_missing(&self, key: &FilterKey) -> bool {
+        self.claims
+            .get(key)
+            .is_some_and(|claim| claim.accepted.is_none())
     }
 
     fn end_exposure(&mut self, key: &FilterKey) -> Option<Now> {
