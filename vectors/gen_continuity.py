@@ -101,6 +101,17 @@ def family():
         timeout(130_000),
         gap(1000, 9500, "lost"),
     )
+    trace(
+        "a_later_carrier_does_not_shorten_an_earlier_gap",
+        accept(0, "a1"),
+        progress(2000, "a1", 0, behind=1000),
+        accept(3000, "b1"),
+        end(15_000, "b1"),
+        end(30_000, "a1"),
+        interrupted(3000),
+        accept(40_000, "a2", "expired", 0, "s"),
+        gap(1000, 40_000, "expired"),
+    )
     trace("six_hours", accept(0, "a1"), progress(10_000, "a1", 5), end(20_000, "a1"), interrupted(10_000), accept(21_600_000, "a2", "expired", 9, "s"), gap(10_000, 21_600_000, "expired"))
     trace("br_04_a_another_carries", accept(0, "a1"), accept(0, "b1"), end(10, "a1"), accept(20, "a2", "expired", 0, "s"))
     trace(

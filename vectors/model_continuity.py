@@ -205,7 +205,7 @@ class Continuity:
         carrying = [mate for mate in mates if mate["link"] is not None]
         one["owes"] = not any(mate["whole_since"] <= hole for mate in carrying)
         if not carrying:
-            one["level"] = max([one["level"]] + [mate["level"] for mate in mates if mate["in_period"]])
+            one["level"] = max([one["level"]] + [mate["level"] for mate in mates if mate["in_period"] and mate["whole_since"] <= hole])
         self.best = max(self.best, one["level"]) if self.best else one["level"]
         if self.since:
             if not self.live():

@@ -18,6 +18,7 @@ use crate::inbound::continuity::{
 };
 use crate::link::Peer;
 use crate::link::backoff::Backoff;
+use crate::link::connection::{MESH, SILENT};
 use crate::notice::Notice;
 use crate::request::Subscribe;
 use crate::rng::Rng;
@@ -308,7 +309,7 @@ impl Upstream {
             link: from.link,
             station: from.peer.id,
             mesh: from.peer.mesh.unwrap_or(*from.peer.id.as_bytes()),
-            since: core::cmp::max_by_key(requested_at, from.sent_after, |at| at.mono),
+            since: core::cmp::max_by_key(requested_at, sent_despite_stall(now, from), |at| at.mono),
             resume: match frame.resume {
                 ResumeOutcome::Resumed { count } => Resume::Resumed { count },
                 ResumeOutcome::Expired { .. } => Resume::Expired,
@@ -392,10 +393,10 @@ impl Upstream {
         subscription.continuity.carrier(from.link)?;
         subscription.restart_timer(from.link, from.clock);
         // The ages count from when the frame was sent, which may have been before a suspend.
-
+        let delay = age_ms(now, sent_despite_stall(now, from));
         let at_peer = frame.reason == SkipReason::PeerInterrupted;
         let skip = Skip {
-            from: frame.from.saturating_add(age_ms(now, from.sent_after)),
+            from: frame.from.saturating_add(delay),
             to: frame.to,
             count: frame.count,
             peer: frame.peer.filter(|_| at_peer),
@@ -597,6 +598,20 @@ pub(super) struct Sender<'a> {
 /// The time since `then` in milliseconds, rounded up, by the clock that shows more.
 fn age_ms(now: Now, then: Now) -> u64 {
     u64::try_from(now.longest_since(then).as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
+}
+
+/// The earliest time at which a frame was sent. In a mesh, it allows for an unnoticed stall.
+///
+/// A window that starts too late could appear covered by another station, which hides the loss.
+fn sent_despite_stall(now: Now, from: &Sender<'_>) -> Now {
+    let stall = now.before(SILENT);
+    match from.peer.capabilities & MESH {
+        0 => from.sent_after,
+        _ => Now::new(
+            stall.mono.min(from.sent_after.mono),
+            stall.wall.min(from.sent_after.wall),
+        ),
+    }
 }
 
 fn offset(carrier: &Carrier<LinkId>) -> StationOffset {

@@ -190,9 +190,12 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         ended.has_gap = !covered;
         if alone {
             let dead = self.carriers().filter(|carrier| carrier.link.is_none());
-            let same_mesh =
-                dead.filter(|carrier| carrier.recently_live && carrier.mesh == ended.mesh);
-            ended.level = same_mesh.fold(ended.level, |level, peer| later(level, peer.level));
+            let covering = dead.filter(|carrier| {
+                carrier.recently_live
+                    && carrier.mesh == ended.mesh
+                    && carrier.covers_since <= ended.uncovered_from
+            });
+            ended.level = covering.fold(ended.level, |level, peer| later(level, peer.level));
         }
         self.slots.as_mut()[index] = Some(ended);
         let latest_level = self

@@ -10,10 +10,11 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 pub(crate) use self::table::{Connections, LinkAction, MESH, PendingOutput};
+#[cfg(feature = "sim")]
+pub(crate) use super::transit::PROMPT;
+pub(crate) use super::transit::SILENT;
 use super::transit::TransitTime;
 pub(crate) use super::transit::{BlindTime, prompt};
-#[cfg(feature = "sim")]
-pub(crate) use super::transit::{PROMPT, SILENT};
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;

@@ -182,7 +182,8 @@ fn a_dropped_claim_gives_gaps_until_it_fits() {
     let first = world.subscribe(host, "other");
     let reader = world.reader(&[1]);
     let lost = publish_and_wait(&mut world, 1);
-    assert_eq!(world.gaps_over(reader, lost), ["peer_interrupted"]);
+    // The claim is repeated every 10 s, and each window starts 11 s early, so two of them overlap.
+    assert_eq!(world.gaps_over(reader, lost), ["peer_interrupted"; 2]);
     assert_eq!(world.words(first), NOTHING);
     assert!(world.reports.contains(&(0, "too_many_claims")));
     world.cut(host, 1);

@@ -61,3 +61,39 @@ fn trace_is_independent_of_read_sizes_and_tracing() {
         );
     }
 }
+
+#[test]
+fn seeds_that_found_faults_pass() {
+    for (seed, fault) in [
+        (
+            1153,
+            "an anycast answered a new worker before all peers knew it",
+        ),
+        (
+            11085,
+            "a waiting anycast blocked the ack of a changed claim",
+        ),
+        (
+            20807,
+            "an anycast for a departed worker blocked the ack of a new claim",
+        ),
+        (
+            12926,
+            "a station that accepted later shortened another station's gap",
+        ),
+        (
+            10290,
+            "a delayed `skipped` had a window that began after the loss",
+        ),
+        (
+            17799,
+            "a delayed `skipped` appeared covered by another station",
+        ),
+        (
+            99557,
+            "a delayed `subscribed` made the next gap begin after the loss",
+        ),
+    ] {
+        assert_eq!(run(seed, &mesh(None)).broken, [], "seed {seed}: {fault}");
+    }
+}
