@@ -55,23 +55,25 @@ impl<T: Clone> Group<T> {
         &mut self.notices
     }
 
-    #[inline(always)]
     pub(super) fn take(&mut self, worker: SubscriberId) -> Option<Message<T>> {
         if let Some(id) = self.due.pop_front() {
             return self.redeliver(worker, id);
         }
         let message = self.queue.pop()?;
         if message.tracked {
-            return Some(self.lease(worker, message));
+            let (message, owner) = (message.clone(), Some(worker));
+            self.leases.push(message.id, Lease { message, owner });
         }
         Some(message)
     }
 
-    #[inline(never)]
-    fn lease(&mut self, worker: SubscriberId, message: Message<T>) -> Message<T> {
-        let (copy, owner) = (message.clone(), Some(worker));
-        self.leases.push(message.id, Lease { message, owner });
-        copy
+    /// Takes the next message if it is in the built-in ring and needs no lease.
+    #[inline(always)]
+    pub(super) fn take_untracked(&mut self) -> Option<Message<T>> {
+        if !self.due.is_empty() || self.queue.get_ref(self.queue.start())?.tracked {
+            return None;
+        }
+        self.queue.pop()
     }
 
     #[cold]

@@ -78,7 +78,7 @@ impl<T: Clone> Queue<T> {
         Some(Message::first_attempt(id, Entry { payload, tracked }))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn pop(&mut self) -> Option<Message<T>> {
         let len = self.len.checked_sub(1)?;
         let entry = match &mut self.storage {

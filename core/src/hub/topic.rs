@@ -243,7 +243,7 @@ impl<T: Clone> Topic<T> {
     ///
     /// # Errors
     /// No event is ready, or the subscription has ended.
-    #[inline(always)]
+    #[inline]
     pub fn recv(&mut self, subscriber: SubscriberId) -> Result<Event<T>, RecvError> {
         let Subscriber { role, notices } = self
             .subscribers
@@ -295,6 +295,19 @@ impl<T: Clone> Topic<T> {
             Role::Broadcast { next } if notices.is_empty() => {
                 queue.get_ref(*next).inspect(|_| *next += 1)
             }
+            _ => None,
+        }
+    }
+
+    /// Takes a worker's next message if it is untracked.
+    ///
+    /// This is a shortcut like [`recv_ref`](Self::recv_ref). Call [`recv`](Self::recv) if it
+    /// returns `None`.
+    #[inline(always)]
+    pub fn recv_untracked(&mut self, subscriber: SubscriberId) -> Option<Message<T>> {
+        let Subscriber { role, notices } = self.subscribers.get(subscriber)?;
+        match *role {
+            Role::Worker { group } if notices.is_empty() => self.groups[group].take_untracked(),
             _ => None,
         }
     }

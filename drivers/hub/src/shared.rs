@@ -21,7 +21,7 @@ thread_local! {
     static SPARE: Cell<Vec<Waker>> = const { Cell::new(Vec::new()) };
 }
 
-type Guard<'a, T> = MutexGuard<'a, State<T>>;
+pub(crate) type Guard<'a, T> = MutexGuard<'a, State<T>>;
 
 pub(crate) enum ReceiptState {
     Open(Option<Waker>),

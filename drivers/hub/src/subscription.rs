@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use tidings::hub::SubscriberId;
 
-use crate::shared::Shared;
+use crate::shared::{Guard, Shared};
 use crate::waiters::Ticket;
 use crate::{Error, Event, Payload, RecvError, blocking};
 
@@ -43,7 +43,7 @@ impl<T: Payload> Subscription<T> {
     ///
     /// # Errors
     /// No event is ready, or the subscription has ended.
-    #[inline]
+    #[inline(always)]
     pub fn try_recv(&mut self) -> Result<Event<T>, RecvError> {
         self.take(None)
     }
@@ -127,7 +127,7 @@ impl<T: Payload> Subscription<T> {
             .with(|state| state.topic.reject(self.id, id, reason))
     }
 
-    #[inline]
+    #[inline(always)]
     fn poll_recv(&mut self, waker: &Waker) -> Poll<Option<Event<T>>> {
         match self.take(Some(waker)) {
             Err(RecvError::Empty) => Poll::Pending,
@@ -135,18 +135,39 @@ impl<T: Payload> Subscription<T> {
         }
     }
 
-    /// Takes the next event, or registers the waker. Out of line, the compiler can clone the
-    /// payload directly into the return value.
-    #[inline(never)]
+    /// Takes the next event, or registers the waker.
+    ///
+    /// The two common cases are inlined, so that the message stays in registers. Returning it
+    /// through memory causes store-forwarding stalls, which cost more than the lock.
+    #[inline(always)]
     fn take(&mut self, waker: Option<&Waker>) -> Result<Event<T>, RecvError> {
         let mut state = self.shared.lock();
         if let Some(lent) = state.topic.recv_ref(self.id) {
+            let message = lent.with_payload(lent.payload.clone());
             // Reading a broadcast message affects no other task, so nobody needs waking.
-            return Ok(Event::Message(lent.with_payload(lent.payload.clone())));
+            drop(state);
+            return Ok(Event::Message(message));
         }
-        let result = state.topic.recv(self.id);
+        if let Some(message) = state.topic.recv_untracked(self.id) {
+            Shared::unlock(state);
+            return Ok(Event::Message(message));
+        }
+        // A tail call would write to the return value, and so force it into memory in all cases.
+        let event = Self::take_slow(state, self.id, &mut self.ticket, waker)?;
+        Ok(event)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn take_slow(
+        mut state: Guard<'_, T>,
+        id: SubscriberId,
+        ticket: &mut Ticket,
+        waker: Option<&Waker>,
+    ) -> Result<Event<T>, RecvError> {
+        let result = state.topic.recv(id);
         let _old_waker = match (&result, waker) {
-            (Err(RecvError::Empty), Some(waker)) => state.readers.register(&mut self.ticket, waker),
+            (Err(RecvError::Empty), Some(waker)) => state.readers.register(ticket, waker),
             _ => None,
         };
         Shared::unlock(state);

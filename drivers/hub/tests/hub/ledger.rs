@@ -154,10 +154,13 @@ impl Ledger<'_> {
             .next_id
             .saturating_sub(self.options.broadcast_capacity as u64);
         let who = self.readers[reader].0;
-        // Every second reader tries the borrowing shortcut first.
-        let lent = reader.is_multiple_of(2).then(|| self.topic.recv_ref(who));
-        let event = match lent.flatten() {
-            Some(lent) => Ok(Event::Message(lent.with_payload(*lent.payload))),
+        // Every second reader tries the shortcuts first.
+        let shortcut = || match self.topic.recv_ref(who) {
+            Some(lent) => Some(lent.with_payload(*lent.payload)),
+            None => self.topic.recv_untracked(who),
+        };
+        let event = match reader.is_multiple_of(2).then(shortcut).flatten() {
+            Some(message) => Ok(Event::Message(message)),
             None => self.topic.recv(who),
         };
         if let Ok(Event::Message(message)) = &event {
