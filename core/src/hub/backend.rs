@@ -22,7 +22,7 @@ pub trait Store<T>: Send {
     fn push(&mut self, entry: Entry<T>);
     /// Removes the oldest entry.
     fn pop(&mut self) -> Option<Entry<T>>;
-    /// Copies an entry. The oldest has index 0.
+    /// Copies an entry. The oldest has index 0. Returns `None` for an index past the newest.
     fn get(&self, index: usize) -> Option<Entry<T>>;
 }
 

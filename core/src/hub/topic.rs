@@ -336,6 +336,21 @@ impl<T: Clone> Topic<T> {
         self.answer(subscriber, id, Err(NackReason::Failed(reason.into())))
     }
 
+    /// Like [`nack`](Self::nack), for a failure that the message did not cause, such as an outage.
+    ///
+    /// # Errors
+    /// The error of [`ack`](Self::ack).
+    pub fn release(
+        &mut self,
+        now: Instant,
+        subscriber: SubscriberId,
+        id: u64,
+        reason: &str,
+    ) -> Result<(), Error> {
+        self.now = self.now.max(now);
+        self.answer(subscriber, id, Err(NackReason::Released(reason.into())))
+    }
+
     /// Reports a permanent failure. A group makes the message a dead letter immediately.
     ///
     /// # Errors
@@ -497,7 +512,9 @@ impl<T: Clone> Topic<T> {
         let group = &mut self.groups[index];
         let can_retry = group.release(worker, id)? < self.options.max_attempts;
         let delay = match vote {
-            Err(NackReason::Failed(_)) => Some(self.options.redelivery_delay),
+            Err(NackReason::Failed(_) | NackReason::Released(_)) => {
+                Some(self.options.redelivery_delay)
+            }
             Err(NackReason::Left) => Some(Duration::ZERO),
             _ => None,
         };

@@ -109,7 +109,7 @@ impl Tracker {
             Ok(()) if *needed == 1 => self.settle(id, Outcome::Ack),
             Ok(()) => *needed -= 1,
             Err(reason) => {
-                let explicit = matches!(reason, NackReason::Failed(_) | NackReason::Rejected(_));
+                let explicit = !matches!(reason, NackReason::Left | NackReason::Lagged);
                 if receipt.waiting.len() < *needed || (explicit && receipt.mode == AckMode::First) {
                     self.settle(id, Outcome::Nack(reason));
                 }

@@ -112,6 +112,7 @@ impl fmt::Display for Outcome {
             Self::Nack(NackReason::Lagged) => "a subscriber lagged",
             Self::Nack(NackReason::Failed(reason)) => return write!(f, "failed: {reason:?}"),
             Self::Nack(NackReason::Rejected(reason)) => return write!(f, "rejected: {reason:?}"),
+            Self::Nack(NackReason::Released(reason)) => return write!(f, "released: {reason:?}"),
             Self::TimedOut => "the receipt timed out",
             Self::Closed => "the topic was closed",
         })
@@ -132,6 +133,8 @@ pub enum NackReason {
     Failed(String),
     /// A subscriber called `reject`. Another attempt would fail too.
     Rejected(String),
+    /// A subscriber called `release`. The message did not cause the failure.
+    Released(String),
 }
 
 /// A message that a group has given up on.

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures_core::Stream;
-use tidings::hub::SubscriberId;
+use tidings::hub::{self, SubscriberId};
 
 use crate::shared::{Guard, Shared};
 use crate::waiters::Ticket;
@@ -69,7 +69,7 @@ impl<T: Payload> Subscription<T> {
     /// Takes up to `limit` ready events, lends each to `read`, and returns their number. A
     /// broadcast payload is normally not cloned.
     ///
-    /// `read` runs under the topic's lock. It must be quick, and it must not use the topic.
+    /// `read` runs under the topic's lock. It must be quick, and it must not panic or use the topic.
     pub fn try_recv_with(&mut self, limit: usize, mut read: impl FnMut(Event<&T>)) -> usize {
         self.shared.with(|state| {
             for count in 0..limit {
@@ -110,12 +110,15 @@ impl<T: Payload> Subscription<T> {
     /// # Errors
     /// The error of [`ack`](Self::ack).
     pub fn nack(&self, id: u64, reason: &str) -> Result<(), Error> {
-        self.shared.with(|state| {
-            state.topic.nack(self.shared.now(), self.id, id, reason)?;
-            state.wake_readers();
-            self.shared.arm(state);
-            Ok(())
-        })
+        self.give_back(|topic| topic.nack(self.shared.now(), self.id, id, reason))
+    }
+
+    /// Like [`nack`](Self::nack), for a failure that the message did not cause, such as an outage.
+    ///
+    /// # Errors
+    /// The error of [`ack`](Self::ack).
+    pub fn release(&self, id: u64, reason: &str) -> Result<(), Error> {
+        self.give_back(|topic| topic.release(self.shared.now(), self.id, id, reason))
     }
 
     /// Reports a permanent failure. A group makes the message a dead letter immediately.
@@ -125,6 +128,19 @@ impl<T: Payload> Subscription<T> {
     pub fn reject(&self, id: u64, reason: &str) -> Result<(), Error> {
         self.shared
             .with(|state| state.topic.reject(self.id, id, reason))
+    }
+
+    /// Applies an answer that can schedule a redelivery.
+    fn give_back(
+        &self,
+        answer: impl FnOnce(&mut hub::Topic<T>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.shared.with(|state| {
+            answer(&mut state.topic)?;
+            state.wake_readers();
+            self.shared.arm(state);
+            Ok(())
+        })
     }
 
     #[inline(always)]

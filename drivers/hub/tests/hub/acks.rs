@@ -59,6 +59,22 @@ fn a_message_without_subscribers_is_nacked_immediately() {
 }
 
 #[test]
+fn a_released_message_is_retried_and_keeps_its_reason() {
+    let topic = topic(Mode::Mixed, 1, |options| {
+        options.redelivery_delay = Duration::from_millis(1)
+    });
+    let (mut worker, _silent) = (topic.join("g").unwrap(), topic.subscribe().unwrap());
+    let mut receipt = topic.tracked(FOR_AN_HOUR).try_publish(1).unwrap();
+    for attempt in 1..=3 {
+        assert_eq!(message(&mut worker).attempt, attempt);
+        worker.release(1, "offline").unwrap();
+    }
+    let reason = NackReason::Released("offline".into());
+    assert_eq!(topic.take_dead_letter().unwrap().reason, reason);
+    assert_eq!(outcome(&mut receipt), Some(Outcome::Nack(reason)));
+}
+
+#[test]
 fn a_departing_workers_messages_are_redelivered_once() {
     let topic = topic(Mode::Balanced, 4, |_| ());
     let mut workers = [(); 2].map(|()| topic.join("g").unwrap());

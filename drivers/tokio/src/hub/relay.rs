@@ -3,7 +3,7 @@
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
-use tidings::{Delivery, Notice, Publish, RealmId, WallMs};
+use tidings::{Delivery, Notice, Publish, RealmId, Refusal, WallMs};
 use tidings_common::Clock;
 use tidings_hub::{Binding, Event, NackReason, Outcome, Payload, Subscription};
 use tokio::task::JoinSet;
@@ -99,14 +99,16 @@ fn settle<T: Payload>(
         Outcome::Ack => source.ack(id),
         Outcome::Nack(NackReason::Rejected(reason)) => source.reject(id, &reason),
         Outcome::Nack(NackReason::Failed(reason)) => source.nack(id, &reason),
-        other => source.nack(id, &other.to_string()),
+        Outcome::Nack(NackReason::Released(reason)) => source.release(id, &reason),
+        other => source.release(id, &other.to_string()),
     };
     // The upstream receipt may have settled already. The topic counts such answers.
     answered.ok();
 }
 
-fn failed(reason: impl ToString) -> Outcome {
-    Outcome::Nack(NackReason::Failed(reason.to_string()))
+/// Reports a failure of the destination. An upstream route must not skip the message for it.
+fn unavailable(reason: impl ToString) -> Outcome {
+    Outcome::Nack(NackReason::Released(reason.to_string()))
 }
 
 /// An exporter. It tracks a message only if the message was tracked upstream.
@@ -138,7 +140,7 @@ impl<T: Payload> Destination<T> for Local<T> {
         match binding.publish(payload).await {
             Ok(Some(receipt)) => Answer::Later(Box::pin(receipt)),
             Ok(None) => Answer::Now(Outcome::Ack),
-            Err(refused) => Answer::Now(failed(refused)),
+            Err(refused) => Answer::Now(unavailable(refused)),
         }
     }
 
@@ -163,15 +165,20 @@ impl Destination<Delivery> for Network {
         }
         let convert = |outcome| match outcome {
             tidings::Outcome::Routed { .. } => Outcome::Ack,
-            other => failed(format!("the publication's outcome is {other:?}")),
+            other => unavailable(format!("the publication's outcome is {other:?}")),
         };
         let request = Publish::raw(self.realm, &self.topic, fact.payload().to_vec());
         match self.node.try_publish(request) {
             Ok(pending) => Answer::Later(Box::pin(async move { convert(pending.await) })),
-            Err(refused) => {
-                let waited = self.node.publish(refused.request).await;
-                Answer::Now(waited.map_or_else(failed, convert))
-            }
+            Err(refused) => Answer::Now(match self.node.publish(refused.request).await {
+                Ok(outcome) => convert(outcome),
+                Err(refused) => match refused.reason {
+                    Refusal::BadPayload(_) | Refusal::TooLarge { .. } => {
+                        Outcome::Nack(NackReason::Failed(refused.to_string()))
+                    }
+                    _ => unavailable(refused),
+                },
+            }),
         }
     }
 

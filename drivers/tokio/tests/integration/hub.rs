@@ -230,6 +230,33 @@ async fn a_rejected_fact_stops_its_route_unless_the_route_skips() {
 }
 
 #[tokio::test]
+async fn a_skipping_route_holds_its_position_when_a_later_destination_is_unavailable() {
+    let station = station().start().await.unwrap();
+    let node = up(node(2, &station)).await;
+    let inbound = INBOUND.replace("to:", "on_failure: skip, to:");
+    let base = [TWO_TOPICS, &inbound].concat();
+    let base = base.replace("policies: {", "policies: {redelivery: {delay: 1ms}, ");
+    let impatient = base.replace("}, balanced: {queue_capacity: 1}", ", timeout: 1ms}");
+    for (cause, yaml) in [
+        ("closed", base.clone()),
+        ("timed out", impatient),
+        ("NoSubscriber", base + OUTBOUND),
+    ] {
+        let wiring = wiring(&yaml);
+        let mut routes = start(&wiring, &node).await;
+        if cause == "closed" {
+            wiring.global["b"].topic().close();
+        }
+        let before = status(&mut routes, "routes.in", |route| route.checkpoint.is_some()).await;
+        node.publish(numbered("suite/in", 7)).await.unwrap();
+        let after = status(&mut routes, "routes.in", |route| route.failed == 1).await;
+        assert!(after.ended, "{cause}");
+        assert_eq!(after.checkpoint, before.checkpoint);
+        assert!(after.last_error.unwrap().contains(cause), "{cause}");
+    }
+}
+
+#[tokio::test]
 async fn a_route_never_publishes_a_sealed_fact() {
     let station = station().start().await.unwrap();
     let keys = SharedKeys::new(
