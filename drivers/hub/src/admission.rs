@@ -22,7 +22,7 @@ pub(crate) trait Sender<T: Payload>: Sized {
     fn store(&self, state: &mut State<T>, payload: T) -> Result<Self::Accepted, Refused<T>>;
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn try_publish<T: Payload, S: Sender<T>>(
     sender: &S,
     payload: T,

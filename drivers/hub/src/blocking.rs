@@ -22,6 +22,7 @@ fn new_waker() -> Waker {
 }
 
 /// Parks the thread between calls of `poll`. Returns `None` if the timeout expires.
+#[inline(never)]
 pub(crate) fn wait<R>(timeout: Duration, mut poll: impl FnMut(&Waker) -> Poll<R>) -> Option<R> {
     let waker = WAKER.try_with(Waker::clone).unwrap_or_else(|_| new_waker());
     let deadline = Instant::now().checked_add(timeout);

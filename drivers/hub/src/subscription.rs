@@ -49,7 +49,7 @@ impl<T: Payload> Subscription<T> {
     }
 
     /// Appends up to `limit` ready events to `events` and returns their number. It locks the topic
-    /// once, so it drains a backlog faster than [`try_recv`](Self::try_recv).
+    /// once, so no other worker takes a message in between.
     pub fn try_recv_many(&mut self, events: &mut Vec<Event<T>>, limit: usize) -> usize {
         let before = events.len();
         self.shared.with(|state| {
@@ -89,11 +89,13 @@ impl<T: Payload> Subscription<T> {
     ///
     /// # Errors
     /// [`RecvError::Empty`] after the timeout, or [`RecvError::Closed`].
+    #[inline(always)]
     pub fn blocking_recv(&mut self, timeout: Duration) -> Result<Event<T>, RecvError> {
-        self.try_recv().or_else(|_| {
-            let event = blocking::wait(timeout, |waker| self.poll_recv(waker));
-            event.ok_or(RecvError::Empty)?.ok_or(RecvError::Closed)
-        })
+        if let Ok(event) = self.try_recv() {
+            return Ok(event);
+        }
+        let event = blocking::wait(timeout, |waker| self.poll_recv(waker));
+        event.ok_or(RecvError::Empty)?.ok_or(RecvError::Closed)
     }
 
     /// Acknowledges a tracked message that this subscription received.

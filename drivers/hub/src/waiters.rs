@@ -50,6 +50,7 @@ impl Waiters {
     }
 
     /// Wakes and removes every task.
+    #[inline(never)]
     pub(crate) fn wake_all(&mut self, woken: &mut Vec<Waker>) {
         while let Some((_, waker)) = self.queue.pop_front() {
             woken.extend(waker);
