@@ -168,8 +168,7 @@ impl Subkey {
 
     /// Derives the subkey in place, because a move would leave the secret behind.
     pub(super) fn set(&mut self, period: &PeriodKey, publisher: &NodeId) {
-        derive(KEY_LABEL, &period.secret, publisher, &mut self.0);
-        wipe_stack();
+        wiping_stack(|| derive(KEY_LABEL, &period.secret, publisher, &mut self.0));
     }
 
     /// Encrypts `text` in place and returns the nonce and the tag.
@@ -188,9 +187,10 @@ impl Subkey {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
         let nonce = context.nonce(entropy);
-        let sealed = self
-            .cipher()
-            .encrypt_inout_detached(&nonce.into(), aad, text.into());
+        let sealed = wiping_stack(|| {
+            self.cipher()
+                .encrypt_inout_detached(&nonce.into(), aad, text.into())
+        });
         match sealed {
             Ok(tag) => Ok((nonce, tag.into())),
             Err(_) => Err(SealError::TooLong),
@@ -209,7 +209,7 @@ impl Subkey {
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
-        open_detached(&self.cipher(), nonce, aad, ct)
+        wiping_stack(|| open_detached(&self.cipher(), nonce, aad, ct))
     }
 
     fn cipher(&self) -> ChaCha20Poly1305 {
@@ -342,7 +342,6 @@ fn aad<'b>(context: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&
 }
 
 /// HKDF-SHA-384 with the label as salt, and the label and publisher as info.
-#[inline(never)]
 fn derive(label: &str, secret: &[u8; 32], publisher: &NodeId, out: &mut [u8; 32]) {
     let mut info = [0; 2 + LONGEST_LABEL + 34];
     let mut sink = SliceSink::new(&mut info);
@@ -365,15 +364,20 @@ pub(super) fn derive_under(
     publisher: &NodeId,
     out: &mut [u8; 32],
 ) {
-    derive(label, &period.secret, publisher, out);
-    wipe_stack();
+    wiping_stack(|| derive(label, &period.secret, publisher, out));
 }
 
-/// Overwrites the stack used by key derivation. The hash states held the period key and do not wipe
-/// themselves.
-#[inline(never)]
-fn wipe_stack() {
-    [0u64; 512].zeroize();
+/// Runs `work` and then overwrites the stack that it used. Hashes and ciphers leave copies of their
+/// keys there.
+pub(super) fn wiping_stack<R>(work: impl FnOnce() -> R) -> R {
+    #[inline(never)]
+    fn in_own_frame<R>(work: impl FnOnce() -> R) -> R {
+        work()
+    }
+
+    let result = in_own_frame(work);
+    in_own_frame(|| [0u64; 512].zeroize());
+    result
 }
 
 #[cfg(test)]

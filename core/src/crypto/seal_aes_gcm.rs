@@ -10,7 +10,7 @@ use aes_gcm::aead::AeadInOut;
 use aes_gcm::{Aes256Gcm, KeyInit};
 use zeroize::Zeroize;
 
-use super::seal::{MAX_AAD, derive_under, open_detached};
+use super::seal::{MAX_AAD, derive_under, open_detached, wiping_stack};
 use super::{OpenError, PeriodKey, SEAL_TAG, SealContext, SealError};
 use crate::NodeId;
 use crate::topic::MAX_TOPIC_BYTES;
@@ -57,9 +57,10 @@ impl AesSubkey {
     ) -> Result<[u8; SEAL_TAG], SealError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
-        let sealed = self
-            .cipher()
-            .encrypt_inout_detached(nonce.into(), aad, text.into());
+        let sealed = wiping_stack(|| {
+            self.cipher()
+                .encrypt_inout_detached(nonce.into(), aad, text.into())
+        });
         sealed.map(Into::into).map_err(|_| SealError::TooLong)
     }
 
@@ -75,7 +76,7 @@ impl AesSubkey {
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
-        open_detached(&self.cipher(), nonce, aad, ct)
+        wiping_stack(|| open_detached(&self.cipher(), nonce, aad, ct))
     }
 
     fn cipher(&self) -> Aes256Gcm {
