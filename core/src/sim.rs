@@ -4,7 +4,7 @@
 //!   Stations that list each other as peers form a mesh.
 //! - [`ScriptedStation`] refuses, withholds, delays and restarts on command. It runs in a `Net` or
 //!   under your own driver.
-//! - [`run`] generates hosts, limits, subscriptions, publications and faults from a seed. It then
+//! - [`run()`] generates hosts, limits, subscriptions, publications and faults from a seed. It then
 //!   checks every stream against a record of the frames on the wire. The result depends only on the
 //!   seed and the [`Options`].
 //! - [`shrink()`] removes acts (planned operations and faults) from a failing run.
