@@ -139,7 +139,8 @@ impl Group for Attack {
             rounds * UNKNOWN as u64
         );
         let dropped = self.spent.client.status().sources.dropped;
-        let full = (DropReason::LookupsFull, rounds * UNKNOWN as u64);
+        // Every round repeats the same publications, and each counts as dropped once.
+        let full = (DropReason::LookupsFull, UNKNOWN as u64);
         assert!(dropped.contains(&full), "{dropped:?}");
         vec![
             Line::ratio(
