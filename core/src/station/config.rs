@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use sha2::{Digest, Sha256};
 
-use super::mesh::MIN_PEER_FRAME;
+use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::error::ConfigError;

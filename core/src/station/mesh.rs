@@ -34,8 +34,6 @@ use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};
 
-/// The lowest `max_frame` of a station in a mesh.
-pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// The `id` in the frames of a feed.
 const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.

@@ -2,9 +2,9 @@
 
 use super::Station;
 use super::config::PEER_LIMIT;
-use super::mesh::{MIN_PEER_FRAME, MeshEvent};
+use super::mesh::MeshEvent;
 use super::publish::Submission;
-use super::types::{CursorId, Hole, PeerLinks, Queue, new_run};
+use super::types::{CursorId, Hole, MIN_PEER_FRAME, PeerLinks, Queue, new_run};
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
 use crate::error::{ConfigError, LinkError, Misuse};

@@ -9,6 +9,9 @@ use crate::time::Now;
 use crate::wire::Frame;
 use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
+/// The lowest `max_frame` of a station in a mesh.
+pub(super) const MIN_PEER_FRAME: u32 = 4096;
+
 /// One subscription of one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CursorId {

@@ -6,7 +6,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::MIN_PEER_FRAME;
+use crate::station::types::MIN_PEER_FRAME;
 use crate::station::types::{Demand, FilterKey};
 use crate::time::{Duration, Instant, Now, soonest};
 use crate::topic;
