@@ -122,18 +122,17 @@ impl Duplicates {
     pub(super) fn remember(
         &mut self,
         now: Now,
-        fact: &mut Fact,
+        fact: &Fact,
         fingerprint: &Fingerprint,
         covered: impl Fn(&LaneKey, u64, u64) -> bool,
     ) -> bool {
-        let (lane, offer, sequences) = (fact.key, &mut fact.offer, &mut self.sequences);
+        let (lane, offer, sequences) = (fact.key, &fact.offer, &mut self.sequences);
         let (epoch, signature) = (offer.epoch, fingerprint.signature);
         // No lane tracks an anycast, so its entry is never evicted early.
         let tag = match offer.anycast {
             true => interner::NONE,
             false => sequences.tag(now, SequenceKey { lane, epoch }, offer.until),
         };
-        offer.copy_possible = sequences.may_be_copy(tag, offer.seq);
         let entry = NewEntry {
             id: &fingerprint.hash,
             signature,
@@ -153,6 +152,13 @@ impl Duplicates {
         }
         self.newest = self.newest.max(fact.delivery.published_at());
         true
+    }
+
+    /// Whether the entry of an earlier copy of this fact may have been evicted early.
+    pub(super) fn may_be_copy(&self, fact: &Fact) -> bool {
+        let (lane, epoch) = (fact.key, fact.offer.epoch);
+        let sequence = SequenceKey { lane, epoch };
+        !fact.offer.anycast && self.sequences.may_be_copy_in(&sequence, fact.offer.seq)
     }
 
     /// Forgets a publication that no reader received, so that a later copy gets another chance.

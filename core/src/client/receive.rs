@@ -215,6 +215,8 @@ impl Client {
         origin: Origin,
         readers: &mut Readers,
     ) {
+        fact.offer.copy_possible = self.duplicates.may_be_copy(&fact);
+
         // 4. Sources.
         let (waiting, fate) = self.apply_sources(&fact, origin, readers);
         if readers.is_empty() && waiting.is_empty() {
@@ -228,7 +230,7 @@ impl Client {
         };
         if !self
             .duplicates
-            .remember(self.now, &mut fact, fingerprint, covered)
+            .remember(self.now, &fact, fingerprint, covered)
         {
             readers.extend(self.admission.cancel(waiting));
             return self.discard(&fact, readers, Some(DropReason::DedupFull));

@@ -124,7 +124,11 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
             entry.expiry.extend(Expiry { wall: until, mono });
             slot.expiry.extend(entry.expiry);
         }
-        at | u32::from(slot.generation) << 16
+        self.tag_at(at)
+    }
+
+    fn tag_at(&self, at: u32) -> u32 {
+        at | u32::from(self.slots[at].generation) << 16
     }
 
     fn insert(&mut self, now: Now, key: K) -> Option<u32> {
@@ -178,6 +182,13 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     pub(crate) fn may_be_copy(&self, tag: u32, seq: u64) -> bool {
         self.get(tag)
             .is_some_and(|entry| seq <= entry.evicted_up_to)
+    }
+
+    /// Like `may_be_copy`, for a sequence that may have no tag. It adds no entry.
+    pub(crate) fn may_be_copy_in(&self, key: &K, seq: u64) -> bool {
+        self.slots
+            .find(key)
+            .is_some_and(|at| self.may_be_copy(self.tag_at(at), seq))
     }
 
     /// Records the early eviction of `seq` if `covered` permits it. Returns whether it did.

@@ -19,6 +19,8 @@ struct Run {
     publisher: NodeId,
     topic: Box<str>,
     numbers: Range<u64>,
+    /// Whether the numbers precede the fact at which a lane joined the sequence.
+    set_aside: bool,
 }
 
 impl Run {
@@ -38,40 +40,71 @@ pub(super) struct DiscardedNumbers {
 impl DiscardedNumbers {
     pub(super) fn insert(&mut self, fact: &Fact) {
         // Without an epoch, the number could hide a gap in a later run of the publisher.
-        let Some(epoch) = fact.delivery.epoch() else {
+        if fact.delivery.epoch().is_none() {
             return;
-        };
+        }
         let seq = fact.offer.seq;
         let touches = |run: &&mut Run| {
-            run.has_sequence_of(fact) && (run.numbers.start..=run.numbers.end).contains(&seq)
+            !run.set_aside
+                && run.has_sequence_of(fact)
+                && (run.numbers.start..=run.numbers.end).contains(&seq)
         };
         if let Some(run) = self.runs.iter_mut().rfind(touches) {
             run.numbers.end = run.numbers.end.max(seq + 1);
             return;
         }
+        self.push(fact, seq..seq + 1, false);
+    }
+
+    fn push(&mut self, fact: &Fact, numbers: Range<u64>, set_aside: bool) {
         if self.runs.len() == DISCARDED_RUNS {
             self.runs.pop_front();
         }
         self.runs.push_back(Run {
-            epoch,
+            epoch: fact.offer.epoch,
             publisher: fact.key.publisher,
             topic: fact.delivery.topic().into(),
-            numbers: seq..seq + 1,
+            numbers,
+            set_aside,
         });
     }
 
     /// Removes and returns the numbers that precede `fact` in its sequence, in ascending order.
     pub(super) fn take_before(&mut self, fact: &Fact) -> impl Iterator<Item = u64> {
+        self.take(fact, false).into_iter().flatten()
+    }
+
+    /// Keeps the numbers that precede `fact`, in case an earlier fact moves the lane's start back.
+    pub(super) fn set_aside_before(&mut self, fact: &Fact) {
+        for numbers in self.take(fact, false) {
+            self.push(fact, numbers, true);
+        }
+    }
+
+    /// Removes and returns the numbers that were set aside and follow `fact`, in ascending order.
+    pub(super) fn take_set_aside_after(&mut self, fact: &Fact) -> impl Iterator<Item = u64> {
+        self.take(fact, true).into_iter().flatten()
+    }
+
+    /// Splits runs at `fact`. Takes the upper part of those set aside, or the lower part of others.
+    fn take(&mut self, fact: &Fact, set_aside: bool) -> Vec<Range<u64>> {
         let (seq, mut taken) = (fact.offer.seq, Vec::new());
         self.runs.retain_mut(|run| {
-            if run.has_sequence_of(fact) && run.numbers.start <= seq {
-                taken.push(run.numbers.start..run.numbers.end.min(seq));
-                run.numbers.start = seq + 1;
+            if run.set_aside == set_aside && run.has_sequence_of(fact) {
+                let Range { start, end } = run.numbers;
+                let (lower, upper) = (start..end.min(seq), start.max(seq + 1)..end);
+                let (take, keep) = if set_aside {
+                    (upper, lower)
+                } else {
+                    (lower, upper)
+                };
+                taken.extend((!take.is_empty()).then_some(take));
+                run.numbers = keep;
             }
             !run.numbers.is_empty()
         });
         taken.sort_unstable_by_key(|numbers| numbers.start);
-        taken.into_iter().flatten()
+        taken
     }
 
     pub(super) fn memory(&self) -> usize {

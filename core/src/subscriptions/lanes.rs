@@ -121,6 +121,10 @@ impl Lanes {
         }
     }
 
+    pub(super) fn is_latest_only(&self) -> bool {
+        self.settings.mode == Mode::LatestOnly
+    }
+
     /// How far each lane has advanced in each of its epochs.
     fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
         let live = self.live.iter().map(|(_, key, state)| match state {

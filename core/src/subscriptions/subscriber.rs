@@ -139,10 +139,14 @@ impl Subscriber {
         self.stream.drops.settle(fact.id);
         // In a new sequence, the gap shows only now, as a timer.
         if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
-            let discarded = self.discarded.take_before(fact);
-            // A lane that joins its sequence at this fact expects no earlier number.
             if lane.has_position() || !was_new {
-                lane.pass_over(cx.now, epoch, discarded);
+                lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+            } else {
+                // A lane that joins its sequence at this fact expects no earlier number so far.
+                self.discarded.set_aside_before(fact);
+            }
+            if !lane.has_position() {
+                lane.pass_over(cx.now, epoch, self.discarded.take_set_aside_after(fact));
             }
         }
         if let Some(group) = self.group {
@@ -167,6 +171,11 @@ impl Subscriber {
                 .is_reported(&fact.key, fact.offer.epoch, fact.offer.seq)
             && !self.stream.drops.is_withdrawn(fact.id)
         {
+            // A `latest_only` lane cannot tell a copy from a fact that a newer one has overtaken.
+            if reason.is_some() && self.lanes.is_latest_only() {
+                self.superseded += 1;
+                cx.host.count_fault(ObjectFault::Superseded);
+            }
             return false;
         }
         let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);

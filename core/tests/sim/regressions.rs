@@ -5,6 +5,26 @@ use tidings::sim::{Options, drawn, run};
 
 const SEEDS: &[(u64, u64, &str)] = &[
     (
+        97107,
+        0x6e99_9f45_7540_d401,
+        "a node with room for two keys sleeps through more periods",
+    ),
+    (
+        52220,
+        0x789f_3519_fb77_64f2,
+        "an earlier fact moves a new lane's start back over dropped numbers",
+    ),
+    (
+        66703,
+        0xc959_331b_cc9a_41bf,
+        "a copy of a delivered and evicted fact finds no free lookup",
+    ),
+    (
+        70153,
+        0x02cf_9acd_48ff_5038,
+        "an overtaken fact finds the dedup table full",
+    ),
+    (
         957,
         0xa23c_7cb7_a000_836a,
         "a station has evicted the seq that a cloned publisher reuses",

@@ -60,9 +60,12 @@ impl Run {
             }
             UnopenedReason::UnknownPeriod => {
                 // With room for one key, the next period evicts the current one. With room for one
-                // request, a second missing period cannot be requested.
+                // request, a second missing period cannot be requested. With room for two keys, the
+                // periods that a node has slept through evict each other.
                 let limits = self.client_limits(self.node_of(sub));
-                let at_limit = limits.group_periods == 1 || limits.group_pulls == 1;
+                let at_limit = limits.group_periods == 1
+                    || limits.group_pulls == 1
+                    || limits.group_periods == 2 && sleeps;
                 fails || at_limit || self.clocks_may_differ()
             }
             UnopenedReason::PeriodExpired => self.clocks_may_differ(),
