@@ -287,7 +287,7 @@ impl Scene {
 
 fn replace(flight: &mut [u8], old: &[u8], new: &[u8]) -> usize {
     let mut found = 0;
-    for at in 0..flight.len().saturating_sub(old.len()) {
+    for at in 0..flight.len() {
         if flight[at..].starts_with(old) {
             flight[at..at + old.len()].copy_from_slice(new);
             found += 1;
