@@ -1,0 +1,1 @@
+//! Runs tidings stations on NATS JetStream.
