@@ -103,6 +103,16 @@ impl Node {
         self.shared().call(|driver| driver.with(call))
     }
 
+    /// Calls `poll` after every turn of the event loop until it returns a value. Returns `None` if
+    /// the timeout expires or the node has closed.
+    pub(crate) fn next<R>(
+        &self,
+        within: Duration,
+        poll: impl FnMut(&mut Client) -> Option<R>,
+    ) -> Option<R> {
+        self.shared().next(within, poll)
+    }
+
     /// Subscribes without waiting. Publications are missed until a station has accepted the
     /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
     ///
@@ -165,9 +175,11 @@ impl Node {
                 Refusal::WouldBlock => shared.wait(&shared.changed, left, |state| {
                     (state.turns != turns).then_some(())
                 }),
-                Refusal::GroupPending { group } => shared.wait(&shared.changed, left, |state| {
-                    (state.ended || !keys_pending(state.driver.machine(), group)).then_some(())
-                }),
+                Refusal::GroupPending { group } => {
+                    self.next(left, |client| (!keys_pending(client, group)).then_some(()));
+                    // After a timeout or a close, the retry returns the final refusal.
+                    Some(())
+                }
                 _ => None,
             };
             if retry.is_none() {

@@ -172,11 +172,7 @@ impl StationServer {
     /// Waits for the oldest unread dead letter. Returns `None` if the timeout expires, or if the
     /// station has closed and none is left.
     pub fn next_dead_letter(&self, within: Duration) -> Option<DeadLetter> {
-        let next = self.shared.wait(&self.shared.changed, within, |state| {
-            let letter = state.driver.poll_dead_letter();
-            (letter.is_some() || state.ended).then_some(letter)
-        });
-        next.flatten()
+        self.shared.next(within, Station::poll_dead_letter)
     }
 
     /// Reserves a slot for a realm, so that other realms cannot crowd it out.

@@ -131,6 +131,20 @@ impl<M: Run + Send + 'static> Shared<M> {
         }
     }
 
+    /// Calls `poll` after every turn until it returns a value, the timeout expires or the thread
+    /// ends.
+    pub(crate) fn next<R>(
+        &self,
+        within: Duration,
+        mut poll: impl FnMut(&mut M) -> Option<R>,
+    ) -> Option<R> {
+        let next = self.wait(&self.changed, within, |state| {
+            let found = state.driver.connections.take(&mut poll, Option::is_none);
+            (found.is_some() || state.ended).then_some(found)
+        });
+        next.flatten()
+    }
+
     /// Closes all links and waits for the sockets to close.
     pub(crate) fn close(&self) {
         self.call(PollDriver::close);

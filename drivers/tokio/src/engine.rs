@@ -352,7 +352,7 @@ impl<H: Host> Engine<H> {
     }
 
     /// Waits until every socket is closed, 2 s at most. Cancel safe.
-    pub(crate) async fn ended(&self) {
+    pub(crate) async fn ended(self: &Arc<Self>) {
         self.wait(timeouts::CLOSE, |state| state.all_closed().then_some(()))
             .await;
     }
@@ -360,22 +360,34 @@ impl<H: Host> Engine<H> {
     /// Calls `look` after every change until it returns a value or the timeout expires. Cancel
     /// safe.
     pub(crate) async fn wait<R>(
-        &self,
+        self: &Arc<Self>,
         within: Duration,
-        mut look: impl FnMut(&mut State<H>) -> Option<R>,
+        look: impl FnMut(&mut State<H>) -> Option<R>,
     ) -> Option<R> {
-        let waiting = async {
-            loop {
-                let mut changed = std::pin::pin!(self.changed.notified());
-                // Register first, so that no change is missed.
-                changed.as_mut().enable();
-                if let Some(found) = look(&mut self.lock()) {
-                    return found;
-                }
-                changed.await;
+        tokio::time::timeout(within, self.watch(look)).await.ok()
+    }
+
+    /// Calls `poll` after every change until it returns a value or the engine closes. Cancel safe.
+    pub(crate) async fn next<R>(
+        self: &Arc<Self>,
+        mut poll: impl FnMut(&mut H) -> Option<R>,
+    ) -> Option<R> {
+        self.watch(|state| {
+            let found = poll(&mut state.host);
+            (found.is_some() || state.lifecycle != Lifecycle::Running).then_some(found)
+        })
+        .await
+    }
+
+    async fn watch<R>(self: &Arc<Self>, mut look: impl FnMut(&mut State<H>) -> Option<R>) -> R {
+        loop {
+            // This future sees every change after its creation.
+            let changed = self.changed.notified();
+            if let Some(found) = self.read(&mut look) {
+                return found;
             }
-        };
-        tokio::time::timeout(within, waiting).await.ok()
+            changed.await;
+        }
     }
 }
 

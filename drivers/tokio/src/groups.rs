@@ -11,8 +11,7 @@ impl Node {
     /// # Errors
     /// Returns the request with the reason for its refusal.
     pub fn join_group(&self, group: Group) -> Result<GroupId, Refused<Group>> {
-        self.engine()
-            .with(|state, now| state.host.client.join_group(now, group))
+        self.with(|client, now| client.join_group(now, group))
     }
 
     /// Leaves a group and wipes its keys.
@@ -20,8 +19,7 @@ impl Node {
     /// # Errors
     /// The node has already left the group.
     pub fn leave_group(&self, group: GroupId) -> Result<(), Misuse> {
-        self.engine()
-            .with(|state, now| state.host.client.leave_group(now, group))
+        self.with(|client, now| client.leave_group(now, group))
     }
 
     /// Whether a group's keys are available, or why not. `None` after leaving the group.

@@ -30,7 +30,7 @@ pub use deprecated::*;
 pub use node::{Node, NodeBuilder};
 pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
-pub use server::{StationServer, StationServerBuilder};
+pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,

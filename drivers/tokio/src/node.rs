@@ -364,9 +364,7 @@ impl Node {
     /// # Errors
     /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
-        let id = self
-            .engine()
-            .with(|state, now| state.host.client.subscribe(now, request))?;
+        let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription::new(self.clone(), id))
     }
 
@@ -422,6 +420,20 @@ impl Node {
         for thread in threads {
             thread.join().ok();
         }
+    }
+
+    /// Calls the client and dispatches the resulting actions.
+    pub(crate) fn with<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.engine()
+            .with(|state, now| call(&mut state.host.client, now))
+    }
+
+    /// Calls `poll` after every change until it returns a value or the node closes. Cancel safe.
+    pub(crate) async fn next<R>(
+        &self,
+        mut poll: impl FnMut(&mut Client) -> Option<R>,
+    ) -> Option<R> {
+        self.engine().next(|host| poll(&mut host.client)).await
     }
 
     pub(crate) fn engine(&self) -> &Arc<Engine<NodeHost>> {

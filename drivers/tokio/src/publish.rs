@@ -11,7 +11,6 @@ use tidings_common::{Run, keys_pending};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::engine::Lifecycle;
 use crate::node::NodeHost;
 use crate::{EpochFile, Node};
 
@@ -106,29 +105,20 @@ impl Node {
     /// Waits until a publication refused with `WouldBlock` or `GroupPending` can be retried.
     /// Returns at once if there was none. Cancel safe.
     pub async fn ready_to_publish(&self) {
-        self.until(|host| {
-            let NodeHost {
-                client, pending, ..
-            } = host;
-            pending.retain(|group| keys_pending(client, *group));
-            !host.blocked && host.pending.is_empty()
-        })
-        .await;
+        self.engine()
+            .next(|host| {
+                let NodeHost {
+                    client, pending, ..
+                } = host;
+                pending.retain(|group| keys_pending(client, *group));
+                (!host.blocked && host.pending.is_empty()).then_some(())
+            })
+            .await;
     }
 
     /// Waits until the request for a group's keys succeeds or fails.
     async fn keys_answered(&self, group: GroupId) {
-        self.until(|host| !keys_pending(&host.client, group)).await;
-    }
-
-    async fn until(&self, mut holds: impl FnMut(&mut NodeHost) -> bool) {
-        // Publications and questions time out within a minute, so this limit is only a backstop.
-        let hour = Duration::from_secs(3600);
-        let engine = self.engine();
-        engine
-            .wait(hour, |state| {
-                (holds(&mut state.host) || state.lifecycle != Lifecycle::Running).then_some(())
-            })
+        self.next(|client| (!keys_pending(client, group)).then_some(()))
             .await;
     }
 }
@@ -149,8 +139,7 @@ impl Pending {
     /// The publication has already settled.
     pub fn cancel(&self) -> Result<(), Misuse> {
         self.node
-            .engine()
-            .with(|state, now| state.host.client.cancel(now, self.ticket))
+            .with(|client, now| client.cancel(now, self.ticket))
     }
 
     /// The publication's ticket.

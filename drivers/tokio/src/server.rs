@@ -1,5 +1,7 @@
 //! A station server: the core's `Station` with a listening socket.
 
+mod handle;
+
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -21,9 +23,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::dial::Dialler;
-use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
+use crate::engine::{AfterUnlock, Engine, Host, Tuning};
 use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
+pub use handle::StationHandle;
 
 #[derive(Debug)]
 struct StationHost {
@@ -341,6 +344,11 @@ impl StationServer {
         format!("{scheme}://{}@{}", self.id, self.address)
     }
 
+    /// Returns a handle through which other tasks and threads can call the station.
+    pub fn handle(&self) -> StationHandle {
+        StationHandle(Arc::clone(&self.engine))
+    }
+
     /// The station's current state and counters.
     pub fn status(&self) -> StationStatus {
         self.engine.lock().host.station.status()
@@ -413,11 +421,8 @@ impl StationServer {
     /// Waits for the oldest unread dead letter. Returns `None` if the timeout expires, or if the
     /// station has closed and none is left. Cancel safe.
     pub async fn next_dead_letter(&self, within: Duration) -> Option<DeadLetter> {
-        let next = self.engine.wait(within, |state| {
-            let letter = state.host.station.poll_dead_letter();
-            (letter.is_some() || state.lifecycle != Lifecycle::Running).then_some(letter)
-        });
-        next.await.flatten()
+        let next = self.engine.next(|host| host.station.poll_dead_letter());
+        tokio::time::timeout(within, next).await.ok().flatten()
     }
 
     /// Reserves a slot for a realm, so that other realms cannot crowd it out.
