@@ -21,7 +21,15 @@ use entry::{Error, Fields, Result, ensure};
 /// Runs one entry and returns the value to compare with its `expect`.
 type Runner = fn(&Value) -> Result<Value>;
 
-const FAMILIES: &[(&str, Runner)] = &[
+macro_rules! families {
+    ($(($name:literal, $runner:path),)+) => {
+        const FAMILIES: &[(&str, Runner)] = &[$(($name, $runner)),+];
+        static BUILTIN: &[(&str, &str)] =
+            &[$(($name, include_str!(concat!(env!("VECTORS"), "/", $name, ".json")))),+];
+    };
+}
+
+families![
     ("backoff", traces::backoff::run),
     ("cbor", wire::cbor::run),
     ("codes", wire::codes::run),
@@ -82,6 +90,12 @@ pub fn run(dir: &Path) -> io::Result<Vec<Report>> {
     Ok(files.iter().map(|file| run_file(dir, file)).collect())
 }
 
+/// Runs the vectors that are compiled into this crate. It reads no files.
+pub fn run_builtin() -> Vec<Report> {
+    let run = |&(family, text): &(&str, &str)| report(family.to_owned(), parse_json(text));
+    BUILTIN.iter().map(run).collect()
+}
+
 fn json_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -98,17 +112,28 @@ fn json_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn read_json(path: &Path) -> Result<Value> {
     let text = fs::read_to_string(path).map_err(|error| format!("cannot be read: {error}"))?;
+    parse_json(&text)
+}
+
+fn parse_json(text: &str) -> Result<Value> {
     let json = serde_json::from_str(text.trim_start_matches('\u{feff}'));
     Ok(json.map_err(|error| format!("is not JSON: {error}"))?)
 }
 
 fn run_file(dir: &Path, path: &Path) -> Report {
     let relative = path.strip_prefix(dir).unwrap_or(path).with_extension("");
+    report(
+        relative.to_string_lossy().replace('\\', "/"),
+        read_json(path),
+    )
+}
+
+fn report(family: String, file: Result<Value>) -> Report {
     let mut report = Report {
-        family: relative.to_string_lossy().replace('\\', "/"),
+        family,
         ..Report::default()
     };
-    if let Err(error) = read_json(path).and_then(|file| run_family(&file, &mut report)) {
+    if let Err(error) = file.and_then(|file| run_family(&file, &mut report)) {
         report.failed.push(error.message());
     }
     report
