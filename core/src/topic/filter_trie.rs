@@ -6,6 +6,7 @@ use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::str::Split;
 
 use crate::topic;
 
@@ -103,17 +104,27 @@ impl<T> FilterTrie<T> {
     /// The values of all filters that match `topic`, in the order of their segments, wildcards first.
     pub(crate) fn matching<'a>(&'a self, topic: &str) -> Vec<&'a T> {
         let mut found = Vec::new();
-        let segments: Vec<&str> = topic.split('/').collect();
-        collect(&self.root, &segments, !topic::is_system(topic), &mut found);
+        self.for_each_matching(topic, |value| found.push(value));
         found
+    }
+
+    /// Like [`matching`](Self::matching), without allocating.
+    pub(crate) fn for_each_matching<'a>(&'a self, topic: &str, mut found: impl FnMut(&'a T)) {
+        if !self.is_empty() {
+            collect(
+                &self.root,
+                topic.split('/'),
+                !topic::is_system(topic),
+                &mut found,
+            );
+        }
     }
 
     /// Calls `change` with the values of all filters that match `topic`.
     pub(crate) fn change_matching(&mut self, topic: &str, mut change: impl FnMut(&mut T)) {
-        let segments: Vec<&str> = topic.split('/').collect();
         visit(
             &mut self.root,
-            &segments,
+            topic.split('/'),
             !topic::is_system(topic),
             &mut change,
         );
@@ -135,7 +146,9 @@ impl<T> FilterTrie<T> {
 
     /// Whether any filter matches `topic`.
     pub(crate) fn matches(&self, topic: &str) -> bool {
-        !self.matching(topic).is_empty()
+        let mut any = false;
+        self.for_each_matching(topic, |_| any = true);
+        any
     }
 }
 
@@ -153,40 +166,48 @@ fn remove_below<T>(node: &mut Node<T>, segments: &[&str], nodes: &mut usize) -> 
     Some(value)
 }
 
-fn collect<'a, T>(node: &'a Node<T>, segments: &[&str], wild: bool, found: &mut Vec<&'a T>) {
-    let Some((first, rest)) = segments.split_first() else {
-        found.extend(&node.value);
-        return;
+fn collect<'a, T>(
+    node: &'a Node<T>,
+    mut segments: Split<'_, char>,
+    wild: bool,
+    found: &mut impl FnMut(&'a T),
+) {
+    let Some(first) = segments.next() else {
+        return node.value.iter().for_each(found);
     };
     if wild {
         if let Some(all) = node.next.get("**") {
-            found.extend(&all.value);
+            all.value.iter().for_each(&mut *found);
         }
         if let Some(any) = node.next.get("*") {
-            collect(any, rest, true, found);
+            collect(any, segments.clone(), true, found);
         }
     }
-    if let Some(next) = node.next.get(*first) {
-        collect(next, rest, true, found);
+    if let Some(next) = node.next.get(first) {
+        collect(next, segments, true, found);
     }
 }
 
 /// The mutable counterpart of [`collect`].
-fn visit<T>(node: &mut Node<T>, segments: &[&str], wild: bool, change: &mut impl FnMut(&mut T)) {
-    let Some((first, rest)) = segments.split_first() else {
-        node.value.iter_mut().for_each(change);
-        return;
+fn visit<T>(
+    node: &mut Node<T>,
+    mut segments: Split<'_, char>,
+    wild: bool,
+    change: &mut impl FnMut(&mut T),
+) {
+    let Some(first) = segments.next() else {
+        return node.value.iter_mut().for_each(change);
     };
     if wild {
         if let Some(all) = node.next.get_mut("**") {
             all.value.iter_mut().for_each(&mut *change);
         }
         if let Some(any) = node.next.get_mut("*") {
-            visit(any, rest, true, change);
+            visit(any, segments.clone(), true, change);
         }
     }
-    if let Some(next) = node.next.get_mut(*first) {
-        visit(next, rest, true, change);
+    if let Some(next) = node.next.get_mut(first) {
+        visit(next, segments, true, change);
     }
 }
 
