@@ -23,6 +23,26 @@ pub trait Signer: Send {
     /// # Errors
     /// The key is currently unavailable.
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError>;
+
+    /// Returns the node id derived from the public key.
+    fn node_id(&self) -> NodeId {
+        NodeId::of_key(self.profile().name(), &self.public_key())
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl Signer for alloc::boxed::Box<dyn Signer> {
+    fn profile(&self) -> Profile {
+        (**self).profile()
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        (**self).public_key()
+    }
+
+    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
+        (**self).sign(parts)
+    }
 }
 
 /// Signing failed. Check the device or service that holds the key, then retry.
@@ -49,7 +69,7 @@ impl SecretKey {
 
     /// Returns the node id derived from the public key.
     pub fn node_id(&self) -> NodeId {
-        NodeId::of_key(Profile::ED25519.name(), self.0.verifying_key().as_bytes())
+        Signer::node_id(self)
     }
 }
 
