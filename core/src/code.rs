@@ -4,6 +4,7 @@
 
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::Explained;
+use crate::wire::capability::{FLOW_CONTROL, RECORDS};
 
 /// The description of one code, as `tidings explain` prints it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,6 +196,22 @@ closed_set! {
         QueueFull = 15, "queue_full",
             "no subscriber has room for another anycast publication (`limit`)",
             "retry later, or add subscribers";
+        NotAllowed = 16, "not_allowed",
+            "this station's policy does not let this node publish here",
+            "ask the operator";
+    }
+}
+
+impl PublishRefusal {
+    /// Returns the code to send on a link with these capabilities (WIRE.md section 3.1).
+    pub const fn for_peer(self, capabilities: u64) -> Self {
+        match self {
+            Self::TopicsFull | Self::QueueFull if capabilities & FLOW_CONTROL == 0 => {
+                Self::DedupFull
+            }
+            Self::NotAllowed if capabilities & RECORDS == 0 => Self::NotThePublisher,
+            known => known,
+        }
     }
 }
 
@@ -510,6 +527,12 @@ closed_set! {
         KeysFailed = 14, "keys_failed",
             "a request for a group's keys failed or got an invalid answer; local only",
             "see the reason";
+        RecordRefused = 15, "record_refused",
+            "a record was refused, or could not be stored or shared; local only",
+            "see the reason";
+        NearLimit = 16, "near_limit",
+            "a table is nearly full; local only",
+            "raise its limit before the table fills up";
     }
 }
 
@@ -564,6 +587,51 @@ closed_set! {
     }
 }
 
+closed_set! {
+    /// Why a record or a lookup is refused (WIRE.md 10.17).
+    RecordRefusal {
+        Malformed = 1, "malformed",
+            "the record cannot be decoded",
+            "report it to the record's issuer";
+        TooLarge = 2, "too_large",
+            "the record exceeds 4096 bytes, or a frame exceeds the link's `max_frame`",
+            "raise `max_frame`, or report it to the record's issuer";
+        SignatureInvalid = 3, "signature_invalid",
+            "the record's signature does not verify",
+            "check whether the bytes were altered";
+        WindowReversed = 4, "window_reversed",
+            "the record ends before it begins",
+            "report it to the record's issuer";
+        WindowTooLong = 5, "window_too_long",
+            "the record's validity exceeds the limit for its type",
+            "issue it with a shorter validity";
+        UntrustedSigner = 6, "untrusted_signer",
+            "the record does not descend from the realm's key",
+            "sign with the right key, and admit an organisation before it delegates";
+        NotYetValid = 7, "not_yet_valid",
+            "the record was issued more than 5 minutes in the future",
+            "correct the clocks";
+        Expired = 8, "expired",
+            "the record has expired",
+            "renew it, or correct the clocks";
+        Superseded = 9, "superseded",
+            "the station holds a newer record or a tombstone",
+            "issue a new record";
+        StoreFull = 10, "store_full",
+            "the station has no room for the record",
+            "give the station the realm's key, or raise `record_bytes`";
+        RateLimited = 11, "rate_limited",
+            "this link has submitted 64 records within a minute",
+            "wait a minute, or give the station the realm's key";
+        NotStored = 12, "not_stored",
+            "the station applies the record, but could not write it to storage",
+            "check the station's storage, then submit the record again";
+        Unavailable = 13, "unavailable",
+            "the station's record store is busy or not up to date",
+            "retry later, or use another station";
+    }
+}
+
 /// Iterates over all codes in this module.
 pub fn all() -> impl Iterator<Item = CodeInfo> {
     core::iter::empty()
@@ -583,4 +651,5 @@ pub fn all() -> impl Iterator<Item = CodeInfo> {
         .chain(SealPolicy::ALL.iter().map(|code| code.explain()))
         .chain(DiagnosticCode::ALL.iter().map(|code| code.explain()))
         .chain(SourceRefusal::ALL.iter().map(|code| code.explain()))
+        .chain(RecordRefusal::ALL.iter().map(|code| code.explain()))
 }

@@ -636,6 +636,14 @@ impl Link {
         }
     }
 
+    /// The capability bits that both sides announced, or 0 unless the link is established.
+    pub const fn capabilities(&self) -> u64 {
+        match self.peer() {
+            Some(peer) => peer.capabilities & self.settings.capabilities,
+            None => 0,
+        }
+    }
+
     /// The error that ended the link.
     pub const fn error(&self) -> Option<LinkError> {
         match self.state {

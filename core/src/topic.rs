@@ -97,10 +97,13 @@ fn check_shape(text: &str) -> Result<(), TopicFault> {
         return Err(TopicFault::TooLong);
     }
     let bytes = text.as_bytes();
-    if bytes.iter().filter(|byte| **byte == b'/').count() >= MAX_SEGMENTS {
+    // Every publication passes here. Both loops vectorise because they have no early exit.
+    let slashes: u16 = bytes.iter().map(|byte| u16::from(*byte == b'/')).sum();
+    if usize::from(slashes) >= MAX_SEGMENTS {
         return Err(TopicFault::TooManySegments);
     }
-    let doubled = bytes.windows(2).any(|pair| pair == b"//");
+    let pairs = bytes.iter().zip(&bytes[1..]);
+    let doubled = pairs.fold(false, |found, (a, b)| found | (*a == b'/') & (*b == b'/'));
     if doubled || bytes.starts_with(b"/") || bytes.ends_with(b"/") {
         return Err(TopicFault::EmptySegment);
     }

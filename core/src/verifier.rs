@@ -1,18 +1,21 @@
-//! Verifies the signatures of publications and caches the decoded public keys.
+//! Verifies the signatures of publications. Caches decoded public keys and verified batch roots.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::NodeId;
 use crate::code::ObjectFault;
 use crate::collections::cache::{Cache, CacheSlot, Links};
 use crate::collections::growth::Growth;
 use crate::crypto::{Profile, PublicKey};
 use crate::rng::Rng;
-use crate::wire::{Object, Publication};
+use crate::wire::{Object, Publication, RootCache, RootSlot, SignedRoot};
+use crate::{NodeId, PublicationHash};
 
 /// The number of sweeps that an unused key survives.
 const MAX_IDLE_SWEEPS: u8 = 20;
+
+/// The size of the root cache. The publications of a batch arrive close together, so it is small.
+const ROOT_SLOTS: usize = 256;
 
 #[derive(Debug, Default)]
 struct KeySlot {
@@ -47,23 +50,72 @@ impl CacheSlot<3> for KeySlot {
 pub(crate) struct Verifier {
     profile: Profile,
     keys: Cache<KeySlot, Vec<KeySlot>, 3>,
+    /// Allocated with the first valid batch.
+    roots: RootCache<Vec<RootSlot>>,
 }
 
 impl Verifier {
     pub(crate) fn new(profile: Profile, capacity: usize, rng: &mut Rng) -> Self {
         let keys = Cache::new(Vec::new(), Growth::heap(capacity), rng);
-        Self { profile, keys }
+        Self {
+            profile,
+            keys,
+            roots: RootCache::default(),
+        }
     }
 
-    /// Checks the key's form, its id and the signature. A key is cached only after a valid
-    /// signature, so forgeries cannot evict other keys.
+    /// Checks the key's form, its id and the signature.
+    #[allow(dead_code, reason = "unwired")]
     pub(crate) fn verify(&mut self, publication: &Publication<'_>) -> Result<(), ObjectFault> {
+        match publication.batch {
+            Some(_) => self.verify_hashed(publication, &publication.hash()),
+            None => self.verify_with(publication, |key| publication.verify(key)),
+        }
+    }
+
+    /// Like [`verify`](Self::verify), for a caller that has the publication's hash.
+    pub(crate) fn verify_hashed(
+        &mut self,
+        publication: &Publication<'_>,
+        hash: &PublicationHash,
+    ) -> Result<(), ObjectFault> {
+        let Some(root) = publication.signed_root(hash) else {
+            return self.verify_with(publication, |key| publication.verify(key));
+        };
+        let known = self.has_root(&root);
+        self.verify_with(publication, |key| known || root.verify(key))?;
+        if !known {
+            self.cache_root(root);
+        }
+        Ok(())
+    }
+
+    /// Whether this batch signature is known to be valid.
+    pub(crate) fn has_root(&self, root: &SignedRoot) -> bool {
+        self.roots.contains(root)
+    }
+
+    /// Caches a batch signature that was verified.
+    pub(crate) fn cache_root(&mut self, root: SignedRoot) {
+        if self.roots.capacity() == 0 {
+            self.roots = RootCache::new(alloc::vec![RootSlot::EMPTY; ROOT_SLOTS]);
+        }
+        self.roots.insert(root);
+    }
+
+    /// Checks the key, and then the signature with `is_valid`. A key is cached only after a valid
+    /// signature, so forgeries cannot evict other keys.
+    fn verify_with(
+        &mut self,
+        publication: &Publication<'_>,
+        is_valid: impl FnOnce(&PublicKey) -> bool,
+    ) -> Result<(), ObjectFault> {
         if let Some(cached) = self.get(&publication.publisher) {
             // An id is the hash of its key, so a different key cannot be valid.
             if cached.as_bytes() != publication.key {
                 return Err(ObjectFault::KeyIdMismatch);
             }
-            return match publication.verify(cached) {
+            return match is_valid(cached) {
                 true => Ok(()),
                 false => Err(ObjectFault::SignatureInvalid),
             };
@@ -74,7 +126,7 @@ impl Verifier {
         if key.node_id() != publication.publisher {
             return Err(ObjectFault::KeyIdMismatch);
         }
-        if !publication.verify(&key) {
+        if !is_valid(&key) {
             return Err(ObjectFault::SignatureInvalid);
         }
         self.cache(key);
@@ -122,6 +174,9 @@ impl Verifier {
             slot.idle_sweeps <= MAX_IDLE_SWEEPS
         });
         self.keys.shrink(|_| ());
+        if self.is_empty() {
+            self.roots = RootCache::default();
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -137,6 +192,8 @@ impl Verifier {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.keys.memory() + self.len() * size_of::<PublicKey>()
+        self.keys.memory()
+            + self.len() * size_of::<PublicKey>()
+            + self.roots.capacity() * size_of::<RootSlot>()
     }
 }

@@ -4,6 +4,8 @@
 //! input.
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
 
+mod batch;
+pub mod capability;
 pub mod cbor;
 mod fields;
 mod frames;
@@ -16,11 +18,17 @@ mod positions;
 mod publication;
 
 #[cfg(feature = "alloc")]
+pub(crate) use batch::SignedRoot;
+pub use batch::{BatchProof, MAX_BATCH, MAX_BATCH_OVERHEAD, RootCache, RootSlot};
+#[cfg(feature = "alloc")]
+pub use batch::{BatchTree, SignedBatch};
+#[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{
-    Challenge, Connect, Event, FeedOpen, Frame, Goodbye, Hello, Interest, InterestAck,
-    InterestEntries, InterestEntry, MAX_DETAIL, Opener, Phase, Position, Progress, Publish,
-    Published, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, Subscribed, VERSION, Via,
+    Challenge, Checkpoint, Connect, Event, FeedOpen, FindRecords, Frame, Goodbye, Hello, Interest,
+    InterestAck, InterestEntries, InterestEntry, MAX_DETAIL, Opener, Phase, Position, Progress,
+    Publish, Published, PutRecord, RecordStored, Records, Refused, ResumeOutcome, Role, Route,
+    Skipped, Subscribe, Subscribed, VERSION, Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
-pub(crate) use self::table::{Connections, LinkAction, MESH, PendingOutput};
+pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
 #[cfg(feature = "sim")]
 pub(crate) use super::transit::PROMPT;
 pub(crate) use super::transit::SILENT;
@@ -21,6 +21,8 @@ use crate::crypto::Signer;
 use crate::error::LinkError;
 use crate::link::{HandshakeStep, Link, Peer};
 use crate::time::{Duration, Instant, Now};
+#[allow(unused_imports, reason = "unwired")]
+pub(crate) use crate::wire::capability::MESH;
 use crate::wire::{Frame, FrameSplit, Goodbye, next_frame};
 
 /// The largest capacity that an empty priority queue retains, in bytes.

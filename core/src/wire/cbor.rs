@@ -4,6 +4,7 @@
 
 mod check;
 mod read;
+mod strict;
 mod write;
 
 use core::fmt;
@@ -11,6 +12,7 @@ use core::fmt;
 pub use check::check;
 pub(crate) use check::{Bounds, Simples, walk};
 pub use read::{Entries, Reader, Value};
+pub(crate) use strict::{Fields, Strict};
 pub(crate) use write::Counter;
 pub use write::{RoomSink, Sink, SliceSink, TooSmall, Writer};
 

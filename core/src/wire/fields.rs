@@ -5,8 +5,8 @@ use super::frames::{Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::publication::NUMBER_LIMIT;
 use crate::code::{
-    CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, ResumeCode, SkipReason,
-    SubscribeRefusal,
+    CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, RecordRefusal, ResumeCode,
+    SkipReason, SubscribeRefusal,
 };
 use crate::{RunId, WallMs};
 
@@ -117,6 +117,10 @@ pub(super) fn subscribe_refusal(value: Value<'_>) -> Option<SubscribeRefusal> {
 
 pub(super) fn publish_refusal(value: Value<'_>) -> Option<PublishRefusal> {
     PublishRefusal::from_text(value.text()?)
+}
+
+pub(super) fn record_refusal(value: Value<'_>) -> Option<RecordRefusal> {
+    RecordRefusal::from_text(value.text()?)
 }
 
 pub(super) fn skip_reason(value: Value<'_>) -> Option<SkipReason> {

@@ -2,7 +2,9 @@
 
 mod decode;
 mod encode;
+mod frequent;
 mod interest;
+mod records;
 
 use core::fmt;
 
@@ -12,12 +14,13 @@ use crate::code::{
 use crate::{NodeId, RealmId, RunId, WallMs};
 
 #[cfg(feature = "alloc")]
-pub(crate) use decode::plain_event;
-#[cfg(feature = "alloc")]
 pub(super) use encode::{
     event_entries, event_id, event_rest, position as write_position, publish_entries,
 };
+#[cfg(feature = "alloc")]
+pub(crate) use frequent::plain_event;
 pub use interest::{InterestEntries, InterestEntry};
+pub use records::{FindRecords, PutRecord, RecordStored, Records};
 
 /// The protocol version.
 pub const VERSION: u8 = 1;
@@ -253,6 +256,15 @@ pub struct Progress {
     pub behind_ms: u64,
 }
 
+/// Replaces a subscriber's position with one whose `run` is the hash of a log entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    /// The id of the [`Subscribe`].
+    pub id: u64,
+    /// The position to resume from.
+    pub position: Position,
+}
+
 /// Reports publications that the station will not send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skipped {
@@ -371,6 +383,15 @@ pub enum Frame<'a> {
     InterestAck(InterestAck<'a>),
     /// Marks entries that have no subscriber at the moment.
     InterestIdle(InterestEntries<'a>),
+    /// Answers the [`Publish`] with this id: the publisher must send it again, signed singly.
+    SignSingly(u64),
+    /// An [`Interest`] whose added entries need singly signed publications.
+    InterestSingle(Interest<'a>),
+    PutRecord(PutRecord<'a>),
+    RecordStored(RecordStored),
+    FindRecords(FindRecords),
+    Records(Records<'a>),
+    Checkpoint(Checkpoint),
 }
 
 #[cfg(test)]

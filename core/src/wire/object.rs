@@ -3,12 +3,16 @@
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
-use super::cbor::{Counter, Reader, Sink, Writer};
+use super::BatchProof;
+use super::cbor::{Counter, Fields, Reader, Sink, Strict, Writer};
+use crate::PublicationHash;
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey, SEPARATOR, SignError, Signer};
 
 /// The signature label for publications.
 pub const PUBLICATION_LABEL: &str = "TIDINGS-PUBLICATION-V1";
+/// The signature label for the root of a batch of publications.
+pub const BATCH_LABEL: &str = "TIDINGS-BATCH-V1";
 /// The signature label for the dialling side's handshake proof.
 pub const CONNECT_PROOF_LABEL: &str = "TIDINGS-CONNECT-PROOF-V1";
 /// The signature label for the accepting side's handshake proof.
@@ -31,7 +35,7 @@ pub struct Object<'a> {
     pub key: &'a [u8],
     /// The signed bytes ("to be signed").
     pub tbs: &'a [u8],
-    /// The signature.
+    /// The signature. In a batch-signed publication, the [`BatchProof`] follows its 64 bytes.
     pub signature: &'a [u8],
 }
 
@@ -45,27 +49,56 @@ impl<'a> Object<'a> {
     }
 
     fn split(bytes: &'a [u8]) -> Option<Self> {
-        let mut reader = Reader::new(bytes);
-        reader.map().filter(|entries| *entries == 3)?;
-        let key = reader.field("key")?.bytes()?;
-        let tbs = reader.field("tbs")?.bytes()?;
-        let signature = reader.field("signature")?.bytes()?;
-        // An overlong head or a trailing byte makes the input longer than the canonical form.
-        let mut canonical = Counter::default();
-        write_parts(&mut canonical, key, tbs, signature);
-        (canonical.0 == bytes.len()).then_some(Self {
+        let mut fields = Fields::new(bytes)?;
+        let object = Self {
             bytes,
-            key,
-            tbs,
-            signature,
-        })
+            key: fields.required("key", Strict::bytes)?,
+            tbs: fields.required("tbs", Strict::bytes)?,
+            signature: fields.required("signature", Strict::bytes)?,
+        };
+        fields.finish().map(|()| object)
+    }
+
+    /// Returns whether anything follows the 64 bytes of the signature.
+    #[allow(dead_code, reason = "unwired")]
+    pub(crate) fn is_batch_signed(&self) -> bool {
+        self.signature.len() > 64
+    }
+
+    /// Returns the key and the [`signature_id`](super::Publication::signature_id).
+    ///
+    /// # Errors
+    /// `bad_key_form` for the key, `malformed` for the signature.
+    #[allow(dead_code, reason = "unwired")]
+    #[inline]
+    pub(crate) fn key_and_signature_id(&self) -> Result<(&'a [u8; 32], [u8; 64]), ObjectFault> {
+        let key = self.key_bytes()?;
+        let (signature, batch) = self.signature_parts()?;
+        Ok((key, signature_id(signature, batch)))
+    }
+
+    #[inline]
+    pub(super) fn key_bytes(&self) -> Result<&'a [u8; 32], ObjectFault> {
+        self.key.try_into().map_err(|_| ObjectFault::BadKeyForm)
+    }
+
+    #[inline]
+    pub(super) fn signature_parts(
+        &self,
+    ) -> Result<(&'a [u8; 64], Option<BatchProof<'a>>), ObjectFault> {
+        use ObjectFault::Malformed;
+
+        match self.signature.split_first_chunk().ok_or(Malformed)? {
+            (signature, []) => Ok((signature, None)),
+            (signature, proof) => Ok((signature, Some(BatchProof::parse(proof).ok_or(Malformed)?))),
+        }
     }
 
     /// Checks the lengths of the key and the signature.
     ///
     /// # Errors
     /// `bad_key_form` for the key, `malformed` for the signature.
-    #[inline]
+    #[allow(dead_code, reason = "unwired")]
     pub(crate) fn key_and_signature(&self) -> Result<(&'a [u8; 32], &'a [u8; 64]), ObjectFault> {
         let key = self.key.try_into().ok().ok_or(ObjectFault::BadKeyForm)?;
         let signature = self.signature.try_into().ok();
@@ -77,16 +110,15 @@ impl<'a> Object<'a> {
     /// # Errors
     /// `bad_key_form`.
     pub fn decode_key(&self, profile: Profile) -> Result<PublicKey, ObjectFault> {
-        let bytes = self.key.try_into().ok();
-        bytes
-            .and_then(|bytes| PublicKey::decode(profile, bytes).ok())
-            .ok_or(ObjectFault::BadKeyForm)
+        PublicKey::decode(profile, self.key_bytes()?).map_err(|_| ObjectFault::BadKeyForm)
     }
 
     /// Verifies the signature and returns the signer's key.
     ///
+    /// A batch signature is accepted under [`PUBLICATION_LABEL`] only.
+    ///
     /// # Errors
-    /// In order: `bad_key_form`, `malformed` if the signature is not 64 bytes, `signature_invalid`.
+    /// In order: `bad_key_form`, `malformed` for the form of the signature, `signature_invalid`.
     pub fn verify(&self, profile: Profile, label: &str) -> Result<PublicKey, ObjectFault> {
         let key = self.decode_key(profile)?;
         self.verify_with(&key, label)?;
@@ -95,12 +127,17 @@ impl<'a> Object<'a> {
 
     /// Verifies the signature. `key` must be the decoded form of `self.key`.
     pub(crate) fn verify_with(&self, key: &PublicKey, label: &str) -> Result<(), ObjectFault> {
-        let signature = self.signature.try_into().ok();
-        let signature = signature.ok_or(ObjectFault::Malformed)?;
-        match key.verify(label, self.tbs, signature) {
-            true => Ok(()),
-            false => Err(ObjectFault::SignatureInvalid),
-        }
+        let valid = match self.signature_parts()? {
+            (signature, None) => key.verify(label, self.tbs, signature),
+            (signature, Some(proof)) if label == PUBLICATION_LABEL => {
+                let hash = PublicationHash::of_tbs(self.tbs);
+                proof
+                    .signed_root(key.as_bytes(), signature, &hash)
+                    .verify(key)
+            }
+            (_, Some(_)) => return Err(ObjectFault::Malformed),
+        };
+        valid.then_some(()).ok_or(ObjectFault::SignatureInvalid)
     }
 
     /// Runs [`verify`](Self::verify), then checks that `tbs` is a canonical map whose `alg` matches
@@ -129,6 +166,15 @@ impl<'a> Object<'a> {
     }
 }
 
+/// Mixes the leaf index into a signature that a whole batch shares.
+#[inline]
+pub(super) fn signature_id(signature: &[u8; 64], batch: Option<BatchProof<'_>>) -> [u8; 64] {
+    let mut id = *signature;
+    // The changed byte belongs to R, so the result cannot be another valid signature of the key.
+    id[0] ^= batch.map_or(0, |proof| proof.index() + 1);
+    id
+}
+
 /// Appends the object made of three parts.
 pub fn write_object<S: Sink + ?Sized>(
     out: &mut S,
@@ -136,14 +182,25 @@ pub fn write_object<S: Sink + ?Sized>(
     tbs: &[u8],
     signature: &[u8; 64],
 ) {
-    write_parts(out, key, tbs, signature);
+    write_front(out, key, tbs.len());
+    Writer::new(out).raw(tbs).text("signature").bytes(signature);
 }
 
-fn write_parts<S: Sink + ?Sized>(out: &mut S, key: &[u8], tbs: &[u8], signature: &[u8]) {
+/// Appends an object up to the contents of `tbs`.
+pub(crate) fn write_front<S: Sink + ?Sized>(out: &mut S, key: &[u8; 32], tbs_len: usize) {
     let w = &mut Writer::new(out);
     w.map(3).text("key").bytes(key);
-    w.text("tbs").bytes(tbs);
-    w.text("signature").bytes(signature);
+    w.text("tbs").bytes_head(tbs_len);
+}
+
+/// Returns the length of an object whose `tbs` and `signature` have these lengths.
+pub(crate) fn object_len(tbs_len: usize, signature_len: usize) -> usize {
+    let mut length = Counter(tbs_len.saturating_add(signature_len));
+    write_front(&mut length, &[0; 32], tbs_len);
+    Writer::new(&mut length)
+        .text("signature")
+        .bytes_head(signature_len);
+    length.0
 }
 
 /// Appends a signed object. The `tbs` closure must append exactly `tbs_len` bytes.
@@ -157,9 +214,7 @@ pub(crate) fn sign_object<E: From<SignError>>(
 ) -> Result<(), E> {
     let mark = out.len();
     let key = signer.public_key();
-    let w = &mut Writer::new(out);
-    w.map(3).text("key").bytes(&key);
-    w.text("tbs").bytes_head(tbs_len);
+    write_front(out, &key, tbs_len);
     let start = out.len();
     let signed = tbs(out).and_then(|()| {
         let written = out.get(start..).unwrap_or_default();

@@ -6,8 +6,9 @@ mod sealed;
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
+use super::batch::{BatchProof, RootCache, RootSlot, SignedRoot};
 use super::cbor::{Counter, Sink, Writer};
-use super::object::{Object, PUBLICATION_LABEL};
+use super::object::{Object, PUBLICATION_LABEL, object_len, signature_id};
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey};
 #[cfg(feature = "alloc")]
@@ -58,8 +59,10 @@ pub struct Publication<'a> {
     pub key: &'a [u8; 32],
     /// The signed bytes ("to be signed").
     pub tbs: &'a [u8],
-    /// The signature.
+    /// The signature. All publications of a batch share it.
     pub signature: &'a [u8; 64],
+    /// The place in its batch, or `None` if the publication is signed singly.
+    pub batch: Option<BatchProof<'a>>,
     /// The realm.
     pub realm: RealmId,
     /// The topic.
@@ -125,7 +128,42 @@ impl<'a> Publication<'a> {
 
     /// Returns whether `key` matches [`key`](Self::key) and the signature is valid.
     pub fn verify(&self, key: &PublicKey) -> bool {
-        key.as_bytes() == self.key && key.verify(PUBLICATION_LABEL, self.tbs, self.signature)
+        match self.batch {
+            Some(_) => self
+                .signed_root(&self.hash())
+                .is_some_and(|root| root.verify(key)),
+            None => {
+                key.as_bytes() == self.key
+                    && key.verify(PUBLICATION_LABEL, self.tbs, self.signature)
+            }
+        }
+    }
+
+    /// Like [`verify`](Self::verify), but checks the signature of a batch only once.
+    ///
+    /// `hash` must be this publication's [`hash`](Self::hash), because it stands in for `tbs`.
+    pub fn verify_cached<S: AsRef<[RootSlot]> + AsMut<[RootSlot]>>(
+        &self,
+        key: &PublicKey,
+        hash: &PublicationHash,
+        roots: &mut RootCache<S>,
+    ) -> bool {
+        match self.signed_root(hash) {
+            Some(root) => roots.verify(&root, key),
+            None => self.verify(key),
+        }
+    }
+
+    /// Computes the root of a batch-signed publication from its `hash` and its own path.
+    pub(crate) fn signed_root(&self, hash: &PublicationHash) -> Option<SignedRoot> {
+        Some(self.batch?.signed_root(self.key, self.signature, hash))
+    }
+
+    /// Returns a value for recognising copies by their signature.
+    ///
+    /// Unlike [`signature`](Self::signature), it differs between the publications of a batch.
+    pub fn signature_id(&self) -> [u8; 64] {
+        signature_id(self.signature, self.batch)
     }
 
     /// Returns the publication's identity: SHA-384 of `tbs` as received.
@@ -244,7 +282,7 @@ impl Draft<'_> {
     pub fn object_len(&self, profile: Profile) -> usize {
         let mut tbs = Counter::default();
         self.encode_tbs(profile, &mut tbs);
-        object_len(tbs.0)
+        object_len(tbs.0, 64)
     }
 
     /// Appends the signed object to `out`.
@@ -261,14 +299,6 @@ impl Draft<'_> {
             Ok(())
         })
     }
-}
-
-/// The length of the object around a `tbs` of this length.
-fn object_len(tbs: usize) -> usize {
-    let mut head = Counter::default();
-    Writer::new(&mut head).bytes_head(tbs);
-    // Map, three names, and the byte strings of key and signature with their heads.
-    1 + 4 + 34 + 4 + 10 + 66 + head.0 + tbs
 }
 
 #[cfg(test)]

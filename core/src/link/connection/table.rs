@@ -13,15 +13,8 @@ use crate::error::{LinkError, Misuse};
 use crate::link::{Binding, Link, LinkSettings};
 use crate::time::{Instant, Now};
 use crate::wire::Frame;
+use crate::wire::capability::FLOW_CONTROL;
 use crate::{LinkId, NodeId};
-
-/// The capability bit `flow_control` (WIRE.md section 8).
-///
-/// A node with this bit knows the refusals `topics_full` and `queue_full`. It also allows for a
-/// station that stops reading its link for a few seconds.
-const FLOW_CONTROL: u64 = 1;
-/// The capability bit `mesh`: the station knows the frames of WIRE.md section 9.6.
-pub(crate) const MESH: u64 = 2;
 
 /// Per-connection state that has an output queue of its own.
 pub(crate) trait PendingOutput {
@@ -143,8 +136,18 @@ impl<T: PendingOutput> Connections<T> {
 
     /// Whether the peer of a link has announced [`FLOW_CONTROL`].
     pub(crate) fn has_flow_control(&self, link: LinkId) -> bool {
-        let peer = self.get(link).and_then(Connection::peer);
-        peer.is_some_and(|peer| peer.capabilities & FLOW_CONTROL != 0)
+        self.supports(link, FLOW_CONTROL)
+    }
+
+    /// Whether both sides of a link have announced a capability.
+    pub(crate) fn supports(&self, link: LinkId, bit: u64) -> bool {
+        self.capabilities(link) & bit != 0
+    }
+
+    /// The capability bits that both sides of a link have announced.
+    pub(crate) fn capabilities(&self, link: LinkId) -> u64 {
+        self.get(link)
+            .map_or(0, |connection| connection.link.capabilities())
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -6,12 +6,10 @@ use super::{CborFault, MAX_DEPTH, MAX_ITEMS};
 /// Where `false`, `true` and `null` are allowed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Simples {
-    /// For a standalone payload.
+    /// For payloads.
     Anywhere,
     /// For frames.
     Nowhere,
-    /// Only under the top-level key `payload`, for a publication's `tbs`.
-    InPayload,
 }
 
 /// Checks that `bytes` is exactly one canonical value.
@@ -45,6 +43,18 @@ impl Bounds {
 }
 
 pub(crate) fn walk(bytes: &[u8], simples: Simples, bounds: Bounds) -> Result<(), CborFault> {
+    match walk_first(bytes, simples, bounds)? == bytes.len() {
+        true => Ok(()),
+        false => Err(CborFault::Trailing),
+    }
+}
+
+/// Validates the first value in `bytes` and returns its length.
+pub(super) fn walk_first(
+    bytes: &[u8],
+    simples: Simples,
+    bounds: Bounds,
+) -> Result<usize, CborFault> {
     // Most values are shallow, and a small stack is cheaper to set up than a large one.
     match walk_with::<8>(bytes, simples, bounds) {
         Ok(done) => done,
@@ -65,13 +75,11 @@ struct Level<'a> {
     previous: &'a [u8],
 }
 
-const PAYLOAD_KEY: &[u8] = b"\x67payload";
-
 fn walk_with<const N: usize>(
     bytes: &[u8],
     simples: Simples,
     bounds: Bounds,
-) -> Result<Result<(), CborFault>, StackFull> {
+) -> Result<Result<usize, CborFault>, StackFull> {
     macro_rules! refuse {
         ($fault:ident) => {
             return Ok(Err(CborFault::$fault))
@@ -88,17 +96,14 @@ fn walk_with<const N: usize>(
         map: false,
         previous: &[],
     };
-    let mut allowed = simples == Simples::Anywhere;
+    let allowed = simples == Simples::Anywhere;
     let mut items = 0u32;
     let mut rest = bytes;
 
     loop {
         while level.left == 0 {
             if depth == 0 {
-                if !rest.is_empty() {
-                    refuse!(Trailing);
-                }
-                return Ok(Ok(()));
+                return Ok(Ok(bytes.len() - rest.len()));
             }
             depth -= 1;
             match stack.get(depth) {
@@ -108,11 +113,6 @@ fn walk_with<const N: usize>(
         }
         let is_key = level.map && level.left & 1 == 0;
         level.left -= 1;
-        // A top-level key ends the payload.
-        let top_key = is_key && depth == 1 && simples == Simples::InPayload;
-        if top_key {
-            allowed = false;
-        }
 
         let item = rest;
         let Some((&first, after)) = rest.split_first() else {
@@ -212,9 +212,6 @@ fn walk_with<const N: usize>(
                 refuse!(KeyOrder);
             }
             level.previous = key;
-            if top_key {
-                allowed = key == PAYLOAD_KEY;
-            }
         }
     }
 }

@@ -170,11 +170,6 @@ impl<'a> Reader<'a> {
         self.take(len)
     }
 
-    /// Reads a key that must equal `name`, and leaves the reader at its value.
-    pub(crate) fn field(&mut self, name: &str) -> Option<&mut Self> {
-        (self.key()? == name.as_bytes()).then_some(self)
-    }
-
     /// Reads a map head and returns the entry count. Consumes nothing on a type mismatch.
     pub fn map(&mut self) -> Option<u64> {
         self.counted(MAP)

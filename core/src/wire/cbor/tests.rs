@@ -11,7 +11,6 @@ struct Naive<'a> {
     bytes: &'a [u8],
     at: usize,
     items: u32,
-    simples: Simples,
 }
 
 impl<'a> Naive<'a> {
@@ -20,7 +19,6 @@ impl<'a> Naive<'a> {
             bytes,
             at: 0,
             items: 0,
-            simples,
         };
         naive.item(0, simples == Simples::Anywhere, false)?;
         if naive.at < bytes.len() {
@@ -95,12 +93,7 @@ impl<'a> Naive<'a> {
                         Some(core::cmp::Ordering::Greater) => return Err(CborFault::KeyOrder),
                         _ => before = Some(name),
                     }
-                    let inside = self.simples == Simples::InPayload && outside == 0;
-                    self.item(
-                        outside + 1,
-                        allowed || inside && name == b"\x67payload",
-                        false,
-                    )?;
+                    self.item(outside + 1, allowed, false)?;
                 }
             }
             _ => {}
@@ -158,7 +151,7 @@ fn near_misses() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn agrees(bytes: &[u8]) -> Result<(), TestCaseError> {
-    for simples in [Simples::Nowhere, Simples::Anywhere, Simples::InPayload] {
+    for simples in [Simples::Nowhere, Simples::Anywhere] {
         let ours = walk(bytes, simples, Bounds::WHOLE);
         prop_assert_eq!(ours, Naive::check(bytes, simples), "{:02x?}", bytes);
     }

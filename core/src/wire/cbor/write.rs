@@ -19,6 +19,7 @@ pub trait RoomSink: Sink {
 
 #[cfg(feature = "alloc")]
 impl Sink for alloc::vec::Vec<u8> {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }
@@ -44,6 +45,7 @@ impl<S: Sink + ?Sized> Sink for &mut S {
 pub(crate) struct Counter(pub(crate) usize);
 
 impl Sink for Counter {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.0 = self.0.saturating_add(bytes.len());
     }
@@ -132,12 +134,19 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         Self(sink)
     }
 
+    #[inline]
     fn head(&mut self, kind: u8, argument: u64) {
+        match argument {
+            0..24 => self.0.put(&[kind << 5 | argument as u8]),
+            _ => self.wide_head(kind, argument),
+        }
+    }
+
+    fn wide_head(&mut self, kind: u8, argument: u64) {
         let kind = kind << 5;
         let [.., c, d, e, f, g, h] = argument.to_be_bytes();
         match argument {
-            0..24 => self.0.put(&[kind | h]),
-            24..0x100 => self.0.put(&[kind | 24, h]),
+            ..0x100 => self.0.put(&[kind | 24, h]),
             0x100..0x1_0000 => self.0.put(&[kind | 25, g, h]),
             0x1_0000..0x1_0000_0000 => self.0.put(&[kind | 26, e, f, g, h]),
             _ => {
@@ -150,10 +159,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
     /// An unsigned integer.
     #[inline]
     pub fn unsigned(&mut self, value: u64) -> &mut Self {
-        match value {
-            0..24 => self.0.put(&[UNSIGNED << 5 | value as u8]),
-            _ => self.head(UNSIGNED, value),
-        }
+        self.head(UNSIGNED, value);
         self
     }
 
@@ -169,6 +175,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
     }
 
     /// A byte string.
+    #[inline]
     pub fn bytes(&mut self, value: &[u8]) -> &mut Self {
         self.bytes_head(value.len());
         self.0.put(value);
@@ -182,6 +189,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
     }
 
     /// A text string.
+    #[inline]
     pub fn text(&mut self, value: &str) -> &mut Self {
         self.head(TEXT, value.len() as u64);
         self.0.put(value.as_bytes());

@@ -1,36 +1,52 @@
 //! Frame decoding. Errors are reported in the order of WIRE.md section 3.
 
 use super::{
-    Challenge, Connect, Event, FeedOpen, Frame, Goodbye, Hello, Interest, InterestAck,
-    InterestEntries, Opener, Phase, Progress, Publish, Published, Refused, Skipped, Subscribe,
-    Subscribed, VERSION,
+    Challenge, Checkpoint, Connect, Event, FeedOpen, FindRecords, Frame, Goodbye, Hello, Interest,
+    InterestAck, InterestEntries, Opener, Phase, Progress, Publish, Published, PutRecord,
+    RecordStored, Records, Refused, Skipped, Subscribe, Subscribed, VERSION, frequent,
 };
 use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
-use crate::wire::MAX_HEAD;
-use crate::wire::cbor::{self, Entries, Reader, SliceSink, Value};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, RECORDS};
+use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
-use crate::wire::object::Object;
 
 impl<'a> Frame<'a> {
     /// Decodes a frame body. After the handshake, an unknown type yields [`Frame::Unknown`].
+    ///
+    /// The frames of the capabilities `batch`, `records` and `checked_positions` count as unknown.
+    /// Use [`decode_with`](Self::decode_with) for those.
     ///
     /// # Errors
     /// Returns the first violation, in WIRE.md's order. The contents of a `publication` are
     /// validated separately.
     pub fn decode(body: &'a [u8], phase: Phase) -> Result<Self, LinkError> {
-        if phase == Phase::Established
-            && let Some((event, _)) = plain_event(body)
-        {
-            return Ok(Self::Event(event));
+        match phase {
+            Phase::Established => Self::decode_with(body, 0),
+            _ => Self::decode_general(body, phase, 0),
         }
-        Self::decode_general(body, phase)
+    }
+
+    /// Decodes a frame body on an established link, given its
+    /// [`capabilities`](crate::link::Link::capabilities).
+    ///
+    /// # Errors
+    /// See [`decode`](Self::decode).
+    pub fn decode_with(body: &'a [u8], capabilities: u64) -> Result<Self, LinkError> {
+        match frequent::decode(body) {
+            Some(frame) => Ok(frame),
+            None => Self::decode_general(body, Phase::Established, capabilities),
+        }
     }
 
     /// Decodes any frame, or finds the first violation.
-    pub(super) fn decode_general(body: &'a [u8], phase: Phase) -> Result<Self, LinkError> {
+    pub(super) fn decode_general(
+        body: &'a [u8],
+        phase: Phase,
+        capabilities: u64,
+    ) -> Result<Self, LinkError> {
         cbor::check(body, false)?;
         let Some(entries) = Reader::new(body).entries() else {
             return Err(LinkError::NotAMap);
@@ -52,7 +68,7 @@ impl<'a> Frame<'a> {
             return Err(LinkError::BadVersion);
         }
         match phase {
-            Phase::Established => established(frame_type, entries),
+            Phase::Established => established(frame_type, entries, capabilities),
             Phase::Opener if frame_type == "opener" => opener(entries),
             Phase::Challenge if frame_type == "challenge" => challenge(entries),
             Phase::Connect if frame_type == "connect" => connect(entries),
@@ -66,35 +82,12 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Decodes a valid `event` without the general decoder's three passes. Returns `None` otherwise.
-///
-/// Events dominate traffic, and a duplicate costs little besides decoding. The frame is valid if
-/// encoding its fields again gives the same bytes.
-pub(crate) fn plain_event(body: &[u8]) -> Option<(Event<'_>, Object<'_>)> {
-    let mut reader = Reader::new(body);
-    reader.map()?;
-    let id = read::id(reader.field("id")?.value()?)?;
-    let via = read::via(reader.field("via")?.value()?)?;
-    let offset = read::uint(reader.field("offset")?.value()?)?;
-
-    let mut head = [0; MAX_HEAD];
-    let mut sink = SliceSink::new(&mut head);
-    super::encode::event_entries(&mut sink, id, via, offset);
-    let len = sink.finish().ok()?;
-    let publication = body.strip_prefix(head.get(..len)?)?;
-    let object = Object::parse(publication).ok()?;
-    Some((
-        Event {
-            id,
-            via,
-            offset,
-            publication,
-        },
-        object,
-    ))
-}
-
-fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a>, LinkError> {
+fn established<'a>(
+    frame_type: &'a str,
+    entries: Entries<'a>,
+    capabilities: u64,
+) -> Result<Frame<'a>, LinkError> {
+    let has = |bit: u64| capabilities & bit != 0;
     match frame_type {
         "event" => event(entries),
         "feed_open" => {
@@ -106,7 +99,7 @@ fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a
             Ok(Frame::FeedSync(required(offset)?))
         }
         "goodbye" => goodbye(entries),
-        "interest" => interest(entries),
+        "interest" => interest(entries).map(Frame::Interest),
         "interest_ack" => interest_ack(entries),
         "interest_idle" => {
             fields!(entries; idle: b"entries" => InterestEntries::read);
@@ -125,10 +118,14 @@ fn established<'a>(frame_type: &'a str, entries: Entries<'a>) -> Result<Frame<'a
         "skipped" => skipped(entries),
         "subscribe" => subscribe(entries),
         "subscribed" => subscribed(entries),
-        "unsubscribe" => {
-            fields!(entries; id: b"id" => read::id);
-            Ok(Frame::Unsubscribe(required(id)?))
-        }
+        "unsubscribe" => only_id(entries).map(Frame::Unsubscribe),
+        "sign_singly" if has(BATCH) => only_id(entries).map(Frame::SignSingly),
+        "interest_single" if has(BATCH) => interest(entries).map(Frame::InterestSingle),
+        "put_record" if has(RECORDS) => put_record(entries),
+        "record_stored" if has(RECORDS) => record_stored(entries),
+        "find_records" if has(RECORDS) => find_records(entries),
+        "records" if has(RECORDS) => records(entries),
+        "checkpoint" if has(CHECKED_POSITIONS) => checkpoint(entries),
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
@@ -338,6 +335,11 @@ fn skipped(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     Ok(Frame::Skipped(frame))
 }
 
+fn only_id(entries: Entries<'_>) -> Result<u64, LinkError> {
+    fields!(entries; id: b"id" => read::id);
+    required(id)
+}
+
 fn nonce(entries: Entries<'_>) -> Result<&[u8; 16], LinkError> {
     fields!(entries; nonce: b"nonce" => read::bytes);
     required(nonce)
@@ -354,19 +356,19 @@ fn goodbye(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     }))
 }
 
-fn interest(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+fn interest(entries: Entries<'_>) -> Result<Interest<'_>, LinkError> {
     fields!(entries;
         add: b"add" => InterestEntries::read,
         remove: b"remove" => InterestEntries::read,
         to_version: b"to_version" => read::uint,
         from_version: b"from_version" => read::uint,
     );
-    Ok(Frame::Interest(Interest {
+    Ok(Interest {
         add: required(add)?,
         remove: required(remove)?,
         to_version: required(to_version)?,
         from_version: required(from_version)?,
-    }))
+    })
 }
 
 fn interest_ack(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
@@ -377,5 +379,50 @@ fn interest_ack(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     Ok(Frame::InterestAck(InterestAck {
         accepted: required(accepted)?,
         to_version: required(to_version)?,
+    }))
+}
+
+fn put_record(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries; id: b"id" => read::id, record: b"record" => Value::bytes);
+    Ok(Frame::PutRecord(PutRecord {
+        id: required(id)?,
+        record: required(record)?,
+    }))
+}
+
+fn record_stored(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries; id: b"id" => read::id, reason: b"reason" => read::record_refusal);
+    Ok(Frame::RecordStored(RecordStored {
+        id: required(id)?,
+        reason,
+    }))
+}
+
+fn find_records(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries; id: b"id" => read::id, key: b"key" => read::bytes);
+    Ok(Frame::FindRecords(FindRecords {
+        id: required(id)?,
+        key: *required(key)?,
+    }))
+}
+
+fn records(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        reason: b"reason" => read::record_refusal,
+        records: b"records" => Value::bytes,
+    );
+    Ok(Frame::Records(Records {
+        id: required(id)?,
+        reason,
+        records: required(records)?,
+    }))
+}
+
+fn checkpoint(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries; id: b"id" => read::id, position: b"position" => read::position);
+    Ok(Frame::Checkpoint(Checkpoint {
+        id: required(id)?,
+        position: required(position)?,
     }))
 }

@@ -7,7 +7,7 @@ use super::{
     Challenge, Connect, FeedOpen, Frame, Hello, Interest, InterestEntries, Position, Published,
     ResumeOutcome, Route, Skipped, Subscribe, VERSION, Via,
 };
-use crate::code::ResumeCode;
+use crate::code::{RecordRefusal, ResumeCode};
 use crate::wire::cbor::{Counter, Sink, SliceSink, TooSmall, Writer};
 
 impl Frame<'_> {
@@ -15,15 +15,18 @@ impl Frame<'_> {
     pub const fn frame_type(&self) -> &str {
         match self {
             Self::Challenge(_) => "challenge",
+            Self::Checkpoint(_) => "checkpoint",
             Self::Connect(_) => "connect",
             Self::Event(_) => "event",
             Self::FeedOpen(_) => "feed_open",
             Self::FeedSync(_) => "feed_sync",
+            Self::FindRecords(_) => "find_records",
             Self::Goodbye(_) => "goodbye",
             Self::Hello(_) => "hello",
             Self::Interest(_) => "interest",
             Self::InterestAck(_) => "interest_ack",
             Self::InterestIdle(_) => "interest_idle",
+            Self::InterestSingle(_) => "interest_single",
             Self::InterestWanted => "interest_wanted",
             Self::Opener(_) => "opener",
             Self::Ping(_) => "ping",
@@ -31,7 +34,11 @@ impl Frame<'_> {
             Self::Progress(_) => "progress",
             Self::Publish(_) => "publish",
             Self::Published(_) => "published",
+            Self::PutRecord(_) => "put_record",
+            Self::RecordStored(_) => "record_stored",
+            Self::Records(_) => "records",
             Self::Refused(_) => "refused",
+            Self::SignSingly(_) => "sign_singly",
             Self::Skipped(_) => "skipped",
             Self::Subscribe(_) => "subscribe",
             Self::Subscribed(_) => "subscribed",
@@ -74,7 +81,7 @@ impl Frame<'_> {
                 w.text("reason").text(frame.reason.text());
                 base(w, self.frame_type());
             }
-            Self::Unsubscribe(id) => {
+            Self::Unsubscribe(id) | Self::SignSingly(id) => {
                 w.map(3).text("id").unsigned(*id);
                 base(w, self.frame_type());
             }
@@ -104,7 +111,9 @@ impl Frame<'_> {
                 w.text("reason").text(frame.reason.text());
                 base(w, self.frame_type());
             }
-            Self::Interest(frame) => interest(w, frame),
+            Self::Interest(frame) | Self::InterestSingle(frame) => {
+                interest(w, frame, self.frame_type());
+            }
             Self::InterestAck(frame) => {
                 version(w.map(4));
                 w.text("accepted").bytes(frame.accepted);
@@ -119,6 +128,31 @@ impl Frame<'_> {
             Self::FeedSync(offset) => {
                 w.map(3).text("offset").unsigned(*offset);
                 base(w, self.frame_type());
+            }
+            Self::PutRecord(frame) => {
+                w.map(4).text("id").unsigned(frame.id);
+                w.text("record").bytes(frame.record);
+                base(w, self.frame_type());
+            }
+            Self::RecordStored(frame) => {
+                record_answer(w, 3, frame.id, frame.reason);
+                base(w, self.frame_type());
+            }
+            Self::FindRecords(frame) => {
+                w.map(4).text("id").unsigned(frame.id);
+                w.text("key").bytes(&frame.key);
+                base(w, self.frame_type());
+            }
+            Self::Records(frame) => {
+                record_answer(w, 4, frame.id, frame.reason);
+                w.text("records").bytes(frame.records);
+                base(w, self.frame_type());
+            }
+            Self::Checkpoint(frame) => {
+                w.map(4).text("id").unsigned(frame.id);
+                version(w);
+                position(w.text("position"), frame.position);
+                frame_type(w, self.frame_type());
             }
             Self::InterestWanted | Self::Unknown(_) => {
                 w.map(2);
@@ -250,6 +284,20 @@ fn published<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Published) {
     w.text("subscribers").unsigned(frame.subscribers);
 }
 
+/// Starts a frame that has `required` keys besides `reason`.
+fn record_answer<S: Sink + ?Sized>(
+    w: &mut Writer<'_, S>,
+    required: usize,
+    id: u64,
+    reason: Option<RecordRefusal>,
+) {
+    w.map(required + usize::from(reason.is_some()));
+    w.text("id").unsigned(id);
+    if let Some(reason) = reason {
+        w.text("reason").text(reason.text());
+    }
+}
+
 fn skipped<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Skipped) {
     w.map(7 + usize::from(frame.peer.is_some()));
     w.text("id").unsigned(frame.id);
@@ -274,11 +322,11 @@ fn feed_open<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &FeedOpen<'_>) {
     base(w, "feed_open");
 }
 
-fn interest<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Interest<'_>) {
+fn interest<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Interest<'_>, name: &str) {
     w.map(6);
     entries(w.text("add"), frame.add);
     entries(w.text("remove"), frame.remove);
-    base(w, "interest");
+    base(w, name);
     w.text("to_version").unsigned(frame.to_version);
     w.text("from_version").unsigned(frame.from_version);
 }

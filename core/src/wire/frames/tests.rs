@@ -536,17 +536,48 @@ fn a_length_above_the_cap_is_refused_from_its_four_bytes() {
     assert_eq!(next_frame(b"\0\0\0\0rest", 512), Ok(empty));
 }
 
-/// The fast path and the general decoder agree on every single-byte mutation of an event.
+/// The one-pass decoders and the general decoder agree on every single-byte mutation.
 #[test]
-fn a_plain_event_keeps_every_rule() {
+fn the_one_pass_decoders_keep_every_rule() {
     let mut object = Vec::new();
     crate::wire::object::write_object(&mut object, &[1; 32], &[2; 30], &[3; 64]);
+    let (id, publication) = (300, &object[..]);
+    let event = |via, offset| {
+        Frame::Event(Event {
+            id,
+            via,
+            offset,
+            publication,
+        })
+    };
+    let publish = |route| {
+        Frame::Publish(Publish {
+            id,
+            route,
+            publication,
+        })
+    };
+    let published = |outcome, subscribers| {
+        Frame::Published(Published {
+            id,
+            limit: None,
+            reason: None,
+            outcome,
+            subscribers,
+        })
+    };
     let mut read = [0, 0];
-    for (via, offset) in [(Via::Direct, 0), (Via::Mesh, 1 << 40)] {
+    for original in [
+        event(Via::Direct, 0),
+        event(Via::Mesh, 1 << 40),
+        publish(Route::All),
+        publish(Route::One),
+        published(OutcomeCode::Routed, 32),
+        published(OutcomeCode::NoSubscriber, 0),
+    ] {
         let mut frame = Vec::new();
-        crate::wire::event_head(&mut frame, 300, via, offset, object.len());
-        let frame = [&frame[crate::wire::PREFIX..], &object].concat();
-        assert!(decode::plain_event(&frame).is_some());
+        original.encode(&mut frame);
+        assert!(frequent::decode(&frame).is_some());
         for at in 0..frame.len() {
             let (before, after) = (&frame[..at], &frame[at + 1..]);
             let mut others = std::vec![before.to_vec(), [before, after].concat()];
@@ -555,16 +586,22 @@ fn a_plain_event_keeps_every_rule() {
                 others.push([before, &[frame[at] ^ change], after].concat());
             }
             for other in &others {
-                let plain = decode::plain_event(other).map(|(event, _)| event);
-                read[usize::from(plain.is_some())] += 1;
-                let general = match Frame::decode_general(other, Phase::Established) {
-                    Ok(Frame::Event(event)) => Some(event),
-                    _ => None,
-                };
+                let quick = frequent::decode(other);
+                read[usize::from(quick.is_some())] += 1;
+                let general = Frame::decode_general(other, Phase::Established, 0).ok();
                 // Only the general decoder accepts a map that is not a signed object.
-                let objects =
-                    general.filter(|event| crate::wire::Object::parse(event.publication).is_ok());
-                assert_eq!(plain, objects, "at {at}");
+                let general = general.filter(|frame| match frame {
+                    Frame::Event(Event { publication, .. })
+                    | Frame::Publish(Publish { publication, .. }) => {
+                        crate::wire::Object::parse(publication).is_ok()
+                    }
+                    other => matches!(other, Frame::Published(_)),
+                });
+                assert_eq!(
+                    std::format!("{quick:?}"),
+                    std::format!("{general:?}"),
+                    "at {at}"
+                );
             }
         }
     }

@@ -2,114 +2,87 @@
 
 use super::{Body, MAX_TTL_MS, Publication, Sealed};
 use crate::code::ObjectFault;
-use crate::crypto::Profile;
+use crate::crypto::{Profile, SEAL_TAG};
 use crate::topic::check_topic;
-use crate::wire::cbor::{Bounds, Reader, Simples, Value, walk};
-use crate::wire::{Object, fields as read};
+use crate::wire::Object;
+use crate::wire::cbor::{Bounds, Fields, MAX_DEPTH, MAX_ITEMS, Strict};
 use crate::{NodeId, RealmId, WallMs};
 
 impl<'a> Publication<'a> {
     /// Like [`Publication::parse`], for an object that is already split.
     pub(crate) fn of_object(object: &Object<'a>, profile: Profile) -> Result<Self, ObjectFault> {
-        use ObjectFault::{AlgMismatch, Malformed};
+        match Self::read(object, object.key_bytes()?, profile) {
+            Some((publication, alg)) if alg == profile.alg() => Ok(publication),
+            Some(_) => Err(ObjectFault::AlgMismatch),
+            None => Err(ObjectFault::Malformed),
+        }
+    }
 
-        let (key, signature) = object.key_and_signature()?;
-        walk(object.tbs, Simples::InPayload, Bounds::WHOLE).map_err(|_| Malformed)?;
-        let fields = Fields::read(object.tbs).ok_or(Malformed)?;
-        let realm = fields.realm.ok_or(Malformed)?;
-        let publisher = fields.publisher.ok_or(Malformed)?;
+    /// Returns a well-formed publication and its `alg`.
+    fn read(object: &Object<'a>, key: &'a [u8; 32], profile: Profile) -> Option<(Self, &'a str)> {
+        let (signature, batch) = object.signature_parts().ok()?;
+        let mut fields = Fields::new(object.tbs)?;
+        let alg = fields.required("alg", Strict::text)?;
+        let one = fields.optional("one", |value| value.uint().filter(|one| *one == 1))?;
+        let seq = fields.required("seq", Strict::id)?;
+        let epoch = fields.optional("epoch", Strict::id)?;
+        let realm = fields.required("realm", Strict::array)?;
+        let topic = fields.required("topic", Strict::text)?;
+        let sealed = fields.optional("sealed", |value| value.map(sealed))?;
+        let ttl_ms = fields.optional("ttl_ms", ttl)?;
+        let bounds = payload_bounds([one.is_some(), epoch.is_some(), ttl_ms.is_some()]);
+        let body = match sealed {
+            Some(sealed) => Body::Sealed(sealed),
+            None => Body::Payload(fields.required("payload", |value| value.payload(bounds))?),
+        };
+        let publisher = fields.required("publisher", Strict::array)?;
+        let published_at = fields.required("published_at", Strict::uint)?;
+        fields.finish()?;
+        check_topic(topic).ok()?;
         let publication = Self {
             bytes: object.bytes,
             key,
             tbs: object.tbs,
             signature,
+            batch,
             realm: RealmId::new(*realm),
-            topic: fields.topic.ok_or(Malformed)?,
+            topic,
             publisher: NodeId::new(*publisher),
-            epoch: fields.epoch,
-            seq: fields.seq.ok_or(Malformed)?,
-            published_at: fields.published_at.ok_or(Malformed)?,
-            ttl_ms: fields.ttl_ms,
-            one: fields.one,
-            body: fields.payload.xor(fields.sealed).ok_or(Malformed)?,
+            epoch,
+            seq,
+            published_at: WallMs::new(published_at),
+            ttl_ms,
+            one: one.is_some(),
+            body,
             ids: [realm, publisher],
             profile,
         };
-        if fields.alg.ok_or(Malformed)? != profile.alg() {
-            return Err(AlgMismatch);
-        }
-        Ok(publication)
+        Some((publication, alg))
     }
 }
 
-/// The fields present in `tbs`, each checked for type and range.
-#[derive(Default)]
-struct Fields<'a> {
-    alg: Option<&'a str>,
-    one: bool,
-    seq: Option<u64>,
-    epoch: Option<u64>,
-    realm: Option<&'a [u8; 32]>,
-    topic: Option<&'a str>,
-    sealed: Option<Body<'a>>,
-    ttl_ms: Option<u32>,
-    payload: Option<Body<'a>>,
-    publisher: Option<&'a [u8; 32]>,
-    published_at: Option<WallMs>,
-}
-
-impl<'a> Fields<'a> {
-    fn read(tbs: &'a [u8]) -> Option<Self> {
-        let mut fields = Self::default();
-        let mut reader = Reader::new(tbs);
-        for _ in 0..reader.map()? {
-            let key = reader.key()?;
-            if key == b"payload" {
-                fields.payload = Some(Body::Payload(reader.skip()?));
-                continue;
-            }
-            let value = reader.value()?;
-            match key {
-                b"alg" => fields.alg = Some(value.text()?),
-                b"one" if value == Value::Unsigned(1) => fields.one = true,
-                b"seq" => fields.seq = Some(read::id(value)?),
-                b"epoch" => fields.epoch = Some(read::id(value)?),
-                b"realm" => fields.realm = Some(value.array_of()?),
-                b"topic" => {
-                    let topic = value.text()?;
-                    check_topic(topic).ok()?;
-                    fields.topic = Some(topic);
-                }
-                b"sealed" => fields.sealed = Some(Body::Sealed(sealed(value)?)),
-                b"ttl_ms" => {
-                    let ttl = u32::try_from(value.unsigned()?).ok()?;
-                    fields.ttl_ms = Some((ttl <= MAX_TTL_MS).then_some(ttl)?);
-                }
-                b"publisher" => fields.publisher = Some(value.array_of()?),
-                b"published_at" => fields.published_at = Some(read::wall(value)?),
-                _ => return None,
-            }
-        }
-        Some(fields)
+/// Returns the limits of a payload, given which optional keys its `tbs` has.
+///
+/// The enclosing map, its keys and its other values count towards the limits.
+pub(super) fn payload_bounds(optional: [bool; 3]) -> Bounds {
+    let entries = 7 + optional.into_iter().map(u32::from).sum::<u32>();
+    Bounds {
+        depth: MAX_DEPTH - 1,
+        items: MAX_ITEMS - 2 * entries,
     }
 }
 
-fn sealed(value: Value<'_>) -> Option<Sealed<'_>> {
-    let mut entries = value.entries()?;
-    let (mut ct, mut nonce, mut key_id, mut scheme) = (None, None, None, None);
-    while let Some(entry) = entries.next_entry() {
-        match entry? {
-            (b"ct", value) => ct = value.bytes().filter(|ct| ct.len() >= 16),
-            (b"nonce", value) => nonce = value.array_of(),
-            (b"key_id", value) => key_id = value.array_of(),
-            (b"scheme", value) => scheme = value.unsigned().filter(|n| matches!(n, 1 | 2)),
-            _ => return None,
-        }
-    }
-    Some(Sealed {
-        ct: ct?,
-        nonce: nonce?,
-        key_id: key_id?,
-        scheme: u8::try_from(scheme?).ok()?,
-    })
+fn ttl(value: &mut Strict<'_>) -> Option<u32> {
+    let ttl = u32::try_from(value.uint()?).ok()?;
+    (ttl <= MAX_TTL_MS).then_some(ttl)
+}
+
+fn sealed<'a>(fields: &mut Fields<'a>) -> Option<Sealed<'a>> {
+    let sealed = Sealed {
+        ct: fields.required("ct", Strict::bytes)?,
+        nonce: fields.required("nonce", Strict::array)?,
+        key_id: fields.required("key_id", Strict::array)?,
+        scheme: fields.required("scheme", Strict::uint)?.try_into().ok()?,
+    };
+    (sealed.ct.len() >= SEAL_TAG && matches!(sealed.scheme, 1 | 2)).then_some(sealed)
 }

@@ -3,13 +3,14 @@
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
+use super::decode::payload_bounds;
 use super::{Body, Draft, Publication, Sealed, object_len};
 #[cfg(feature = "alloc")]
 use crate::crypto::Signer;
 use crate::crypto::{
     OpenError, PeriodKey, Profile, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey,
 };
-use crate::wire::cbor::{Bounds, Counter, MAX_DEPTH, MAX_ITEMS, RoomSink, Simples, Writer, walk};
+use crate::wire::cbor::{Counter, RoomSink, Simples, Writer, walk};
 #[cfg(feature = "alloc")]
 use crate::wire::object::PUBLICATION_LABEL;
 
@@ -45,7 +46,7 @@ impl Draft<'_> {
 
     /// Returns the length of the sealed and signed object.
     pub fn sealed_object_len(&self, profile: Profile) -> usize {
-        object_len(self.sealed_tbs_len(profile))
+        object_len(self.sealed_tbs_len(profile), 64)
     }
 
     fn sealed_tbs_len(&self, profile: Profile) -> usize {
@@ -166,13 +167,7 @@ impl<'a> Publication<'a> {
 
     /// Applies the rules for unsealed payloads to the plaintext.
     fn payload_of<'t>(&self, plain: &'t [u8]) -> Result<&'t [u8], OpenError> {
-        let optional = [self.one, self.epoch.is_some(), self.ttl_ms.is_some()];
-        let entries = 7 + optional.into_iter().map(u32::from).sum::<u32>();
-        // The enclosing map, its keys and its other values count towards the limits.
-        let bounds = Bounds {
-            depth: MAX_DEPTH - 1,
-            items: MAX_ITEMS - 2 * entries,
-        };
+        let bounds = payload_bounds([self.one, self.epoch.is_some(), self.ttl_ms.is_some()]);
         walk(plain, Simples::Anywhere, bounds).map_err(|_| OpenError::TagInvalid)?;
         Ok(plain)
     }

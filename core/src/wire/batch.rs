@@ -1,0 +1,208 @@
+//! Verification of batch signatures (WIRE.md section 6.4).
+//!
+//! One signature covers the root of a Merkle tree. Each publication carries the path from its own
+//! leaf to that root, so a receiver can verify it without the rest of the batch.
+
+#[cfg(feature = "alloc")]
+mod tree;
+
+use sha2::{Digest, Sha256};
+
+#[cfg(feature = "alloc")]
+pub use self::tree::{BatchTree, SignedBatch};
+use super::object::BATCH_LABEL;
+use crate::PublicationHash;
+use crate::crypto::PublicKey;
+
+/// The maximum number of publications under one signature.
+pub const MAX_BATCH: usize = 128;
+
+/// The maximum number of bytes by which a batch-signed object exceeds the singly signed one.
+// The index, the count, the longest path, and one more byte for the head of `signature`.
+pub const MAX_BATCH_OVERHEAD: usize = 2 + MAX_BATCH.ilog2() as usize * size_of::<Node>() + 1;
+
+type Node = [u8; 32];
+
+/// The place of a publication in its batch: well formed, not yet verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchProof<'a> {
+    index: u8,
+    count: u8,
+    path: &'a [Node],
+}
+
+impl<'a> BatchProof<'a> {
+    /// Parses the bytes that follow the first 64 of `signature`.
+    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (&[index, count], path) = bytes.split_first_chunk()?;
+        let (path, []) = path.as_chunks() else {
+            return None;
+        };
+        let valid = is_batch_size(count.into())
+            && index < count
+            && path.len() == siblings(index.into(), count.into()).count();
+        valid.then_some(Self { index, count, path })
+    }
+
+    /// Returns the publication's index in the batch, starting at 0.
+    pub const fn index(&self) -> u8 {
+        self.index
+    }
+
+    /// Returns the number of publications in the batch.
+    pub const fn count(&self) -> u8 {
+        self.count
+    }
+
+    /// Computes the root that the path leads to from the publication with this hash.
+    pub fn root(&self, hash: &PublicationHash) -> [u8; 32] {
+        let steps = siblings(self.index.into(), self.count.into()).zip(self.path);
+        steps.fold(leaf(hash), |node, (sibling, other)| match sibling.is_left {
+            true => parent(other, &node),
+            false => parent(&node, other),
+        })
+    }
+
+    pub(super) fn signed_root(
+        &self,
+        key: &[u8; 32],
+        signature: &[u8; 64],
+        hash: &PublicationHash,
+    ) -> SignedRoot {
+        SignedRoot {
+            root: self.root(hash),
+            count: self.count,
+            key: *key,
+            signature: *signature,
+        }
+    }
+}
+
+/// All inputs of a batch's signature check. Equal values therefore have the same verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SignedRoot {
+    root: Node,
+    count: u8,
+    key: [u8; 32],
+    signature: [u8; 64],
+}
+
+impl SignedRoot {
+    pub(crate) fn verify(&self, key: &PublicKey) -> bool {
+        let message = signed_message(self.count, &self.root);
+        *key.as_bytes() == self.key && key.verify(BATCH_LABEL, &message, &self.signature)
+    }
+}
+
+/// Storage for one entry of a [`RootCache`] (130 bytes).
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RootSlot(Option<SignedRoot>);
+
+impl RootSlot {
+    /// An unused slot.
+    pub const EMPTY: Self = Self(None);
+}
+
+/// Remembers verified batch signatures, so that the rest of a batch costs only hashing.
+///
+/// `S` is an array or a `Vec` of [`RootSlot`]. Each root maps to one slot and replaces the previous
+/// entry there. A miss costs one signature check and never changes a verdict.
+#[derive(Debug, Default)]
+pub struct RootCache<S> {
+    slots: S,
+}
+
+impl<S: AsRef<[RootSlot]> + AsMut<[RootSlot]>> RootCache<S> {
+    /// Creates a cache in `slots`. Use it with one signature profile only.
+    pub const fn new(slots: S) -> Self {
+        Self { slots }
+    }
+
+    /// Returns the number of slots.
+    pub fn capacity(&self) -> usize {
+        self.slots.as_ref().len()
+    }
+
+    /// Checks the signature unless it is cached, and caches it if it is valid.
+    pub(super) fn verify(&mut self, root: &SignedRoot, key: &PublicKey) -> bool {
+        if self.contains(root) {
+            return *key.as_bytes() == root.key;
+        }
+        let valid = root.verify(key);
+        if valid {
+            self.insert(*root);
+        }
+        valid
+    }
+
+    pub(crate) fn contains(&self, root: &SignedRoot) -> bool {
+        let slot = self.slots.as_ref().get(self.index_of(root));
+        slot.is_some_and(|slot| slot.0.as_ref() == Some(root))
+    }
+
+    /// Caches a root whose signature the caller has verified.
+    pub(crate) fn insert(&mut self, root: SignedRoot) {
+        let index = self.index_of(&root);
+        if let Some(slot) = self.slots.as_mut().get_mut(index) {
+            slot.0 = Some(root);
+        }
+    }
+
+    fn index_of(&self, root: &SignedRoot) -> usize {
+        let [a, b, c, d, ..] = root.root;
+        u32::from_le_bytes([a, b, c, d]) as usize % self.capacity().max(1)
+    }
+}
+
+/// One node of a path.
+struct Sibling {
+    /// The position among all nodes, which are numbered level by level from the leaves.
+    #[cfg_attr(not(feature = "alloc"), expect(dead_code, reason = "for signing"))]
+    position: usize,
+    is_left: bool,
+}
+
+/// Iterates over the path of leaf `index` in a tree of `width` leaves, from the leaf upwards.
+fn siblings(mut index: usize, mut width: usize) -> impl Iterator<Item = Sibling> {
+    let mut level_start = 0;
+    core::iter::from_fn(move || {
+        while width > 1 {
+            let other = index ^ 1;
+            // An odd last node has no sibling and moves up unchanged.
+            let sibling = (other < width).then_some(Sibling {
+                position: level_start + other,
+                is_left: other < index,
+            });
+            level_start += width;
+            (index, width) = (index / 2, width.div_ceil(2));
+            if sibling.is_some() {
+                return sibling;
+            }
+        }
+        None
+    })
+}
+
+fn is_batch_size(count: usize) -> bool {
+    (2..=MAX_BATCH).contains(&count)
+}
+
+fn leaf(hash: &PublicationHash) -> Node {
+    let hasher = Sha256::new_with_prefix([0]);
+    hasher.chain_update(hash.as_bytes()).finalize().into()
+}
+
+fn parent(left: &Node, right: &Node) -> Node {
+    let mut hasher = Sha256::new_with_prefix([1]);
+    hasher.update(left);
+    hasher.update(right);
+    hasher.finalize().into()
+}
+
+/// Returns count ‖ root, which takes the place of `tbs` in the signed bytes.
+fn signed_message(count: u8, root: &Node) -> [u8; 33] {
+    let mut message = [count; 33];
+    let [_, rest @ ..] = &mut message;
+    *rest = *root;
+    message
+}

@@ -1,0 +1,16 @@
+//! The capability bits of the handshake (WIRE.md section 3.1).
+//!
+//! A link uses an extension only if both sides announced its bit.
+
+/// The refusals `topics_full` and `queue_full`. A station may also pause the link for some seconds.
+pub const FLOW_CONTROL: u64 = 1 << 0;
+/// The frames that the stations of a mesh exchange.
+pub const MESH: u64 = 1 << 1;
+/// Batch-signed publications, and the frames `sign_singly` and `interest_single`.
+pub const BATCH: u64 = 1 << 2;
+/// The frames that store and find records, and the publish refusal `not_allowed`.
+pub const RECORDS: u64 = 1 << 3;
+/// The station enforces the routing rules of sealed calls.
+pub const CALLS: u64 = 1 << 4;
+/// Positions that carry a hash of their log entry, and the frame `checkpoint`.
+pub const CHECKED_POSITIONS: u64 = 1 << 5;
