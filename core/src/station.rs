@@ -9,6 +9,7 @@
 //! | [`Realms`] | filters and their subscribers, topic names, offsets |
 //! | [`TopicLogs`] | retained publications, and each subscription's cursor in them |
 //! | [`Duplicates`] | the publications that were already admitted |
+//! | [`Fallback`] | the filters whose readers need single signatures |
 //! | [`Backpressure`] | publishers that wait for slow subscribers |
 //! | [`Mesh`] | peers, their claims and the publications retained for them |
 //! | [`PendingAnswers`] | subscriptions that wait for the peers |
@@ -23,10 +24,13 @@ mod backpressure;
 mod config;
 mod dead_letters;
 mod duplicates;
+mod fallback;
 mod input;
+mod link_verifier;
 mod links;
 mod logs;
 mod mesh;
+mod own;
 mod peering;
 mod pending;
 mod publish;
@@ -35,9 +39,11 @@ mod registry;
 mod reports;
 mod rotation;
 mod round_robin;
+mod routing;
 mod shares;
 mod status;
 mod subscribe;
+mod timers;
 mod types;
 
 use alloc::vec::Vec;
@@ -47,6 +53,8 @@ pub use self::config::{StationConfig, ValidStationConfig};
 use self::dead_letters::DeadLetters;
 pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 use self::duplicates::Duplicates;
+use self::fallback::Fallback;
+pub use self::link_verifier::LinkVerifier;
 use self::links::Links;
 use self::logs::TopicLogs;
 use self::mesh::Mesh;
@@ -58,7 +66,7 @@ use self::rotation::Rotation;
 pub use self::status::{PeerStatus, StationLink, StationStatus};
 use self::types::Queue;
 pub use self::types::RingWarning;
-use crate::action::{Action, LinkEvent, Transmit, Turn};
+use crate::action::{Action, LinkEvent, Transmit};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::diagnostic::FaultCounts;
 use crate::error::Misuse;
@@ -72,18 +80,13 @@ use crate::{LinkId, NodeId};
 
 /// How long a draining station keeps sending.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval at which expired publications and unused keys are dropped.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
-/// The most deadlines that one `handle_timeout` call handles.
-const TIMEOUTS_PER_CALL: usize = 256;
-
-type TimeoutHandler = fn(&mut Station, Now);
 
 /// Counters of the station's own decisions. The parts count the rest.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     admitted: u64,
     anycasts_unrouted: u64,
+    batch_signed: u64,
     dedup_full: u64,
     links_refused: u64,
     peer_claims_dropped: u64,
@@ -97,6 +100,7 @@ struct Counts {
     subscriptions_refused: u64,
     topics_evicted: u64,
     topics_refused: u64,
+    turned_back: u64,
 }
 
 /// A relay with one identity. The driver supplies sockets and clocks.
@@ -124,6 +128,7 @@ pub struct Station {
     logs: TopicLogs,
     duplicates: Duplicates,
     backpressure: Backpressure,
+    fallback: Fallback,
     mesh: Mesh,
     pending: PendingAnswers,
     rotation: Rotation,
@@ -154,6 +159,7 @@ impl Station {
             logs: TopicLogs::new(limits),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             backpressure: Backpressure::new(limits.ring_items),
+            fallback: Fallback::new(limits),
             mesh: Mesh::new(now, &config, seed),
             pending: PendingAnswers::default(),
             rotation: Rotation::default(),
@@ -178,6 +184,11 @@ impl Station {
     /// The identity of the station.
     pub fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// The authenticated identity at the other end of a link. `None` during the handshake.
+    pub fn peer_of(&self, link: LinkId) -> Option<NodeId> {
+        self.links.peer(link)
     }
 
     /// Mixes fresh random bytes into the source of nonces and run ids.
@@ -267,6 +278,7 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
+        self.fallback.remove_link(link);
         let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {
             return false;
@@ -375,96 +387,5 @@ impl Station {
         if self.draining {
             self.close_if_flushed(now, link);
         }
-    }
-
-    /// When [`handle_timeout`](Self::handle_timeout) must be called next.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_timer().map(|(at, _)| at)
-    }
-
-    /// Handles due deadlines. On [`Turn::More`], the driver calls again.
-    pub fn handle_timeout(&mut self, now: Now) -> Turn {
-        let now = self.advance_clock(now);
-        let mut handled = 0;
-        while let Some((_, handler)) = self.next_timer().filter(|(at, _)| *at <= now.mono) {
-            if handled == TIMEOUTS_PER_CALL {
-                return Turn::More;
-            }
-            handler(self, now);
-            self.update_mesh(now);
-            handled += 1;
-        }
-        Turn::Done
-    }
-
-    /// The earliest deadline and its handler. Equal deadlines are handled in the listed order.
-    fn next_timer(&self) -> Option<(Instant, TimeoutHandler)> {
-        let timers: [(_, TimeoutHandler); _] = [
-            (self.drain_deadline, Self::drain_timeout),
-            (self.links.poll_timeout(), Self::links_timeout),
-            (self.realms.poll_timeout(), Self::realms_timeout),
-            (self.mesh.poll_timeout(), Self::mesh_timeout),
-            (self.pending.poll_timeout(), Self::pending_timeout),
-            (self.logs.poll_timeout(), Self::logs_timeout),
-            (self.backpressure.poll_timeout(), Self::backpressure_timeout),
-            (self.reports.poll_timeout(), Self::reports_timeout),
-            (self.sweep_deadline, Self::sweep),
-        ];
-        let set = timers
-            .into_iter()
-            .filter_map(|(at, handler)| Some((at?, handler)));
-        set.min_by_key(|(at, _)| *at)
-    }
-
-    fn drain_timeout(&mut self, now: Now) {
-        self.drain_deadline = None;
-        self.close(now);
-    }
-
-    fn links_timeout(&mut self, now: Now) {
-        if let Some((link, error)) = self.links.handle_timeout(now) {
-            self.end_link(now, link, Ending::Error(error));
-        }
-    }
-
-    fn realms_timeout(&mut self, now: Now) {
-        let unwanted = self.realms.handle_timeout(now.mono);
-        self.close_logs(unwanted);
-    }
-
-    fn logs_timeout(&mut self, now: Now) {
-        if let Some((link, cursor)) = self.logs.handle_timeout(now.mono) {
-            self.links.wake(link, cursor);
-        }
-    }
-
-    fn backpressure_timeout(&mut self, now: Now) {
-        let lag = &mut (&mut self.logs, &mut self.mesh);
-        let released = self.backpressure.handle_timeout(now.mono, lag);
-        self.resume_publishers(released);
-    }
-
-    fn reports_timeout(&mut self, now: Now) {
-        self.reports.handle_timeout(now);
-    }
-
-    fn sweep(&mut self, now: Now) {
-        self.logs.expire(now.wall);
-        self.duplicates.sweep(now);
-        self.verifier.sweep();
-        self.dead_letters.sweep(now.mono);
-        self.sweep_deadline = None;
-        if self.logs.bytes() > 0
-            || !self.duplicates.is_empty()
-            || !self.verifier.is_empty()
-            || !self.dead_letters.is_empty()
-        {
-            self.schedule_sweep(now);
-        }
-    }
-
-    fn schedule_sweep(&mut self, now: Now) {
-        let at = now.mono.saturating_add(SWEEP_INTERVAL);
-        self.sweep_deadline.get_or_insert(at);
     }
 }

@@ -131,7 +131,7 @@ impl StationLimits {
             .links
             .saturating_mul(self.filters_per_link)
             .saturating_mul(self.topics);
-        // Answers that back-pressure delays.
+        // Answers that back-pressure delays, and sequences that are turned back.
         let waiting = self.links.saturating_mul(self.publish_window);
         let topic = sum(&[(1, 2048 + 2 * TOPIC), (self.ring_items, 160)]);
         let realms = self.subscribed_realms.saturating_add(pinned);
@@ -154,7 +154,9 @@ impl StationLimits {
             (subscriptions, 1024 + TOPIC),
             (wide, 256),
             (self.topics, topic),
-            (waiting, 128),
+            (waiting, 128 + 48),
+            // Publications that a reader without batch signatures has missed.
+            (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
             (1, self.read_bytes),
             (self.links, 128),
@@ -166,10 +168,10 @@ impl StationLimits {
             (1 << 16, 256),
             (self.publishers, 1024),
             (realms, 512),
-            // Each segment of a filter may be a trie node.
+            // Each segment of a filter may be a node in two tries.
             (
                 subscriptions.saturating_add(self.topics),
-                16 * 512 + 3 * TOPIC,
+                16 * 768 + 3 * TOPIC,
             ),
             // Deadlines of links, subscriptions, topics and realms.
             (self.links, 96),

@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::publish::{Checked, Destination, Submission};
+use super::publish::{Checked, Submission};
+use super::routing::Destination;
 use super::types::CursorId;
 use crate::StationRef;
 use crate::code::PublishRefusal;
@@ -82,6 +83,9 @@ impl Station {
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
         let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
+        if input.publication.batch.is_some() {
+            cursors.retain(|cursor| !self.logs.needs_single(*cursor));
+        }
         if input.via == Via::Mesh
             && cursors.iter().all(|cursor| self.pending.contains(*cursor))
             && let Some(sender) = self.mesh.find(input.sender)

@@ -13,7 +13,7 @@ use crate::crypto::SignerBox;
 use crate::error::ConfigError;
 use crate::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
-use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME};
+use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME, capability};
 use crate::{NodeId, RealmId};
 
 pub(super) const PEER_LIMIT: ConfigError = ConfigError {
@@ -34,6 +34,7 @@ pub struct StationConfig {
     pub(crate) peers: Vec<NodeId>,
     mesh_name: Option<String>,
     pub(crate) interest_interval: Duration,
+    pub(crate) batch_signatures: bool,
 }
 
 impl StationConfig {
@@ -50,6 +51,7 @@ impl StationConfig {
             peers: Vec::new(),
             mesh_name: None,
             interest_interval: Duration::from_millis(50),
+            batch_signatures: false,
         }
     }
 
@@ -116,6 +118,25 @@ impl StationConfig {
     pub fn interest_interval(mut self, interval: Duration) -> Self {
         self.interest_interval = interval;
         self
+    }
+
+    /// Whether to accept and relay batch-signed publications. Default `false`.
+    ///
+    /// Subscribers and peers without this capability still receive every publication, because the
+    /// station asks the publishers of their topics for single signatures.
+    #[must_use]
+    pub fn batch_signatures(mut self, accept: bool) -> Self {
+        self.batch_signatures = accept;
+        self
+    }
+
+    /// The capability bits that depend on the settings.
+    pub(super) fn capabilities(&self) -> u64 {
+        if self.batch_signatures {
+            capability::BATCH
+        } else {
+            0
+        }
     }
 
     pub(super) fn id(&self) -> NodeId {

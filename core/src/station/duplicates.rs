@@ -3,8 +3,7 @@
 //! Each publication has an entry until it expires. A full table evicts entries early if they lie
 //! in a contiguous range of sequence numbers, because the range then keeps their copies out.
 
-use sha2::{Digest, Sha256};
-
+use super::types::{SequenceKey, sequence_key};
 use crate::PublicationHash;
 use crate::collections::interner::{self, Interner};
 use crate::inbound::dedup::{DedupFull, EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
@@ -73,7 +72,7 @@ pub(super) struct Fingerprint {
 #[derive(Debug)]
 pub(super) struct Duplicates {
     entries: HeapDedup,
-    ranges: Interner<[u8; 16], AdmittedRange>,
+    ranges: Interner<SequenceKey, AdmittedRange>,
 }
 
 impl Duplicates {
@@ -92,10 +91,12 @@ impl Duplicates {
         &mut self,
         now: Now,
         publication: &Publication<'_>,
-        verify: impl FnOnce() -> Result<(), E>,
+        verify: impl FnOnce(&PublicationHash) -> Result<(), E>,
     ) -> Result<Lookup, E> {
         let publisher = publication.publisher.as_bytes();
-        let signature = self.entries.signature_key(publisher, publication.signature);
+        let signature = self
+            .entries
+            .signature_key(publisher, &publication.signature_id());
         let copy = |entry| {
             let found = self.entries.entry(entry);
             found.map_or(Lookup::Evicted, |(_, mark)| match mark / NUMBER_LIMIT {
@@ -110,10 +111,10 @@ impl Duplicates {
         if let Some(entry) = self.entries.check(&hash) {
             return Ok(copy(entry));
         }
-        verify()?;
+        verify(&hash)?;
         // Without an epoch, a restart would look like a copy. Such sequences get no range.
-        let sequence = publication.epoch.map_or(interner::NONE, |epoch| {
-            let key = sequence_key(publication, epoch);
+        let sequence = publication.epoch.map_or(interner::NONE, |_| {
+            let key = sequence_key(publication);
             self.ranges.tag(now, key, publication.expires_at())
         });
         if self.ranges.may_be_copy(sequence, publication.seq)
@@ -200,20 +201,6 @@ fn mark(publication: &Publication<'_>, via: Via, subscribers: u64) -> u64 {
         _ => subscribers.min(MAX_SUBSCRIBERS),
     };
     publication.seq + count * NUMBER_LIMIT
-}
-
-/// Identifies a sequence: one publisher on one topic in one epoch. Anycast is numbered separately.
-fn sequence_key(publication: &Publication<'_>, epoch: u64) -> [u8; 16] {
-    let digest = Sha256::new()
-        .chain_update(publication.publisher.as_bytes())
-        .chain_update(publication.realm.as_bytes())
-        .chain_update(epoch.to_be_bytes())
-        .chain_update([u8::from(publication.one)])
-        .chain_update(publication.topic.as_bytes())
-        .finalize();
-    let mut key = [0; 16];
-    key.copy_from_slice(&digest[..16]);
-    key
 }
 
 #[cfg(test)]

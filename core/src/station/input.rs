@@ -3,6 +3,7 @@
 use bytes::{Buf, BytesMut};
 
 use super::Station;
+use super::link_verifier::LinkVerifier;
 use super::peering::check_support;
 use crate::action::Intake;
 use crate::code::HandshakeRefusal;
@@ -10,7 +11,7 @@ use crate::error::LinkError;
 use crate::link::Peer;
 use crate::link::connection::{Ending, NextFrame};
 use crate::time::Now;
-use crate::wire::{Frame, Phase, Role};
+use crate::wire::{Frame, Role};
 use crate::{LinkId, NodeId};
 
 impl Station {
@@ -24,8 +25,38 @@ impl Station {
         link: LinkId,
         input: &mut BytesMut,
     ) -> Result<Intake, LinkError> {
+        self.read_link(now, link, input, None)
+    }
+
+    /// Returns a verifier for an established link to a node.
+    pub fn link_verifier(&self, link: LinkId) -> Option<LinkVerifier> {
+        let peer = self.links.connections.get(link)?.peer()?;
+        (peer.role == Role::Node).then(|| LinkVerifier::new(peer.key.clone()))
+    }
+
+    /// Like [`handle_input`](Self::handle_input), but skips the checks that `verifier` has made.
+    ///
+    /// # Errors
+    /// As for `handle_input`.
+    pub fn handle_verified_input(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &mut BytesMut,
+        verifier: &mut LinkVerifier,
+    ) -> Result<Intake, LinkError> {
+        self.read_link(now, link, input, Some(verifier))
+    }
+
+    fn read_link(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &mut BytesMut,
+        verifier: Option<&mut LinkVerifier>,
+    ) -> Result<Intake, LinkError> {
         let now = self.advance_clock(now);
-        let result = self.read_frames(now, link, input);
+        let result = self.read_frames(now, link, input, verifier);
         if let Err(error) = result {
             self.end_link(now, link, Ending::Error(error));
             input.clear();
@@ -40,6 +71,7 @@ impl Station {
         now: Now,
         link: LinkId,
         input: &mut BytesMut,
+        mut verifier: Option<&mut LinkVerifier>,
     ) -> Result<Intake, LinkError> {
         loop {
             let (body, taken) = match self.links.next_frame(now, link, input)? {
@@ -51,10 +83,12 @@ impl Station {
                 }
             };
             match self.links.peer(link) {
-                Some(peer) => match self.handle_frame(now, link, peer, body)? {
-                    Intake::Open => {}
-                    deferred => return Ok(deferred),
-                },
+                Some(peer) => {
+                    match self.handle_frame(now, link, peer, body, verifier.as_deref_mut())? {
+                        Intake::Open => {}
+                        deferred => return Ok(deferred),
+                    }
+                }
                 None => self.handshake(now, link, body)?,
             }
             input.advance(taken);
@@ -89,8 +123,9 @@ impl Station {
         link: LinkId,
         peer: NodeId,
         body: &[u8],
+        verifier: Option<&mut LinkVerifier>,
     ) -> Result<Intake, LinkError> {
-        let frame = &Frame::decode(body, Phase::Established)?;
+        let frame = &Frame::decode_with(body, self.links.connections.capabilities(link))?;
         let request_id = match frame {
             Frame::Publish(publish) => Some(publish.id),
             Frame::Subscribe(subscribe) => Some(subscribe.id),
@@ -107,7 +142,16 @@ impl Station {
             (Frame::Ping(_) | Frame::Pong(_), _) => self.links.handle_other_frame(now, link, frame),
             (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),
             (_, Some(station)) => intake = self.handle_peer_frame(now, link, station, frame)?,
-            (_, None) => intake = self.handle_node_frame(now, link, peer, frame)?,
+            (Frame::Publish(publish), None) => {
+                let verified = verifier
+                    .as_ref()
+                    .is_some_and(|ahead| ahead.has_verified(publish));
+                intake = self.handle_publish(now, link, peer, publish, verified);
+                if let Some(verifier) = verifier.filter(|_| intake == Intake::Open) {
+                    verifier.finish(publish.id);
+                }
+            }
+            (_, None) => self.handle_node_frame(now, link, peer, frame)?,
         }
         match intake {
             Intake::Open => self.links.finish_frame(link, request_id),
@@ -122,9 +166,8 @@ impl Station {
         link: LinkId,
         node: NodeId,
         frame: &Frame<'_>,
-    ) -> Result<Intake, LinkError> {
+    ) -> Result<(), LinkError> {
         match frame {
-            Frame::Publish(publish) => return Ok(self.handle_publish(now, link, node, publish)),
             Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, node, subscribe),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             // These frames answer a request, and a station sends no requests to a node.
@@ -132,12 +175,13 @@ impl Station {
             | Frame::Progress(_)
             | Frame::Published(_)
             | Frame::Refused(_)
+            | Frame::SignSingly(_)
             | Frame::Skipped(_)
             | Frame::Subscribed(_) => return Err(LinkError::UnknownId),
             Frame::Interest(_) | Frame::InterestWanted => return Err(LinkError::UnexpectedFrame),
             _ => self.handle_unknown(now, link, node, frame),
         }
-        Ok(Intake::Open)
+        Ok(())
     }
 
     fn handle_unknown(&mut self, now: Now, link: LinkId, sender: NodeId, frame: &Frame<'_>) {

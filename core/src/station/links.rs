@@ -23,7 +23,7 @@ use crate::link::connection::{
 };
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, event_head};
+use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, capability, event_head};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station's state for one link.
@@ -88,6 +88,7 @@ impl Links {
             allow_local: config.allow_local,
             probe_every: config.probe_every,
             mesh: config.mesh_id(),
+            capabilities: config.capabilities(),
             ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
         };
         Self {
@@ -516,6 +517,10 @@ impl Links {
 }
 
 impl PeerLinks for Links {
+    fn has_batches(&self, link: LinkId) -> bool {
+        self.connections.supports(link, capability::BATCH)
+    }
+
     fn send(&mut self, link: LinkId, frame: &Frame<'_>) {
         self.answer(link, frame);
     }

@@ -23,7 +23,7 @@ use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{Publication, ResumeOutcome, Subscribe, Subscribed, Via};
-use crate::{LinkId, NodeId};
+use crate::{LinkId, NodeId, RealmId};
 
 /// The longest interval between two `progress` frames of a subscription.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -172,10 +172,14 @@ impl TopicLogs {
         self.batches.expire(wall);
     }
 
-    /// The lowest offset after which no publication of `topics` is evicted or expired.
-    pub(super) fn complete_after(&mut self, wall: WallMs, topics: &[TopicId]) -> u64 {
+    /// The lowest offset after which no publication of `topics` is lost to a cursor.
+    pub(super) fn complete_after(&mut self, wall: WallMs, id: CursorId, topics: &[TopicId]) -> u64 {
+        let single = self.needs_single(id);
         let floors = topics.iter().filter_map(|topic| {
-            self.update(*topic, |log, evictions| log.complete_after(wall, evictions))
+            self.update(*topic, |log, evictions| {
+                let unreadable = if single { log.last_batch_offset } else { 0 };
+                log.complete_after(wall, evictions).max(unreadable)
+            })
         });
         floors.max().unwrap_or(0)
     }
@@ -202,6 +206,10 @@ impl TopicLogs {
         }
     }
 
+    pub(super) fn get(&self, topic: TopicId) -> Option<&TopicLog> {
+        self.logs.get(topic)
+    }
+
     pub(super) fn subscribers(&self, topic: TopicId) -> u64 {
         let log = self.logs.get(topic);
         log.map_or(0, |log| log.readers.len() as u64)
@@ -213,11 +221,12 @@ impl TopicLogs {
         link: LinkId,
         node: NodeId,
         request: &Subscribe<'_>,
+        needs_single: bool,
     ) -> CursorId {
         let progress_at = now.saturating_add(PROGRESS_INTERVAL);
         let id = self
             .cursors
-            .insert(Cursor::new(link, node, request, progress_at));
+            .insert(Cursor::new(link, node, request, needs_single, progress_at));
         self.progress.insert(progress_at, id);
         id
     }
@@ -227,7 +236,7 @@ impl TopicLogs {
         let mut unread = 0;
         for &topic in topics {
             if let Some((log, cursor)) = self.logs.get_mut(topic).zip(self.cursors.get_mut(id)) {
-                let (slot, next) = log.add_reader(self.horizon.unwrap_or(now), id, after);
+                let (slot, next) = log.add_reader(self.horizon.unwrap_or(now), id, cursor, after);
                 cursor.set_slot(topic, slot);
                 if let Some(first) = log.ring.get(next) {
                     cursor.add_unread(first.offset, topic, slot);
@@ -260,6 +269,71 @@ impl TopicLogs {
 
     pub(super) fn has_output(&self, id: CursorId) -> bool {
         self.cursors.get(id).is_some_and(Cursor::has_output)
+    }
+
+    /// The sorted addresses of the cursors whose node and realm are selected.
+    pub(super) fn select(
+        &self,
+        mut select: impl FnMut(NodeId, RealmId) -> bool,
+    ) -> BTreeSet<(LinkId, u64)> {
+        let all = self.cursors.iter().map(|(_, cursor)| cursor);
+        let selected = all.filter(|cursor| select(cursor.node, cursor.realm));
+        selected.map(|cursor| (cursor.link, cursor.id)).collect()
+    }
+
+    pub(super) fn needs_single(&self, id: CursorId) -> bool {
+        self.cursors
+            .get(id)
+            .is_some_and(|cursor| cursor.needs_single)
+    }
+
+    /// Whether a reader that needs single signatures is owed the next entry of a topic.
+    pub(super) fn owes_single(&self, topic: TopicId) -> bool {
+        let readers = self
+            .logs
+            .get(topic)
+            .into_iter()
+            .flat_map(|log| &log.readers);
+        let mut cursors = readers.filter_map(|reader| self.cursors.get(reader.cursor));
+        cursors.any(|cursor| cursor.needs_single && !cursor.waiting)
+    }
+
+    /// Keeps a new cursor from slowing publishers down while its answer waits for the peers.
+    ///
+    /// The cursor cannot read yet. It would otherwise pause the links that it waits for.
+    pub(super) fn begin_wait(&mut self, id: CursorId) {
+        if let Some(cursor) = self.cursors.get_mut(id) {
+            cursor.waiting = true;
+            for (topic, slot) in cursor.topics() {
+                if let Some(log) = self.logs.get_mut(topic) {
+                    log.reader(slot).0.live = false;
+                }
+            }
+        }
+    }
+
+    /// Ends that wait. A cursor that would begin with a loss moves to the end of its logs instead.
+    /// Returns whether it moved.
+    pub(super) fn end_wait(&mut self, now: Now, id: CursorId) -> bool {
+        let Some(cursor) = self.cursors.get_mut(id).filter(|cursor| cursor.waiting) else {
+            return false;
+        };
+        cursor.waiting = false;
+        let skips = |(topic, slot)| self.logs.get(topic).is_some_and(|log| log.would_skip(slot));
+        let moves = cursor.topics().any(skips);
+        if moves {
+            cursor.clear_unread();
+        }
+        for (topic, slot) in cursor.topics() {
+            if let Some(log) = self.logs.get_mut(topic) {
+                if moves {
+                    let (reader, ring) = log.reader(slot);
+                    reader.advance_to(ring.end(), self.horizon.unwrap_or(now));
+                }
+                log.make_live(slot);
+            }
+        }
+        moves
     }
 
     /// Lets a new cursor send after `answer`. Returns whether it needs a turn on its link.

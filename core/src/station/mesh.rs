@@ -10,6 +10,7 @@
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 
 mod announcer;
+mod barrier;
 mod claims;
 mod feed;
 mod peer;
@@ -24,7 +25,7 @@ use self::feed::Feed;
 use self::peer::Peer;
 use super::config::StationConfig;
 use super::status::PeerStatus;
-use super::types::{Demand, FilterKey, Hole, PeerLinks, SubscriberLag};
+use super::types::{FilterKey, Hole, PeerLinks, SubscriberLag, Terms};
 use crate::action::Action;
 use crate::error::LinkError;
 use crate::limits::{MemoryReport, StationLimits};
@@ -56,7 +57,7 @@ pub(super) enum MeshEvent {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claimant {
     pub(super) peer: StationRef,
-    pub(super) demand: Demand,
+    pub(super) terms: Terms,
 }
 
 #[derive(Debug)]
@@ -115,13 +116,13 @@ impl Mesh {
         now: Now,
         id: NodeId,
         limits: &StationLimits,
-        filters: &[(FilterKey, Demand)],
+        filters: &[(FilterKey, Terms)],
     ) -> Option<StationRef> {
         let index = self.search(id).err()?;
         let station = self.dialler.add(now, Some(id), self.seed)?;
         let mut peer = Peer::new(now, id, station, limits);
-        for (key, demand) in filters {
-            peer.announcer.set(key, Some(*demand), now.mono);
+        for (key, terms) in filters {
+            peer.announce(key, Some(*terms), now.mono);
             peer.announcer.rely_on(key, now);
         }
         self.peers.insert(index, peer);
@@ -156,6 +157,7 @@ impl Mesh {
         }
         let replaced = peer.detach(now.mono);
         peer.link = Some(link);
+        peer.batches = links.has_batches(link);
         peer.preferred_until = preferred.then(|| now.mono.saturating_add(DIAL_RACE));
         let (mesh, resume) = (id.as_ref(), peer.reader.position);
         links.send(link, &Frame::FeedOpen(FeedOpen { mesh, resume }));
@@ -210,18 +212,23 @@ impl Mesh {
     }
 
     /// Queues a change of this station's claims for all peers. `None` removes the claim.
-    pub(super) fn announce(&mut self, now: Instant, key: &FilterKey, demand: Option<Demand>) {
+    pub(super) fn announce(&mut self, now: Instant, key: &FilterKey, terms: Option<Terms>) {
         let flush_at = now.saturating_add(self.interest_interval);
         for peer in &mut self.peers {
-            peer.announcer.set(key, demand, flush_at);
+            peer.announce(key, terms, flush_at);
         }
     }
 
     /// Whether every peer has accepted the current state of a claim.
     pub(super) fn is_confirmed(&self, key: &FilterKey) -> bool {
+        self.peers.iter().all(|peer| peer.is_confirmed(key))
+    }
+
+    /// Whether a connected peer may still send batch-signed publications for a claim.
+    pub(super) fn expects_batches(&self, key: &FilterKey) -> bool {
         self.peers
             .iter()
-            .all(|peer| peer.announcer.is_confirmed(key))
+            .any(|peer| peer.batches && peer.reader.is_open() && !peer.is_confirmed(key))
     }
 
     /// The peers that hold no version of a claim.
@@ -253,10 +260,11 @@ impl Mesh {
         }
         let hash = InterestEntry::topic_hash(publication.realm, publication.topic);
         let claimant = |peer: &Peer| {
-            let demand = peer.claims.demand(publication, &hash)?;
+            let mut terms = peer.claims.terms(publication, &hash)?;
+            terms.single |= !peer.batches;
             Some(Claimant {
                 peer: peer.station,
-                demand,
+                terms,
             })
         };
         self.peers.iter().filter_map(claimant).collect()

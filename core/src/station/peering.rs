@@ -1,10 +1,14 @@
 //! Connects the mesh to the other parts: membership, peers' frames and holes.
 
+use alloc::vec::Vec;
+
 use super::Station;
 use super::config::PEER_LIMIT;
 use super::mesh::MeshEvent;
 use super::publish::Submission;
-use super::types::{CursorId, Hole, MIN_PEER_FRAME, PeerLinks, Queue, new_run};
+use super::types::{
+    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, new_run,
+};
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
 use crate::error::{ConfigError, LinkError, Misuse};
@@ -37,7 +41,10 @@ impl Station {
     }
 
     pub(super) fn insert_peer(&mut self, now: Now, peer: NodeId) -> Option<StationRef> {
-        let filters = self.realms.track_demand();
+        let filters = self.realms.track_demand().into_iter();
+        let filters: Vec<_> = filters
+            .map(|(key, demand)| (key.clone(), self.terms(&key, demand)))
+            .collect();
         self.links.connections.add_capability(MESH);
         let station = self.mesh.add(now, peer, &self.config.limits, &filters);
         self.update_mesh(now);
@@ -189,7 +196,7 @@ impl Station {
         object: &[u8],
     ) -> Option<Intake> {
         use PublishRefusal::{BadKeyForm, KeyIdMismatch, QueueFull, SignatureInvalid};
-        let Ok(publication) = self.parse(object) else {
+        let Ok(publication) = self.parse(link, object) else {
             self.mesh.get_mut(station)?.finish_event(false);
             return Some(Intake::Open);
         };
@@ -198,14 +205,16 @@ impl Station {
             publication,
             sender: peer.id,
             via: Via::Mesh,
-            claimants: alloc::vec::Vec::new(),
+            claimants: Vec::new(),
+            topic: self.log_of(&publication),
+            verified: false,
         };
         if peer.may_wait(now.mono) && self.defer(now, link, &input) {
             return Some(Intake::Later);
         }
         self.backpressure.end_deferral(link);
         let admitted = self
-            .check_size(object)
+            .check_size(object.len())
             .and_then(|()| self.admit(now, &input));
         let refusal = admitted.err().map(|rejection| rejection.reason);
         let (peer, publication) = (self.mesh.get_mut(station)?, &input.publication);
@@ -232,7 +241,8 @@ impl Station {
     /// Passes changed filters to the mesh, and the mesh's events to the subscriptions.
     pub(super) fn update_mesh(&mut self, now: Now) {
         while let Some((key, demand)) = self.realms.poll_demand() {
-            self.mesh.announce(now.mono, &key, demand);
+            let terms = demand.map(|demand| self.terms(&key, demand));
+            self.mesh.announce(now.mono, &key, terms);
         }
         while let Some(event) = self.mesh.poll_event() {
             match event {
@@ -256,6 +266,11 @@ impl Station {
             }
         }
         self.logs.set_horizon(self.mesh.horizon());
+    }
+
+    fn terms(&self, key: &FilterKey, demand: Demand) -> Terms {
+        let single = self.fallback.contains(key);
+        Terms { demand, single }
     }
 
     fn report_hole(&mut self, now: Now, cursors: &[CursorId], hole: Hole) {

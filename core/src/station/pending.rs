@@ -9,12 +9,15 @@ use crate::wire::Subscribed;
 
 /// The longest wait for the peers.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// The further wait of a reader without the capability `batch` for batches that are on their way.
+const BATCH_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(super) struct PendingAnswers {
     answers: BTreeMap<CursorId, (Instant, FilterKey, Subscribed)>,
     by_filter: BTreeMap<FilterKey, BTreeSet<CursorId>>,
     deadlines: Deadlines<CursorId>,
+    extended: BTreeSet<CursorId>,
 }
 
 impl PendingAnswers {
@@ -37,6 +40,7 @@ impl PendingAnswers {
     pub(super) fn remove(&mut self, cursor: CursorId) -> Option<(FilterKey, Subscribed)> {
         let (deadline, key, answer) = self.answers.remove(&cursor)?;
         self.deadlines.cancel(Some(deadline), cursor);
+        self.extended.remove(&cursor);
         let cursors = self.by_filter.get_mut(&key)?;
         cursors.remove(&cursor);
         if cursors.is_empty() {
@@ -64,6 +68,17 @@ impl PendingAnswers {
 
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<CursorId> {
         self.deadlines.pop_due(now)
+    }
+
+    /// Gives a due subscription more time, unless it has had more. Returns whether it did.
+    pub(super) fn extend(&mut self, cursor: CursorId) -> bool {
+        let answer = self.answers.get_mut(&cursor);
+        let Some((deadline, ..)) = answer.filter(|_| self.extended.insert(cursor)) else {
+            return false;
+        };
+        *deadline = deadline.saturating_add(BATCH_WAIT);
+        self.deadlines.insert(*deadline, cursor);
+        true
     }
 
     pub(super) fn memory(&self) -> usize {

@@ -7,34 +7,16 @@ use super::backpressure::{Answer, Released};
 use super::dead_letters::DeadLetterReason;
 use super::duplicates::Lookup;
 use super::mesh::Claimant;
-use super::types::{CursorId, Demand, PeerLinks, Queue, Rejection, TopicId};
+use super::routing::Destination;
+use super::types::{Demand, PeerLinks, Queue, Rejection, TopicId};
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
-use crate::error::{Refusal, Refused};
-use crate::request::Publish;
+use crate::inbound::dedup::EntryRef;
 use crate::time::Now;
-use crate::wire::{self, Body, Draft, PayloadError, Publication, Route, Via};
-use crate::{LinkId, NodeId, StationRef, topic};
-
-/// The most empty logs that are closed at once.
-const MAX_CLOSED_LOGS: usize = 64;
-/// The most lingering interests that are ended to make room for one topic.
-const MAX_LINGER_CUTS: usize = 16;
+use crate::wire::{self, Frame, Publication, Route, Via};
+use crate::{LinkId, NodeId, StationRef};
 
 pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
-
-/// Where a new publication goes.
-pub(super) enum Destination {
-    /// No filter matches the topic.
-    Nowhere,
-    Log(TopicId),
-    /// A log that is yet to be opened, with its subscribers.
-    NewLog(Vec<CursorId>),
-    /// One subscription, named by its link and its id.
-    Anycast(LinkId, u64),
-    /// The feed of the peer that gets an anycast.
-    Peer(StationRef),
-}
 
 /// A parsed publication and its source.
 pub(super) struct Submission<'a> {
@@ -43,13 +25,19 @@ pub(super) struct Submission<'a> {
     pub(super) via: Via,
     /// Empty for a publication from a peer, because a publication makes only one hop.
     pub(super) claimants: Vec<Claimant>,
+    /// The log of the topic, if it is open.
+    pub(super) topic: Option<TopicId>,
+    /// Whether the signature is known to be valid.
+    pub(super) verified: bool,
 }
 
 impl Submission<'_> {
     /// The claimants that have a subscriber.
     pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
         let all = self.claimants.iter();
-        all.filter_map(|claimant| (claimant.demand == Demand::Active).then_some(claimant.peer))
+        all.filter_map(|claimant| {
+            (claimant.terms.demand == Demand::Active).then_some(claimant.peer)
+        })
     }
 
     /// The peers that all get the publication. An anycast has none.
@@ -68,7 +56,7 @@ impl Submission<'_> {
 
 /// The result of admitting a publication.
 pub(super) struct Admitted {
-    subscribers: u64,
+    pub(super) subscribers: u64,
     /// The log to which the publication was appended.
     topic: Option<TopicId>,
 }
@@ -81,14 +69,18 @@ impl Station {
         link: LinkId,
         sender: NodeId,
         frame: &wire::Publish<'_>,
+        verified: bool,
     ) -> Intake {
         let id = frame.id;
-        let checked = self.check_publish(link, sender, frame);
-        if checked
-            .as_ref()
-            .is_ok_and(|input| self.defer(now, link, input))
-        {
-            return Intake::Later;
+        let mut checked = self.check_publish(link, sender, frame);
+        if let Ok(input) = &mut checked {
+            input.verified = verified;
+            if self.turn_back(link, id, input) {
+                return Intake::Open;
+            }
+            if self.defer(now, link, input) {
+                return Intake::Later;
+            }
         }
         self.backpressure.end_deferral(link);
         self.links.begin_publish(link);
@@ -120,11 +112,26 @@ impl Station {
         Intake::Open
     }
 
+    /// Asks the publisher for a single signature if necessary, and returns whether it did.
+    fn turn_back(&mut self, link: LinkId, id: u64, input: &Submission<'_>) -> bool {
+        let publication = &input.publication;
+        let unreadable = publication.batch.is_some()
+            && (self.fallback.matches(publication)
+                || self.check_size(publication.bytes.len()).is_err()
+                || input.claimants.iter().any(|claimant| claimant.terms.single));
+        if !self.fallback.turn_back(link, publication, unreadable) {
+            return false;
+        }
+        self.counts.turned_back += 1;
+        self.backpressure.end_deferral(link);
+        self.links.answer(link, &Frame::SignSingly(id));
+        true
+    }
+
     /// Whether a publication must wait because it would overrun a subscriber or a peer.
     pub(super) fn defer(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
         let publication = &input.publication;
-        let topic = self.realms.topic(&publication.realm, publication.topic);
-        let queues = input.queues(topic.filter(|_| !publication.one));
+        let queues = input.queues(input.topic);
         let lag = &mut (&mut self.logs, &mut self.mesh);
         let flow_control = self.links.connections.has_flow_control(link);
         let length = publication.bytes.len();
@@ -143,8 +150,17 @@ impl Station {
         if self.draining {
             return Err(PublishRefusal::Draining.into());
         }
-        self.check_size(frame.publication)?;
-        let publication = self.parse(frame.publication)?;
+        // A publication that is too long only by its path is turned back.
+        let path = if self.links.has_batches(link) {
+            wire::MAX_BATCH_OVERHEAD
+        } else {
+            0
+        };
+        self.check_size(frame.publication.len().saturating_sub(path))?;
+        let publication = self.parse(link, frame.publication)?;
+        if publication.batch.is_none() {
+            self.check_size(frame.publication.len())?;
+        }
         if sender != publication.publisher && !self.config.gateways.contains(&sender) {
             return Err(PublishRefusal::NotThePublisher.into());
         }
@@ -154,25 +170,35 @@ impl Station {
         Ok(self.direct(sender, publication))
     }
 
-    fn direct<'a>(&self, sender: NodeId, publication: Publication<'a>) -> Submission<'a> {
+    pub(super) fn direct<'a>(
+        &self,
+        sender: NodeId,
+        publication: Publication<'a>,
+    ) -> Submission<'a> {
         Submission {
             claimants: self.mesh.claimants(&publication),
             publication,
             sender,
             via: Via::Direct,
+            topic: self.log_of(&publication),
+            verified: false,
         }
     }
 
-    pub(super) fn check_size(&self, object: &[u8]) -> Checked<()> {
+    pub(super) fn check_size(&self, length: usize) -> Checked<()> {
         let limit = self.config.limits.publication_bytes;
-        if object.len() > limit {
+        if length > limit {
             return Err(Rejection::at_limit(PublishRefusal::TooLarge, limit));
         }
         Ok(())
     }
 
-    pub(super) fn parse<'a>(&mut self, object: &'a [u8]) -> Checked<Publication<'a>> {
+    pub(super) fn parse<'a>(&mut self, link: LinkId, object: &'a [u8]) -> Checked<Publication<'a>> {
         Publication::parse(object, self.config.signer.0.profile())
+            .and_then(|publication| match publication.batch {
+                Some(_) if !self.links.has_batches(link) => Err(ObjectFault::Malformed),
+                _ => Ok(publication),
+            })
             .map_err(|fault| self.count_fault(fault).into())
     }
 
@@ -187,8 +213,10 @@ impl Station {
     pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
         let publication = &input.publication;
         let remote = input.active_peers().count() as u64;
-        let lookup = self.duplicates.check(now, publication, || {
-            self.verifier.verify(publication)?;
+        let lookup = self.duplicates.check(now, publication, |hash| {
+            if !input.verified {
+                self.verifier.verify_hashed(publication, hash)?;
+            }
             publication.freshness(now.wall).map_err(|(fault, _)| fault)
         });
         self.schedule_sweep(now);
@@ -198,31 +226,16 @@ impl Station {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
             }
-            // The peer that sent the original may not reach all the others.
             Lookup::Unforwarded(entry, local) if input.via == Via::Direct => {
-                // A lookup compares only the hash or the signature, so these bytes may be forged.
-                self.verifier
-                    .verify(publication)
-                    .map_err(|fault| self.count_fault(fault))?;
-                self.faults.add(ObjectFault::Duplicate);
-                let (subscribers, topic) = (local + remote, None);
-                self.duplicates
-                    .set_forwarded(entry, publication, subscribers);
-                self.mesh
-                    .forward(input.feeds(), publication.bytes, &mut self.links);
-                return Ok(Admitted { subscribers, topic });
+                return self.admit_copy(now, input, local + remote, Some(entry));
             }
             Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers) => {
-                self.faults.add(ObjectFault::Duplicate);
-                return Ok(Admitted {
-                    subscribers,
-                    topic: None,
-                });
+                return self.admit_copy(now, input, subscribers, None);
             }
         };
         let destination = match publication.one {
             true => self.route_anycast(now, input)?,
-            false => self.route(now, publication)?,
+            false => self.route(now, input)?,
         };
         let subscribers = match &destination {
             Destination::Nowhere => remote,
@@ -234,11 +247,43 @@ impl Station {
             .insert(now, publication, &fingerprint, input.via, subscribers)
             .map_err(|_| self.dedup_full())?;
         self.counts.admitted += 1;
+        self.counts.batch_signed += u64::from(publication.batch.is_some());
         let topic = self.deliver(now, input, destination);
         self.mesh
             .forward(input.feeds(), publication.bytes, &mut self.links);
         if subscribers == 0 && (input.via == Via::Direct || publication.one) {
             self.add_dead_letter(now, input);
+        }
+        Ok(Admitted { subscribers, topic })
+    }
+
+    /// Passes a copy on to those whom the original could not reach.
+    ///
+    /// `unforwarded` is the entry of an original from a peer, which may not reach all other peers.
+    fn admit_copy(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+        subscribers: u64,
+        unforwarded: Option<EntryRef>,
+    ) -> Checked<Admitted> {
+        let copy = &input.publication;
+        let topic = input.topic.filter(|_| self.fallback.is_missed(copy));
+        // A lookup compares only the hash or the signature, so these bytes may be forged.
+        if (topic.is_some() || unforwarded.is_some()) && !input.verified {
+            self.verifier
+                .verify(copy)
+                .map_err(|fault| self.count_fault(fault))?;
+        }
+        self.faults.add(ObjectFault::Duplicate);
+        if let Some(topic) = topic {
+            self.fallback.remove_missed(copy);
+            self.deliver(now, input, Destination::Log(topic));
+        }
+        if let Some(entry) = unforwarded {
+            self.duplicates.set_forwarded(entry, copy, subscribers);
+            self.mesh
+                .forward(input.feeds(), copy.bytes, &mut self.links);
         }
         Ok(Admitted { subscribers, topic })
     }
@@ -257,90 +302,6 @@ impl Station {
     fn dedup_full(&mut self) -> Rejection<PublishRefusal> {
         self.counts.dedup_full += 1;
         Rejection::at_limit(PublishRefusal::DedupFull, self.config.limits.dedup_entries)
-    }
-
-    fn route(&mut self, now: Now, publication: &Publication<'_>) -> Checked<Destination> {
-        let (realm, name) = (&publication.realm, publication.topic);
-        if let Some(topic) = self.realms.topic(realm, name) {
-            return Ok(Destination::Log(topic));
-        }
-        let Some(cursors) = self.realms.subscribers(realm, name) else {
-            return Ok(Destination::Nowhere);
-        };
-        self.make_room_for_log(now, &publication.publisher, !cursors.is_empty())?;
-        Ok(Destination::NewLog(cursors))
-    }
-
-    /// Queues or appends a publication, and returns its log if it has one.
-    fn deliver(
-        &mut self,
-        now: Now,
-        input: &Submission<'_>,
-        destination: Destination,
-    ) -> Option<TopicId> {
-        let publication = &input.publication;
-        let realm = &publication.realm;
-        let topic = match destination {
-            Destination::Nowhere => return None,
-            Destination::Anycast(link, id) => {
-                self.links
-                    .queue_anycast(link, id, input.via, publication.bytes);
-                return None;
-            }
-            Destination::Peer(peer) => {
-                self.mesh
-                    .forward([peer], publication.bytes, &mut self.links);
-                return None;
-            }
-            Destination::Log(topic) => topic,
-            Destination::NewLog(cursors) => {
-                let topic = self.logs.open(now, publication, &cursors);
-                self.realms.add_topic(realm, publication.topic, topic);
-                topic
-            }
-        };
-        let offset = self.realms.next_offset(realm);
-        let wake = |link, cursor| self.links.wake(link, cursor);
-        self.logs
-            .append(now, topic, offset, publication, input.via, wake);
-        Some(topic)
-    }
-
-    /// At the topic limit, closes empty logs first and then those of the largest users.
-    ///
-    /// `subscribed` is `false` if only lingering interests want the new topic.
-    fn make_room_for_log(&mut self, now: Now, publisher: &NodeId, subscribed: bool) -> Checked<()> {
-        let limit = self.config.limits.topics;
-        if self.logs.len() >= limit {
-            self.close_logs(self.logs.empty_logs(MAX_CLOSED_LOGS));
-        }
-        for _ in 0..MAX_LINGER_CUTS {
-            if subscribed
-                && self.logs.len() >= limit
-                && let Some(linger) = self.realms.linger_above_share()
-            {
-                let unwanted = self.realms.cut_linger(now.mono, linger);
-                self.close_logs(unwanted);
-                self.update_mesh(now);
-            }
-        }
-        if self.logs.len() >= limit {
-            let evicted = self.logs.evictable_log(publisher, subscribed);
-            self.counts.topics_evicted += u64::from(evicted.is_some());
-            self.close_logs(evicted);
-        }
-        Rejection::check(self.logs.len(), limit, PublishRefusal::TopicsFull)
-            .inspect_err(|_| self.counts.topics_refused += 1)
-    }
-
-    pub(super) fn close_logs(&mut self, topics: impl IntoIterator<Item = TopicId>) {
-        for topic in topics {
-            if let Some(log) = self.logs.close(topic) {
-                self.realms
-                    .remove_topic(&log.realm, &log.name, log.last_offset);
-            }
-            self.remove_queue(Queue::Topic(topic));
-        }
     }
 
     /// Lets the publishers continue that wait for a queue without readers.
@@ -364,65 +325,5 @@ impl Station {
             self.links
                 .answer_publish(answer.link, answer.id, Ok(answer.subscribers));
         }
-    }
-
-    /// Publishes under the station's own identity, and returns the number of subscriptions reached.
-    ///
-    /// The options `one` and `by` apply only to clients and are ignored. Over its lifetime, a
-    /// station publishes on at most `limits.topics` different topics.
-    ///
-    /// # Errors
-    /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has
-    /// reached its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
-    pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
-        let now = self.advance_clock(now);
-        self.publish_own(now, &request)
-            .map_err(|reason| Refused { reason, request })
-    }
-
-    fn publish_own(&mut self, now: Now, request: &Publish) -> Result<u64, Refusal> {
-        if self.draining {
-            return Err(Refusal::Closed);
-        }
-        let (realm, topic) = (request.realm, &*request.topic);
-        // Unlike a client, a station may publish on system topics.
-        topic::check_topic(topic).map_err(Refusal::BadTopic)?;
-        wire::check_payload(&request.payload)
-            .map_err(|fault| Refusal::BadPayload(PayloadError::Cbor(fault)))?;
-        let ttl_ms = request.ttl_ms()?;
-        if now.wall.as_millis() == 0 {
-            return Err(Refusal::UnsetClock);
-        }
-        let number = self.sequences.next(now.wall, realm, topic, false);
-        number.check()?;
-        let draft = Draft {
-            realm,
-            topic,
-            publisher: self.id,
-            epoch: Some(number.epoch),
-            seq: number.seq,
-            published_at: now.wall,
-            ttl_ms,
-            one: false,
-            body: Body::Payload(&request.payload),
-        };
-        let signer = &*self.config.signer.0;
-        let limit = self.config.limits.publication_bytes as u32;
-        if draft.object_len(signer.profile()) > limit as usize {
-            return Err(Refusal::TooLarge { limit });
-        }
-        if number.seq == 1 && self.sequences.len() >= self.config.limits.topics {
-            return Err(Refusal::WouldBlock);
-        }
-        let mut object = Vec::new();
-        draft
-            .sign(signer, &mut object)
-            .map_err(|_| Refusal::Signer)?;
-        let parsed = Publication::parse(&object, signer.profile()).ok();
-        let input = parsed.map(|publication| self.direct(self.id, publication));
-        let admitted = input.and_then(|input| self.admit(now, &input).ok());
-        let admitted = admitted.ok_or(Refusal::WouldBlock)?;
-        self.sequences.commit(realm, topic, false, number);
-        Ok(admitted.subscribers)
     }
 }

@@ -10,18 +10,16 @@ use core::cmp::Reverse;
 
 use super::registry::{RealmInfo, TopicInfo};
 use super::shares::Shares;
-use super::types::{CursorId, Demand, FilterKey, Rejection, TopicId, new_run};
+use super::types::{CursorId, Demand, FilterKey, LINGER, Rejection, TopicId, new_run};
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
 use crate::rng::Entropy;
-use crate::time::{Duration, Instant};
+use crate::time::Instant;
 use crate::topic::{self, filter_trie::FilterTrie};
 use crate::wire::{Position, Subscribe};
 use crate::{NodeId, RealmId, RunId};
 
-/// How long an interest outlives its last subscription.
-const LINGER: Duration = Duration::from_secs(120);
 /// The most lingering interests of one realm examined to choose one that ends early.
 const CUT_SCAN: usize = 64;
 
@@ -45,6 +43,15 @@ struct Interest {
     /// The latest departure of another node. It takes over if `last` exceeds its share, so one
     /// node cannot end another's recording by briefly subscribing to the same filter.
     previous: Option<Departure>,
+}
+
+impl Interest {
+    fn demand(&self) -> Demand {
+        match self.subscribers.is_empty() {
+            true => Demand::Idle,
+            false => Demand::Active,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -367,15 +374,22 @@ impl Realms {
     /// Returns all filters. From now on, [`poll_demand`](Self::poll_demand) returns their changes.
     pub(super) fn track_demand(&mut self) -> Vec<(FilterKey, Demand)> {
         self.changes.0.get_or_insert_default();
-        let demand = |interest: &Interest| match interest.subscribers.is_empty() {
-            true => Demand::Idle,
-            false => Demand::Active,
-        };
         let all = self.table.iter().flat_map(|(id, realm)| {
-            let filters = realm.interests.entries(demand).into_iter();
+            let filters = realm.interests.entries(Interest::demand).into_iter();
             filters.map(|(filter, demand)| ((*id, filter.into()), demand))
         });
         all.collect()
+    }
+
+    /// Queues the current demand of a filter again, so that peers get its claim again.
+    pub(super) fn repeat_demand(&mut self, (id, filter): &FilterKey) {
+        if let Some(interest) = self
+            .table
+            .get(id)
+            .and_then(|realm| realm.interests.get(filter))
+        {
+            self.changes.push(*id, filter, Some(interest.demand()));
+        }
     }
 
     pub(super) fn poll_demand(&mut self) -> Option<(FilterKey, Option<Demand>)> {
@@ -442,6 +456,9 @@ impl Realms {
                 false => realm.interests.matching(&name).into_iter().map(count).sum(),
             },
             name,
+            published: 0,
+            retained: 0,
+            lag: 0,
         };
         names.into_iter().map(info).collect()
     }

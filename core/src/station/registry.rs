@@ -31,6 +31,12 @@ pub struct TopicInfo {
     pub name: String,
     /// The subscriptions at this station that match the topic, or that have this wildcard filter.
     pub subscribers: usize,
+    /// The publications appended since the topic's ring was created. 0 without a ring.
+    pub published: u64,
+    /// The publications in the ring.
+    pub retained: usize,
+    /// The publications that the slowest subscriber has not been sent.
+    pub lag: u64,
 }
 
 impl Station {
@@ -55,6 +61,16 @@ impl Station {
     ///
     /// Peers claim topics by hash, so their topics are not included.
     pub fn topics(&self, realm: RealmId) -> Vec<TopicInfo> {
-        self.realms.list_topics(realm)
+        let mut topics = self.realms.list_topics(realm);
+        for info in &mut topics {
+            if let Some(log) = self
+                .realms
+                .topic(&realm, &info.name)
+                .and_then(|topic| self.logs.get(topic))
+            {
+                log.describe(info);
+            }
+        }
+        topics
     }
 }

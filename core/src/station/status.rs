@@ -61,6 +61,8 @@ pub struct PeerStatus {
 pub struct StationStatus {
     /// The identity of the station.
     pub id: NodeId,
+    /// Whether the station accepts new subscriptions and publications.
+    pub accepting: bool,
     /// The links, in the order of their handles.
     pub links: Vec<StationLink>,
     /// The peers, sorted by id.
@@ -101,6 +103,7 @@ impl Station {
             });
         StationStatus {
             id: self.id,
+            accepting: !self.draining,
             links: links.collect(),
             peers: self.mesh.status(),
             realms: self.realms.len(),
@@ -118,6 +121,7 @@ impl Station {
         let connections = self.links.connections.counts();
         let mut counters = alloc::vec![
             ("admitted", counts.admitted),
+            ("batch_signed", counts.batch_signed),
             ("clock_jumps", connections.clock_jumps),
             (
                 "dead_letters",
@@ -150,6 +154,7 @@ impl Station {
             ("subscriptions_refused", counts.subscriptions_refused),
             ("topics_evicted", counts.topics_evicted),
             ("topics_refused", counts.topics_refused),
+            ("turned_back", counts.turned_back),
             ("unknown_frames", connections.unknown_frames),
         ];
         counters.extend(self.dead_letters.counters());
@@ -187,7 +192,7 @@ impl Station {
         report.add("realms", realms.len(), limits.subscribed_realms, bytes);
         let (capacity, bytes) = (
             subscriptions.saturating_add(limits.topics),
-            realms.interest_memory(),
+            realms.interest_memory() + self.fallback.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
         let timers = links.timers() + realms.timers() + logs.cursors() + self.backpressure.timers();

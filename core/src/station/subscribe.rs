@@ -1,14 +1,12 @@
 //! How a subscription starts, resumes and ends.
 
-use alloc::vec::Vec;
-
 use super::Station;
 use super::realms::Recording;
-use super::types::{CursorId, FilterKey, Queue, Rejection};
+use super::types::{CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::time::Now;
 use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
-use crate::{LinkId, NodeId, topic};
+use crate::{LinkId, NodeId, RealmId, topic};
 
 impl Station {
     pub(super) fn handle_subscribe(
@@ -23,6 +21,9 @@ impl Station {
             Ok((cursor, answer)) if self.mesh.is_empty() => self.answer(now, cursor, answer),
             Ok((cursor, answer)) => {
                 let key = (request.realm, request.filter.into());
+                if !matches!(answer.resume, ResumeOutcome::Resumed { .. }) {
+                    self.logs.begin_wait(cursor);
+                }
                 self.pending
                     .insert(now.mono, cursor, FilterKey::clone(&key), answer);
                 self.update_mesh(now);
@@ -58,7 +59,10 @@ impl Station {
 
     /// Answers a waiting subscription. A peer that does not hold its filter causes a hole.
     pub(super) fn answer_pending(&mut self, now: Now, cursor: CursorId) {
-        if let Some((key, answer)) = self.pending.remove(cursor) {
+        if let Some((key, mut answer)) = self.pending.remove(cursor) {
+            if self.logs.end_wait(now, cursor) {
+                answer.position.offset = self.realms.offset(&key.0);
+            }
             self.mesh.rely_on(now, &key);
             self.answer(now, cursor, answer);
         }
@@ -66,7 +70,20 @@ impl Station {
 
     pub(super) fn pending_timeout(&mut self, now: Now) {
         if let Some(cursor) = self.pending.pop_due(now.mono) {
-            self.answer_pending(now, cursor);
+            let would_skip = self.logs.needs_single(cursor)
+                && self
+                    .pending
+                    .filter(cursor)
+                    .is_some_and(|key| self.mesh.expects_batches(key));
+            if !(would_skip && self.pending.extend(cursor)) {
+                self.answer_pending(now, cursor);
+            }
+        }
+    }
+
+    pub(super) fn fallback_timeout(&mut self, now: Now) {
+        if let Some(ended) = self.fallback.handle_timeout(now.mono) {
+            self.realms.repeat_demand(&ended);
         }
     }
 
@@ -85,7 +102,14 @@ impl Station {
         self.links.check_subscribe(link, wildcard)?;
         self.realms.check_subscribe(node, request)?;
 
-        let cursor = self.logs.add_cursor(now.mono, link, node, request);
+        let single = self.config.batch_signatures && !self.links.has_batches(link);
+        if single {
+            let key = (request.realm, request.filter.into());
+            if self.fallback.add_reader(&key) {
+                self.realms.repeat_demand(&key);
+            }
+        }
+        let cursor = self.logs.add_cursor(now.mono, link, node, request, single);
         self.links.subscribe(link, request.id, cursor, wildcard);
         let recording = self
             .realms
@@ -102,7 +126,7 @@ impl Station {
     /// Starts a cursor after `resume` if the replay would be complete, and otherwise at the end.
     ///
     /// A complete replay needs a position of the current run that lies within the recording. No
-    /// matching publication after that position may have been evicted or have expired.
+    /// matching publication after that position may be evicted, expired or unreadable.
     fn position_cursor(
         &mut self,
         now: Now,
@@ -115,7 +139,7 @@ impl Station {
         if let Some(from) = resume {
             let floor = self
                 .logs
-                .complete_after(now.wall, topics)
+                .complete_after(now.wall, cursor, topics)
                 .max(recording.floor);
             if from.run == current.run && (floor..=current.offset).contains(&from.offset) {
                 let count = self.logs.attach(now, cursor, topics, from.offset);
@@ -136,6 +160,12 @@ impl Station {
             && let Some(cursor) = self.logs.remove_cursor(id)
         {
             self.pending.remove(id);
+            if cursor.needs_single
+                && let key = (cursor.realm, cursor.filter.as_str().into())
+                && let Some(ended) = self.fallback.remove_reader(now.mono, key)
+            {
+                self.realms.repeat_demand(&ended);
+            }
             // This subscription may have been the slowest one.
             for (topic, _) in cursor.topics() {
                 self.release_publishers(Queue::Topic(topic));
@@ -148,29 +178,31 @@ impl Station {
         }
     }
 
-    /// Ends all subscriptions of a link, and returns their ids.
-    pub(super) fn unsubscribe_all(&mut self, now: Now, link: LinkId) -> Vec<u64> {
-        let ids = self.links.halt_subscriptions(link);
-        for id in &ids {
-            self.handle_unsubscribe(now, link, *id);
+    pub(super) fn unsubscribe_all(&mut self, now: Now, link: LinkId) {
+        for id in self.links.halt_subscriptions(link) {
+            self.handle_unsubscribe(now, link, id);
         }
-        ids
     }
 
     /// Ends all subscriptions of `node` with `refused { purged }`, and returns their number.
     pub fn purge(&mut self, now: Now, node: NodeId) -> usize {
         let now = self.advance_clock(now);
-        let (reason, limit) = (SubscribeRefusal::Purged, None);
-        let mut links = self.links.ids();
-        links.retain(|link| self.links.peer(*link) == Some(node));
-        let mut ended = 0;
-        for link in links {
-            for id in self.unsubscribe_all(now, link) {
-                let refused = Frame::Refused(Refused { id, reason, limit });
-                self.links.answer(link, &refused);
-                ended += 1;
-            }
+        self.withdraw(now, SubscribeRefusal::Purged, |other, _| other == node)
+    }
+
+    /// Ends the selected subscriptions with a refusal, and returns their number.
+    pub(super) fn withdraw(
+        &mut self,
+        now: Now,
+        reason: SubscribeRefusal,
+        select: impl FnMut(NodeId, RealmId) -> bool,
+    ) -> usize {
+        let (selected, limit) = (self.logs.select(select), None);
+        for &(link, id) in &selected {
+            self.handle_unsubscribe(now, link, id);
+            self.links
+                .answer(link, &Frame::Refused(Refused { id, reason, limit }));
         }
-        ended
+        selected.len()
     }
 }

@@ -3,14 +3,18 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use sha2::{Digest, Sha256};
+
 use crate::collections::arena::arena_handle;
 use crate::rng::Entropy;
-use crate::time::Now;
-use crate::wire::Frame;
+use crate::time::{Duration, Now};
+use crate::wire::{Frame, Publication};
 use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
 /// The lowest `max_frame` of a station in a mesh.
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
+/// How long a filter outlives its last subscription.
+pub(super) const LINGER: Duration = Duration::from_secs(120);
 
 /// One subscription of one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,11 +45,35 @@ pub(super) enum Demand {
     Active,
 }
 
+/// What a station asks of its peers for one filter.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Terms {
+    pub(super) demand: Demand,
+    /// Whether a reader needs single signatures.
+    pub(super) single: bool,
+}
+
 /// Publications that `peer` admitted since `from` may be missing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hole {
     pub(super) peer: NodeId,
     pub(super) from: Now,
+}
+
+/// Identifies a sequence: one publisher on one topic in one epoch. Anycast is numbered separately.
+pub(super) type SequenceKey = [u8; 16];
+
+pub(super) fn sequence_key(publication: &Publication<'_>) -> SequenceKey {
+    let digest = Sha256::new()
+        .chain_update(publication.publisher.as_bytes())
+        .chain_update(publication.realm.as_bytes())
+        .chain_update(publication.epoch.unwrap_or(u64::MAX).to_be_bytes())
+        .chain_update([u8::from(publication.one)])
+        .chain_update(publication.topic.as_bytes())
+        .finalize();
+    let mut key = [0; 16];
+    key.copy_from_slice(&digest[..16]);
+    key
 }
 
 pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
@@ -56,6 +84,8 @@ pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
 
 /// The operations that the mesh needs on its links.
 pub(super) trait PeerLinks {
+    /// Whether both ends have the capability `batch`.
+    fn has_batches(&self, link: LinkId) -> bool;
     /// Queues a frame ahead of the feed.
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
     /// Announces that the link's feed has output.

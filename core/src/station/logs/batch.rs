@@ -89,6 +89,7 @@ struct BatchKey {
     topic: TopicId,
     from: u64,
     start: usize,
+    needs_single: bool,
 }
 
 /// Encoded events from one position.
@@ -146,7 +147,7 @@ impl Batch {
         (self.start, self.frames) = (start, Bytes::copy_from_slice(frames));
         (self.to, self.max_object, self.earliest) = (positions.end, 0, WallMs::new(u64::MAX));
         for entry in positions.filter_map(|at| ring.get(at)) {
-            self.max_object = self.max_object.max(entry.length);
+            self.max_object = self.max_object.max(entry.length as usize);
             self.earliest = self.earliest.min(entry.expires_at);
             (self.offset, self.horizon) = (entry.offset, entry.horizon);
         }
@@ -199,6 +200,7 @@ impl BatchCache {
             topic: id,
             from: reader.next,
             start: start.len(),
+            needs_single: reader.needs_single,
         };
         let known = self.batches.iter().find(|one| one.key == Some(key));
         if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, limits, out)) {

@@ -31,6 +31,10 @@ pub(in crate::station) struct Cursor {
     pub(in crate::station) node: NodeId,
     pub(in crate::station) realm: RealmId,
     pub(in crate::station) filter: String,
+    /// Whether the link lacks the capability `batch` at a station that has it.
+    pub(in crate::station) needs_single: bool,
+    /// Whether the subscription is new and its answer waits for the peers. It is owed nothing yet.
+    pub(super) waiting: bool,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,
     /// The oldest unread publication. A cursor with one topic never uses the heap.
@@ -54,6 +58,7 @@ impl Cursor {
         link: LinkId,
         node: NodeId,
         request: &Subscribe<'_>,
+        needs_single: bool,
         progress_at: Instant,
     ) -> Self {
         Self {
@@ -63,6 +68,8 @@ impl Cursor {
             node,
             realm: request.realm,
             filter: request.filter.into(),
+            needs_single,
+            waiting: false,
             slots: Vec::new(),
             oldest: None,
             others: BinaryHeap::new(),
@@ -118,6 +125,11 @@ impl Cursor {
             core::mem::swap(oldest, &mut unread);
         }
         self.others.push(Reverse((unread.offset, unread.topic)));
+    }
+
+    pub(super) fn clear_unread(&mut self) {
+        self.oldest = None;
+        self.others.clear();
     }
 
     /// The publication to read next.

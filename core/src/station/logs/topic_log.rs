@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::cursor::Cursor;
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
+use crate::station::registry::TopicInfo;
 use crate::station::types::{CursorId, RingWarning};
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{EVENT_REST, Publication, Via, event_rest};
@@ -24,7 +26,8 @@ pub(super) struct LogEntry {
     /// The part of the `event` frame after the id. It is the same for every link.
     pub(super) rest: Bytes,
     /// The length of the publication object, in bytes.
-    pub(super) length: usize,
+    pub(super) length: u32,
+    pub(super) batch_signed: bool,
     pub(super) offset: u64,
     pub(super) admitted: Now,
     /// Neither this entry nor a later one entered the mesh before this time. Without peers, it
@@ -47,7 +50,8 @@ impl LogEntry {
         Self {
             // Boxing frees the spare capacity.
             rest: Bytes::from(rest.into_boxed_slice()),
-            length: publication.bytes.len(),
+            length: publication.bytes.len() as u32,
+            batch_signed: publication.batch.is_some(),
             offset,
             admitted,
             horizon,
@@ -64,13 +68,15 @@ pub(super) struct ReaderOffset {
     pub(super) next: u64,
     /// Whether the reader has ever caught up. Only live readers slow publishers down, so a replay
     /// delays nobody.
-    live: bool,
+    pub(super) live: bool,
+    /// Whether the reader cannot verify batch-signed entries.
+    pub(super) needs_single: bool,
     /// The earliest time at which an unread entry can have been admitted.
     since: Now,
 }
 
 impl ReaderOffset {
-    /// The next entry, unless it is evicted, expired or longer than `max_object`.
+    /// The next entry, unless it is evicted, expired, unreadable or longer than `max_object`.
     #[inline]
     pub(super) fn entry<'r>(
         &self,
@@ -79,7 +85,12 @@ impl ReaderOffset {
         max_object: usize,
     ) -> Option<&'r LogEntry> {
         ring.get(self.next)
-            .filter(|entry| entry.expires_at >= wall && entry.length <= max_object)
+            .filter(|entry| self.can_use(entry, wall) && entry.length as usize <= max_object)
+    }
+
+    #[inline]
+    fn can_use(&self, entry: &LogEntry, wall: WallMs) -> bool {
+        entry.expires_at >= wall && !(self.needs_single && entry.batch_signed)
     }
 
     /// Moves past `entry`, which is the next one.
@@ -128,6 +139,8 @@ pub(in crate::station) struct TopicLog {
     pub(super) opened: (NodeId, Instant),
     pub(super) ring: HeapRing<LogEntry>,
     pub(super) readers: Vec<ReaderOffset>,
+    /// The offset of the last batch-signed entry.
+    pub(super) last_batch_offset: u64,
     /// The offset of the last evicted entry.
     evicted_offset: u64,
     /// When the last evicted entry was admitted, and why it was evicted.
@@ -150,6 +163,7 @@ impl TopicLog {
             opened: (first.publisher, now),
             ring,
             readers: Vec::new(),
+            last_batch_offset: 0,
             evicted_offset: 0,
             last_eviction: (Now::default(), SkipReason::Overrun),
             earliest_expiry: WallMs::new(u64::MAX),
@@ -160,15 +174,38 @@ impl TopicLog {
     }
 
     /// Adds a reader after the offset `after`. Returns its slot and its position.
-    pub(super) fn add_reader(&mut self, horizon: Now, cursor: CursorId, after: u64) -> (u32, u64) {
+    pub(super) fn add_reader(
+        &mut self,
+        horizon: Now,
+        id: CursorId,
+        cursor: &Cursor,
+        after: u64,
+    ) -> (u32, u64) {
         let next = self.ring.partition_point(|entry| entry.offset <= after);
         self.readers.push(ReaderOffset {
-            cursor,
+            cursor: id,
             next,
-            live: next == self.ring.end(),
+            live: next == self.ring.end() && !cursor.waiting,
+            needs_single: cursor.needs_single,
             since: self.ring.get(next).map_or(horizon, |entry| entry.horizon),
         });
         (self.readers.len() as u32 - 1, next)
+    }
+
+    /// Whether a reader would have to skip an evicted or a batch-signed entry.
+    pub(super) fn would_skip(&self, slot: u32) -> bool {
+        let reader = &self.readers[slot as usize];
+        match self.ring.get(reader.next) {
+            Some(entry) => reader.needs_single && entry.offset <= self.last_batch_offset,
+            None => reader.next < self.ring.start(),
+        }
+    }
+
+    /// Lets a reader slow publishers down from now on.
+    pub(super) fn make_live(&mut self, slot: u32) {
+        let reader = &mut self.readers[slot as usize];
+        reader.live = true;
+        self.slowest = self.slowest.min(reader.next);
     }
 
     /// Removes a reader. Returns the cursor that has moved into its slot.
@@ -184,7 +221,7 @@ impl TopicLog {
     /// Appends an entry, evicting older ones as needed. Returns its position.
     pub(super) fn append(&mut self, entry: LogEntry, evictions: &mut Evictions) -> u64 {
         self.expire(entry.admitted.wall, evictions);
-        let length = entry.length;
+        let length = entry.length as usize;
         while !self.ring.is_empty() && !self.ring.has_room(length) {
             let reason = match self.ring.len() == self.ring.capacity() {
                 true => SkipReason::Overrun,
@@ -194,6 +231,9 @@ impl TopicLog {
         }
         self.earliest_expiry = self.earliest_expiry.min(entry.expires_at);
         self.last_offset = entry.offset;
+        if entry.batch_signed {
+            self.last_batch_offset = entry.offset;
+        }
         self.ring.push(entry, length)
     }
 
@@ -238,6 +278,7 @@ impl TopicLog {
     /// Moves a reader whose next entry cannot be sent. Returns its loss and its next offset.
     ///
     /// The reader skips all evicted and expired entries, or else one entry that is too long for it.
+    /// An unreadable batch-signed entry counts as expired, because every node knows that reason.
     #[cold]
     pub(super) fn skip(
         &mut self,
@@ -250,7 +291,7 @@ impl TopicLog {
         let (before, mut first) = (reader.next, reader.since);
         reader.next = before.max(ring.start());
         while let Some(entry) = ring.get(reader.next)
-            && entry.expires_at < now.wall
+            && !reader.can_use(entry, now.wall)
         {
             reader.next += 1;
             (last, reason) = (entry.admitted, SkipReason::Expired);
@@ -310,7 +351,7 @@ impl TopicLog {
     pub(super) fn eviction_overruns(&mut self, bytes: usize) -> bool {
         let (mut position, mut freed) = (self.ring.start(), 0);
         while let Some(entry) = self.ring.get(position).filter(|_| freed < bytes.max(1)) {
-            freed += entry.length;
+            freed += entry.length as usize;
             position += 1;
         }
         freed > 0 && self.lag_exceeds(self.ring.lag(position))
@@ -330,6 +371,13 @@ impl TopicLog {
             behind: self.ring.end() - self.find_slowest(),
             capacity,
         })
+    }
+
+    /// Fills in the figures of the ring.
+    pub(in crate::station) fn describe(&self, info: &mut TopicInfo) {
+        let lags = self.readers.iter().map(|reader| self.ring.lag(reader.next));
+        info.lag = lags.max().unwrap_or(0);
+        (info.published, info.retained) = (self.ring.end(), self.ring.len());
     }
 
     pub(super) fn memory(&self) -> usize {

@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::station::types::MIN_PEER_FRAME;
-use crate::station::types::{Demand, FilterKey};
+use crate::station::types::{Demand, FilterKey, Terms};
 use crate::time::{Duration, Instant, Now, soonest};
 use crate::topic;
 use crate::wire::{Frame, Interest, InterestAck, InterestEntries, InterestEntry, MAX_HEAD};
@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct Claim {
-    demand: Demand,
+    terms: Terms,
     /// Whether the claim was sent on this link, so that its removal must be sent too.
     sent: bool,
     /// The versions at which the claim was created and last changed.
@@ -55,18 +55,18 @@ pub(super) struct Announcer {
 
 impl Announcer {
     /// Records a change to a claim, to be sent by `flush_at`. `None` removes the claim.
-    pub(super) fn set(&mut self, key: &FilterKey, demand: Option<Demand>, flush_at: Instant) {
+    pub(super) fn set(&mut self, key: &FilterKey, terms: Option<Terms>, flush_at: Instant) {
         // Without a link, the next full set carries the change.
         let mut unused = Session::default();
         let session = self.session.as_mut().unwrap_or(&mut unused);
         session.flush_at.get_or_insert(flush_at);
-        if let Some(demand) = demand {
+        if let Some(terms) = terms {
             let claim = self.claims.entry(key.clone()).or_insert_with(|| Claim {
                 sent: session.removed.remove(key),
                 created: self.version,
                 ..Claim::default()
             });
-            (claim.demand, claim.changed) = (demand, self.version);
+            (claim.terms, claim.changed) = (terms, self.version);
             session.changed.insert(key.clone());
         } else {
             session.changed.remove(key);
@@ -192,13 +192,19 @@ impl Announcer {
             .is_some_and(|claim| claim.accepted > Some(claim.changed))
     }
 
+    pub(super) fn needs_single(&self, key: &FilterKey) -> bool {
+        self.claims.get(key).is_some_and(|claim| claim.terms.single)
+    }
+
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let session = self.session.as_ref()?;
         soonest(session.flush_at, session.retry_at)
     }
 
     /// Sends the changes that are due, as far as the window allows.
-    pub(super) fn flush(&mut self, now: Instant, mut send: impl FnMut(&Frame<'_>)) {
+    ///
+    /// Only a peer that has `batches` learns which claims need single signatures.
+    pub(super) fn flush(&mut self, now: Instant, batches: bool, mut send: impl FnMut(&Frame<'_>)) {
         let due = self.poll_timeout().is_some_and(|at| at <= now);
         let Some(session) = self.session.as_mut().filter(|_| due) else {
             return;
@@ -213,8 +219,15 @@ impl Announcer {
         }
         while session.in_flight.len() < WINDOW {
             let mut room = MIN_PEER_FRAME as usize - MAX_HEAD;
-            let removed = take_fitting(&mut session.removed, &mut room);
-            let added = take_fitting(&mut session.changed, &mut room);
+            let single = |key: &FilterKey| {
+                batches && self.claims.get(key).is_some_and(|claim| claim.terms.single)
+            };
+            let removed = take_fitting(&mut session.removed, &mut room, |_| false);
+            let added = take_fitting(&mut session.changed, &mut room, single);
+            let add: Vec<_> = added
+                .iter()
+                .map(|key| entry(key).with_single(single(key)))
+                .collect();
             // One frame without entries ends the full set.
             let empty = removed.is_empty() && added.is_empty();
             if empty && core::mem::replace(&mut session.full_set_sent, true) {
@@ -224,12 +237,12 @@ impl Announcer {
             for key in &added {
                 if let Some(claim) = self.claims.get_mut(key) {
                     claim.sent = true;
-                    idle.extend((claim.demand == Demand::Idle).then(|| entry(key)));
+                    idle.extend((claim.terms.demand == Demand::Idle).then(|| entry(key)));
                 }
             }
             self.version += 1;
             send(&Frame::Interest(Interest {
-                add: InterestEntries::lend(&added.iter().map(entry).collect::<Vec<_>>()),
+                add: InterestEntries::lend(&add),
                 remove: InterestEntries::lend(&removed.iter().map(entry).collect::<Vec<_>>()),
                 to_version: self.version,
                 from_version: core::mem::replace(&mut session.base, self.version),
@@ -266,10 +279,14 @@ fn entry((realm, filter): &FilterKey) -> InterestEntry<'_> {
 }
 
 /// Takes keys while their entries fit into `room` bytes.
-fn take_fitting(keys: &mut BTreeSet<FilterKey>, room: &mut usize) -> Vec<FilterKey> {
+fn take_fitting(
+    keys: &mut BTreeSet<FilterKey>,
+    room: &mut usize,
+    single: impl Fn(&FilterKey) -> bool,
+) -> Vec<FilterKey> {
     let mut taken = Vec::new();
     while let Some(key) = keys.first()
-        && let Some(left) = room.checked_sub(entry(key).encoded_len())
+        && let Some(left) = room.checked_sub(entry(key).with_single(single(key)).encoded_len())
     {
         *room = left;
         taken.extend(keys.pop_first());

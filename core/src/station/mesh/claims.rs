@@ -4,13 +4,14 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::RealmId;
-use crate::station::types::Demand;
+use crate::station::types::{Demand, Terms};
 use crate::topic::filter_trie::FilterTrie;
+use crate::wire::InterestEntry::{Filter, SingleFilter, SingleTopic, Topic};
 use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Claim {
-    demand: Demand,
+    terms: Terms,
     /// The number of the full set during or after which the peer last added the claim.
     set: u64,
 }
@@ -74,8 +75,8 @@ impl Claims {
 
     fn get_mut(&mut self, entry: InterestEntry<'_>) -> Option<&mut Claim> {
         match entry {
-            InterestEntry::Topic(hash) => self.topics.get_mut(&hash),
-            InterestEntry::Filter { realm, filter } => {
+            Topic(hash) | SingleTopic(hash) => self.topics.get_mut(&hash),
+            Filter { realm, filter } | SingleFilter { realm, filter } => {
                 self.filters.get_mut(&realm)?.get_mut(filter)
             }
         }
@@ -89,19 +90,23 @@ impl Claims {
             self.len += 1;
         }
         let claim = match entry {
-            InterestEntry::Topic(hash) => self.topics.entry(hash).or_default(),
-            InterestEntry::Filter { realm, filter } => {
+            Topic(hash) | SingleTopic(hash) => self.topics.entry(hash).or_default(),
+            Filter { realm, filter } | SingleFilter { realm, filter } => {
                 self.filters.entry(realm).or_default().entry(filter)
             }
         };
-        (claim.demand, claim.set) = (Demand::Active, self.set);
+        claim.terms = Terms {
+            demand: Demand::Active,
+            single: entry.is_single(),
+        };
+        claim.set = self.set;
         true
     }
 
     fn remove(&mut self, entry: InterestEntry<'_>) {
         let removed = match entry {
-            InterestEntry::Topic(hash) => self.topics.remove(&hash),
-            InterestEntry::Filter { realm, filter } => {
+            Topic(hash) | SingleTopic(hash) => self.topics.remove(&hash),
+            Filter { realm, filter } | SingleFilter { realm, filter } => {
                 let trie = self.filters.entry(realm).or_default();
                 let removed = trie.remove(filter);
                 if trie.is_empty() {
@@ -130,19 +135,22 @@ impl Claims {
     pub(super) fn mark_idle(&mut self, entries: InterestEntries<'_>) {
         for entry in entries {
             if let Some(claim) = self.get_mut(entry) {
-                claim.demand = Demand::Idle;
+                claim.terms.demand = Demand::Idle;
             }
         }
     }
 
-    /// The strongest demand for a publication whose topic has the given hash.
-    pub(super) fn demand(&self, publication: &Publication<'_>, hash: &[u8; 16]) -> Option<Demand> {
-        let trie = self.filters.get(&publication.realm).into_iter();
-        let filters = trie.flat_map(|trie| trie.matching(publication.topic));
-        filters
-            .chain(self.topics.get(hash))
-            .map(|claim| claim.demand)
-            .max()
+    /// The combined terms of all claims on a publication whose topic has the given hash.
+    pub(super) fn terms(&self, publication: &Publication<'_>, hash: &[u8; 16]) -> Option<Terms> {
+        let mut combined = self.topics.get(hash).map(|claim| claim.terms);
+        if let Some(trie) = self.filters.get(&publication.realm) {
+            trie.for_each_matching(publication.topic, |claim| {
+                let terms = combined.get_or_insert_default();
+                terms.demand = terms.demand.max(claim.terms.demand);
+                terms.single |= claim.terms.single;
+            });
+        }
+        combined
     }
 
     pub(super) fn len(&self) -> usize {

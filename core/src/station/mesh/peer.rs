@@ -3,13 +3,14 @@
 use alloc::collections::VecDeque;
 
 use super::announcer::Announcer;
+use super::barrier::Barrier;
 use super::claims::{Claims, Update};
 use super::feed::Feed;
 use super::reader::FeedReader;
 use super::{FEED_ID, MeshEvent, PeerLinks};
 use crate::error::LinkError;
 use crate::limits::StationLimits;
-use crate::station::types::Hole;
+use crate::station::types::{FilterKey, Hole, Terms};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
 use crate::{LinkId, NodeId, RunId, StationRef};
@@ -31,6 +32,9 @@ pub(in crate::station) struct Peer {
     pub(super) claims: Claims,
     pub(super) reader: FeedReader,
     pub(super) announcer: Announcer,
+    /// Whether the latest link has the capability `batch`.
+    pub(super) batches: bool,
+    barrier: Barrier,
     max_claims: usize,
     discard_at: Option<Instant>,
 }
@@ -48,6 +52,8 @@ impl Peer {
             claims: Claims::default(),
             reader: FeedReader::new(now),
             announcer: Announcer::default(),
+            batches: false,
+            barrier: Barrier::default(),
             max_claims: limits.claims_per_peer,
             discard_at: None,
         }
@@ -63,6 +69,17 @@ impl Peer {
             .get_or_insert_with(|| now.saturating_add(OUTAGE_LIMIT));
         self.preferred_until = None;
         self.link.take()
+    }
+
+    /// See [`Announcer::set`].
+    pub(super) fn announce(&mut self, key: &FilterKey, terms: Option<Terms>, flush_at: Instant) {
+        self.barrier.remove(key);
+        self.announcer.set(key, terms, flush_at);
+    }
+
+    /// Whether the rest of the feed meets the current terms of a claim.
+    pub(super) fn is_confirmed(&self, key: &FilterKey) -> bool {
+        self.announcer.is_confirmed(key) && !self.barrier.contains(key)
     }
 
     /// Answers a `feed_open`.
@@ -130,10 +147,19 @@ impl Peer {
             Frame::Progress(progress) => {
                 self.skip_to(progress.offset, events)?;
                 self.reader.handle_synced(now.mono)?;
+                events.extend(
+                    self.barrier
+                        .handle_synced()
+                        .into_iter()
+                        .map(MeshEvent::Answered),
+                );
             }
             Frame::InterestAck(ack) => {
                 for (key, since) in self.announcer.handle_ack(now, self.reader.horizon, &ack) {
                     events.extend(since.map(|from| MeshEvent::Hole(key.clone(), self.hole(from))));
+                    if self.batches && self.announcer.needs_single(&key) {
+                        self.barrier.insert(key.clone());
+                    }
                     events.push_back(MeshEvent::Answered(key));
                 }
             }
@@ -152,8 +178,9 @@ impl Peer {
     }
 
     fn send_due(&mut self, now: Now, mut send: impl FnMut(&Frame<'_>)) {
-        self.announcer.flush(now.mono, &mut send);
-        if let Some(sync) = self.reader.poll_sync(now) {
+        self.announcer.flush(now.mono, self.batches, &mut send);
+        if let Some(sync) = self.reader.poll_sync(now, self.barrier.needs_sync()) {
+            self.barrier.handle_sync_sent();
             send(&sync);
         }
     }

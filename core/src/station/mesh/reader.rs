@@ -112,9 +112,10 @@ impl FeedReader {
         }
     }
 
-    /// Returns a `feed_sync` if one is due.
-    pub(super) fn poll_sync(&mut self, now: Now) -> Option<Frame<'static>> {
-        self.sync_deadline().filter(|at| *at <= now.mono)?;
+    /// Returns a `feed_sync` if one is due. An `urgent` one waits only for the previous answer.
+    pub(super) fn poll_sync(&mut self, now: Now, urgent: bool) -> Option<Frame<'static>> {
+        self.sync_deadline()
+            .filter(|at| urgent || *at <= now.mono)?;
         self.state = State::SyncSent(now);
         Some(Frame::FeedSync(self.position?.offset))
     }

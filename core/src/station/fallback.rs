@@ -1,0 +1,158 @@
+//! Tracks where publications need single signatures, because a reader lacks the capability `batch`.
+//!
+//! A station cannot sign a publication again. It therefore *turns back* a batch-signed publication
+//! that such a reader wants, and the publisher returns it with a single signature.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use super::types::{FilterKey, LINGER, SequenceKey, sequence_key};
+use crate::deadlines::Deadlines;
+use crate::limits::StationLimits;
+use crate::time::{Instant, WallMs};
+use crate::topic::filter_trie::FilterTrie;
+use crate::wire::Publication;
+use crate::{LinkId, PublicationHash, RealmId};
+
+/// The readers of one filter that need single signatures.
+#[derive(Debug, Default)]
+struct Need {
+    readers: usize,
+    /// Without readers, the need lingers until this time so that they can resume.
+    until: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Fallback {
+    limits: StationLimits,
+    needs: BTreeMap<RealmId, FilterTrie<Need>>,
+    lingering: Deadlines<FilterKey>,
+    /// The highest number that was turned back in each sequence that has not returned yet.
+    turned_back: BTreeMap<LinkId, BTreeMap<SequenceKey, u64>>,
+    /// Batch-signed publications from peers that a reader had to skip, by expiry.
+    missed: BTreeSet<(WallMs, PublicationHash)>,
+}
+
+impl Fallback {
+    pub(super) fn new(limits: &StationLimits) -> Self {
+        Self {
+            limits: limits.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Adds a reader without the capability. Returns whether the need is new.
+    pub(super) fn add_reader(&mut self, key: &FilterKey) -> bool {
+        let is_new = !self.contains(key);
+        let need = self.needs.entry(key.0).or_default().entry(&key.1);
+        need.readers += 1;
+        self.lingering.cancel(need.until.take(), key.clone());
+        is_new
+    }
+
+    /// Removes a reader. If too many needs linger, this ends the oldest and returns its filter.
+    pub(super) fn remove_reader(&mut self, now: Instant, key: FilterKey) -> Option<FilterKey> {
+        let need = self.needs.get_mut(&key.0)?.get_mut(&key.1)?;
+        let until = now.saturating_add(LINGER);
+        need.readers -= 1;
+        if need.readers == 0 {
+            need.until = Some(until);
+            self.lingering.insert(until, key);
+        }
+        match self.lingering.len() > self.limits.topics {
+            true => self.handle_timeout(until),
+            false => None,
+        }
+    }
+
+    /// Whether a filter needs single signatures.
+    pub(super) fn contains(&self, (realm, filter): &FilterKey) -> bool {
+        let filters = self.needs.get(realm);
+        filters.is_some_and(|filters| filters.get(filter).is_some())
+    }
+
+    /// Whether a filter that needs single signatures matches a publication.
+    pub(super) fn matches(&self, publication: &Publication<'_>) -> bool {
+        let filters = self.needs.get(&publication.realm);
+        filters.is_some_and(|filters| filters.matches(publication.topic))
+    }
+
+    /// Decides whether to turn a publication back. `unreadable` means that its form requires that.
+    ///
+    /// Later publications of the sequence are turned back too, until one returns. A publication
+    /// that already has a single signature would otherwise overtake the others.
+    pub(super) fn turn_back(
+        &mut self,
+        link: LinkId,
+        publication: &Publication<'_>,
+        unreadable: bool,
+    ) -> bool {
+        if !unreadable && !self.turned_back.contains_key(&link) {
+            return false;
+        }
+        let sequences = self.turned_back.entry(link).or_default();
+        let (key, seq) = (sequence_key(publication), publication.seq);
+        let highest = sequences.remove(&key);
+        let overtakes = highest.is_some_and(|highest| seq > highest || publication.batch.is_some());
+        if unreadable || overtakes {
+            // Only sequences that their publisher has abandoned can fill the table.
+            if sequences.len() >= self.limits.publish_window {
+                sequences.pop_first();
+            }
+            sequences.insert(key, seq.max(highest.unwrap_or(0)));
+        } else if sequences.is_empty() {
+            self.remove_link(link);
+        }
+        unreadable || overtakes
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.turned_back.remove(&link);
+    }
+
+    /// Records that a reader must skip a publication, unless a singly signed copy arrives.
+    pub(super) fn add_missed(&mut self, publication: &Publication<'_>) {
+        if self.missed.len() >= self.limits.ring_items {
+            self.missed.pop_first();
+        }
+        self.missed.insert(missed_key(publication));
+    }
+
+    /// Whether this is a singly signed copy of a publication that a reader has missed.
+    pub(super) fn is_missed(&self, copy: &Publication<'_>) -> bool {
+        !self.missed.is_empty() && copy.batch.is_none() && self.missed.contains(&missed_key(copy))
+    }
+
+    pub(super) fn remove_missed(&mut self, copy: &Publication<'_>) {
+        self.missed.remove(&missed_key(copy));
+    }
+
+    /// Forgets the missed publications that have expired.
+    pub(super) fn sweep(&mut self, wall: WallMs) {
+        self.missed.retain(|(expiry, _)| *expiry >= wall);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.lingering.next()
+    }
+
+    /// Ends one need that has lingered for the full time, and returns its filter.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<FilterKey> {
+        let key = self.lingering.pop_due(now)?;
+        let filters = self.needs.get_mut(&key.0)?;
+        filters.remove(&key.1);
+        if filters.is_empty() {
+            self.needs.remove(&key.0);
+        }
+        Some(key)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let needs: usize = self.needs.values().map(FilterTrie::memory).sum();
+        let sequences: usize = self.turned_back.values().map(BTreeMap::len).sum();
+        needs + sequences * 48 + (self.lingering.len() + self.missed.len()) * 96
+    }
+}
+
+fn missed_key(publication: &Publication<'_>) -> (WallMs, PublicationHash) {
+    (publication.expires_at(), publication.hash())
+}

@@ -1,0 +1,72 @@
+//! Verifies the signatures in a link's read buffer without access to the station.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+
+use crate::crypto::PublicKey;
+use crate::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, Publication, Publish, next_frame};
+
+/// No more publications are verified ahead once this many bytes are.
+const MAX_BYTES: usize = 128 * 1024;
+
+/// Verifies the publications of one link on any thread.
+///
+/// A driver that keeps its station behind a lock calls [`verify`](Self::verify) before it takes
+/// the lock, and then calls [`handle_verified_input`](crate::Station::handle_verified_input).
+/// Different links then verify in parallel. The station checks whatever the verifier has not, so
+/// outcomes and their order stay the same.
+#[derive(Debug)]
+pub struct LinkVerifier {
+    key: PublicKey,
+    /// Copies of the valid objects, each with the id of its `publish`.
+    valid: VecDeque<(u64, Box<[u8]>)>,
+}
+
+impl LinkVerifier {
+    pub(super) fn new(key: PublicKey) -> Self {
+        let valid = VecDeque::new();
+        Self { key, valid }
+    }
+
+    /// Verifies the singly signed publications at the front of the link's read buffer.
+    ///
+    /// The call does nothing until the station has used the results of the previous one.
+    pub fn verify(&mut self, input: &[u8]) {
+        if !self.valid.is_empty() {
+            return;
+        }
+        let mut read = 0;
+        while read < MAX_BYTES
+            && let Ok(FrameSplit::Frame { body, taken }) = next_frame(&input[read..], MAX_MAX_FRAME)
+        {
+            read += taken;
+            match Frame::decode(body, Phase::Established) {
+                Ok(Frame::Publish(frame)) if self.is_valid(frame.publication) => {
+                    self.valid.push_back((frame.id, frame.publication.into()));
+                }
+                Ok(Frame::Publish(_)) | Err(_) => return,
+                Ok(_) => {}
+            }
+        }
+    }
+
+    /// Batches are left to the station, which needs their hashes anyway.
+    fn is_valid(&self, object: &[u8]) -> bool {
+        Publication::parse(object, self.key.profile()).is_ok_and(|publication| {
+            publication.batch.is_none()
+                && publication.publisher == self.key.node_id()
+                && publication.verify(&self.key)
+        })
+    }
+
+    /// Whether exactly these bytes have been verified.
+    pub(super) fn has_verified(&self, frame: &Publish<'_>) -> bool {
+        let first = self.valid.front();
+        first.is_some_and(|(_, object)| **object == *frame.publication)
+    }
+
+    /// Drops the results up to the request `id`, which the station has handled.
+    pub(super) fn finish(&mut self, id: u64) {
+        while self.valid.pop_front_if(|(first, _)| *first <= id).is_some() {}
+    }
+}

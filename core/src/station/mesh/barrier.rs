@@ -1,0 +1,44 @@
+//! Finds the point in a peer's feed after which a claim gets only single signatures.
+//!
+//! An `interest_ack` overtakes the feed, so batch-signed publications can still follow it. The
+//! answer to a later `feed_sync` comes after all of them.
+
+use alloc::collections::BTreeSet;
+
+use crate::station::types::FilterKey;
+
+#[derive(Debug, Default)]
+pub(super) struct Barrier {
+    /// Claims that wait for the next `feed_sync`.
+    unsent: BTreeSet<FilterKey>,
+    /// Claims that wait for the answer to the current one.
+    sent: BTreeSet<FilterKey>,
+}
+
+impl Barrier {
+    pub(super) fn insert(&mut self, key: FilterKey) {
+        self.unsent.insert(key);
+    }
+
+    pub(super) fn remove(&mut self, key: &FilterKey) {
+        self.unsent.remove(key);
+        self.sent.remove(key);
+    }
+
+    pub(super) fn contains(&self, key: &FilterKey) -> bool {
+        self.unsent.contains(key) || self.sent.contains(key)
+    }
+
+    pub(super) fn needs_sync(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    pub(super) fn handle_sync_sent(&mut self) {
+        self.sent.append(&mut self.unsent);
+    }
+
+    /// Returns the claims whose batch-signed publications have all arrived.
+    pub(super) fn handle_synced(&mut self) -> BTreeSet<FilterKey> {
+        core::mem::take(&mut self.sent)
+    }
+}

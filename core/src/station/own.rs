@@ -1,0 +1,72 @@
+//! Publications that the station signs itself.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use crate::error::{Refusal, Refused};
+use crate::request::Publish;
+use crate::time::Now;
+use crate::topic;
+use crate::wire::{self, Body, Draft, PayloadError, Publication};
+
+impl Station {
+    /// Publishes under the station's own identity, and returns the number of subscriptions reached.
+    ///
+    /// The options `one` and `by` apply only to clients and are ignored. Over its lifetime, a
+    /// station publishes on at most `limits.topics` different topics.
+    ///
+    /// # Errors
+    /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has
+    /// reached its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
+    pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
+        let now = self.advance_clock(now);
+        self.publish_own(now, &request)
+            .map_err(|reason| Refused { reason, request })
+    }
+
+    fn publish_own(&mut self, now: Now, request: &Publish) -> Result<u64, Refusal> {
+        if self.draining {
+            return Err(Refusal::Closed);
+        }
+        let (realm, topic) = (request.realm, &*request.topic);
+        // Unlike a client, a station may publish on system topics.
+        topic::check_topic(topic).map_err(Refusal::BadTopic)?;
+        wire::check_payload(&request.payload)
+            .map_err(|fault| Refusal::BadPayload(PayloadError::Cbor(fault)))?;
+        let ttl_ms = request.ttl_ms()?;
+        if now.wall.as_millis() == 0 {
+            return Err(Refusal::UnsetClock);
+        }
+        let number = self.sequences.next(now.wall, realm, topic, false);
+        number.check()?;
+        let draft = Draft {
+            realm,
+            topic,
+            publisher: self.id,
+            epoch: Some(number.epoch),
+            seq: number.seq,
+            published_at: now.wall,
+            ttl_ms,
+            one: false,
+            body: Body::Payload(&request.payload),
+        };
+        let signer = &*self.config.signer.0;
+        let limit = self.config.limits.publication_bytes as u32;
+        if draft.object_len(signer.profile()) > limit as usize {
+            return Err(Refusal::TooLarge { limit });
+        }
+        if number.seq == 1 && self.sequences.len() >= self.config.limits.topics {
+            return Err(Refusal::WouldBlock);
+        }
+        let mut object = Vec::new();
+        draft
+            .sign(signer, &mut object)
+            .map_err(|_| Refusal::Signer)?;
+        let parsed = Publication::parse(&object, signer.profile()).ok();
+        let input = parsed.map(|publication| self.direct(self.id, publication));
+        let admitted = input.and_then(|input| self.admit(now, &input).ok());
+        let admitted = admitted.ok_or(Refusal::WouldBlock)?;
+        self.sequences.commit(realm, topic, false, number);
+        Ok(admitted.subscribers)
+    }
+}

@@ -1,0 +1,108 @@
+//! Merges the deadlines of the parts, and dispatches the ones that are due.
+
+use super::Station;
+use crate::action::Turn;
+use crate::link::connection::Ending;
+use crate::time::{Duration, Instant, Now};
+
+/// The interval at which expired publications and unused keys are dropped.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+/// The most deadlines that one `handle_timeout` call handles.
+const TIMEOUTS_PER_CALL: usize = 256;
+
+type TimeoutHandler = fn(&mut Station, Now);
+
+impl Station {
+    /// When [`handle_timeout`](Self::handle_timeout) must be called next.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_timer().map(|(at, _)| at)
+    }
+
+    /// Handles due deadlines. On [`Turn::More`], the driver calls again.
+    pub fn handle_timeout(&mut self, now: Now) -> Turn {
+        let now = self.advance_clock(now);
+        let mut handled = 0;
+        while let Some((_, handler)) = self.next_timer().filter(|(at, _)| *at <= now.mono) {
+            if handled == TIMEOUTS_PER_CALL {
+                return Turn::More;
+            }
+            handler(self, now);
+            self.update_mesh(now);
+            handled += 1;
+        }
+        Turn::Done
+    }
+
+    /// The earliest deadline and its handler. Equal deadlines are handled in the listed order.
+    fn next_timer(&self) -> Option<(Instant, TimeoutHandler)> {
+        let timers: [(_, TimeoutHandler); _] = [
+            (self.drain_deadline, Self::drain_timeout),
+            (self.links.poll_timeout(), Self::links_timeout),
+            (self.realms.poll_timeout(), Self::realms_timeout),
+            (self.fallback.poll_timeout(), Self::fallback_timeout),
+            (self.mesh.poll_timeout(), Self::mesh_timeout),
+            (self.pending.poll_timeout(), Self::pending_timeout),
+            (self.logs.poll_timeout(), Self::logs_timeout),
+            (self.backpressure.poll_timeout(), Self::backpressure_timeout),
+            (self.reports.poll_timeout(), Self::reports_timeout),
+            (self.sweep_deadline, Self::sweep),
+        ];
+        let set = timers
+            .into_iter()
+            .filter_map(|(at, handler)| Some((at?, handler)));
+        set.min_by_key(|(at, _)| *at)
+    }
+
+    fn drain_timeout(&mut self, now: Now) {
+        self.drain_deadline = None;
+        self.close(now);
+    }
+
+    fn links_timeout(&mut self, now: Now) {
+        if let Some((link, error)) = self.links.handle_timeout(now) {
+            self.end_link(now, link, Ending::Error(error));
+        }
+    }
+
+    fn realms_timeout(&mut self, now: Now) {
+        let unwanted = self.realms.handle_timeout(now.mono);
+        self.close_logs(unwanted);
+    }
+
+    fn logs_timeout(&mut self, now: Now) {
+        if let Some((link, cursor)) = self.logs.handle_timeout(now.mono) {
+            self.links.wake(link, cursor);
+        }
+    }
+
+    fn backpressure_timeout(&mut self, now: Now) {
+        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let released = self.backpressure.handle_timeout(now.mono, lag);
+        self.resume_publishers(released);
+    }
+
+    fn reports_timeout(&mut self, now: Now) {
+        self.reports.handle_timeout(now);
+    }
+
+    fn sweep(&mut self, now: Now) {
+        self.logs.expire(now.wall);
+        self.duplicates.sweep(now);
+        self.fallback.sweep(now.wall);
+        self.verifier.sweep();
+        self.dead_letters.sweep(now.mono);
+        self.sweep_deadline = None;
+        if self.logs.bytes() > 0
+            || !self.duplicates.is_empty()
+            || !self.verifier.is_empty()
+            || !self.dead_letters.is_empty()
+        {
+            self.schedule_sweep(now);
+        }
+    }
+
+    pub(super) fn schedule_sweep(&mut self, now: Now) {
+        let at = now.mono.saturating_add(SWEEP_INTERVAL);
+        self.sweep_deadline.get_or_insert(at);
+    }
+}
