@@ -36,6 +36,9 @@ pub struct StationLimits {
     pub ring_bytes: usize,
     /// Publications remembered for deduplication. Default 4,194,304, at most 80 bytes each. If no
     /// entry can be evicted, a publication is refused with `dedup_full`.
+    ///
+    /// Above a quarter of the limit, the station evicts publications that are at least 8192 numbers
+    /// behind in their sequence. A copy of an evicted publication is refused with `dedup_full`.
     pub dedup_entries: usize,
     /// Unanswered publications per link. Default 1024. A further one is refused with `window_full`.
     pub publish_window: usize,

@@ -1,7 +1,11 @@
 //! Recognises publications that the station has already admitted.
 //!
-//! Each publication has an entry until it expires. A full table evicts entries early if they lie
-//! in a contiguous range of sequence numbers, because the range then keeps their copies out.
+//! An entry normally stays until its publication expires. It is evicted early if its sequence
+//! number still keeps copies out:
+//!
+//! - Above a quarter of its capacity, the table evicts entries that lie far behind in their
+//!   sequence. Fast streams therefore never fill it.
+//! - A full table also evicts entries in a contiguous range of numbers.
 
 use super::types::{SequenceKey, sequence_key};
 use crate::PublicationHash;
@@ -14,8 +18,15 @@ use crate::wire::{NUMBER_LIMIT, Publication, Via};
 
 /// The most sequences whose range is tracked.
 const MAX_SEQUENCES: usize = 1 << 16;
-/// The most entries examined to find one that can be evicted.
+/// The entries examined in one step of eviction.
 const EVICTION_SCAN: usize = 4096;
+/// The insertions between two steps that evict entries which lie far behind.
+const TRIM_INTERVAL: u64 = EVICTION_SCAN as u64 / 2;
+/// The distance from the highest number at which a publication lies far behind. A client with
+/// default limits has fewer publications in flight.
+const FAR_BEHIND: u64 = 8192;
+/// The entries that may be examined in repeated steps for each successful insertion.
+const SCAN_CREDIT: usize = 8;
 /// The most entries examined in one sweep.
 const SWEEP_SCAN: usize = 1 << 16;
 /// An entry's mark holds the sequence number below `NUMBER_LIMIT` and the subscriber count above.
@@ -37,6 +48,15 @@ impl AdmittedRange {
         (self.first..=self.last).contains(&seq)
     }
 
+    fn is_far_behind(&self, seq: u64) -> bool {
+        self.last.saturating_sub(seq) >= FAR_BEHIND
+    }
+
+    /// Whether this number is refused once its entry may have been evicted.
+    fn covers(&self, seq: u64) -> bool {
+        self.contains(seq) || self.is_far_behind(seq)
+    }
+
     fn add(&mut self, seq: u64) {
         if self.last != 0 && seq == self.last + 1 {
             self.last = seq;
@@ -56,8 +76,8 @@ pub(super) enum Lookup {
     Copy(u64),
     /// Like `Copy`, but the original came from a peer and was therefore not forwarded.
     Unforwarded(EntryRef, u64),
-    /// The sequence number was admitted, but its entry is evicted. This is either a copy or a
-    /// different publication from a cloned publisher, so the station can only refuse it.
+    /// The entry for this sequence number may have been evicted. The station cannot tell a copy
+    /// from a new publication, so it can only refuse it.
     Evicted,
 }
 
@@ -73,6 +93,9 @@ pub(super) struct Fingerprint {
 pub(super) struct Duplicates {
     entries: HeapDedup,
     ranges: Interner<SequenceKey, AdmittedRange>,
+    inserted: u64,
+    /// The entries that a full table may examine beyond its first step.
+    scan_credit: usize,
 }
 
 impl Duplicates {
@@ -80,6 +103,8 @@ impl Duplicates {
         Self {
             entries: HeapDedup::with_capacity(capacity, SHARES, rng),
             ranges: Interner::new(MAX_SEQUENCES, rng),
+            inserted: 0,
+            scan_credit: 0,
         }
     }
 
@@ -119,7 +144,7 @@ impl Duplicates {
         });
         if self.ranges.may_be_copy(sequence, publication.seq)
             && let Some(range) = self.ranges.value_mut(sequence)
-            && range.contains(publication.seq)
+            && range.covers(publication.seq)
         {
             return Ok(Lookup::Evicted);
         }
@@ -146,20 +171,56 @@ impl Duplicates {
             tag: fingerprint.sequence,
             seq: mark(publication, via, subscribers),
         };
-        if let Err(full) = self.entries.commit(now, entry) {
-            let evict = |tag, mark| {
-                let seq = mark % NUMBER_LIMIT;
-                self.ranges
-                    .try_evict(tag, seq, |_, range| range.contains(seq))
-            };
-            self.entries
-                .make_room(now, full, entry.signature, EVICTION_SCAN, evict);
-            self.entries.commit(now, entry)?;
+        self.inserted += 1;
+        if self.inserted.is_multiple_of(TRIM_INTERVAL)
+            && self.entries.len() > self.entries.capacity() / 4
+        {
+            self.evict(
+                now,
+                DedupFull::Table,
+                entry.signature,
+                AdmittedRange::is_far_behind,
+            );
         }
+        self.commit(now, entry)?;
         if let Some(range) = self.ranges.value_mut(entry.tag) {
             range.add(publication.seq);
         }
         Ok(())
+    }
+
+    /// Adds an entry, and makes room if necessary.
+    ///
+    /// A publisher's own entries can lie behind millions of others. The search continues while
+    /// earlier insertions pay for it, so refused publications stay cheap.
+    fn commit(&mut self, now: Now, entry: NewEntry<'_>) -> Result<(), DedupFull> {
+        if let Err(full) = self.entries.commit_new(now, entry) {
+            while self.evict(now, full, entry.signature, AdmittedRange::covers) == 0
+                && let Some(left) = self.scan_credit.checked_sub(EVICTION_SCAN)
+            {
+                self.scan_credit = left;
+            }
+            self.entries.commit_new(now, entry)?;
+        }
+        self.scan_credit = self.entries.capacity().min(self.scan_credit + SCAN_CREDIT);
+        Ok(())
+    }
+
+    /// Runs one step of eviction, and returns the number of evicted entries.
+    fn evict(
+        &mut self,
+        now: Now,
+        full: DedupFull,
+        signature: SignatureKey,
+        may_evict: impl Fn(&AdmittedRange, u64) -> bool,
+    ) -> usize {
+        let evict = |tag, mark| {
+            let seq = mark % NUMBER_LIMIT;
+            self.ranges
+                .try_evict(tag, seq, |_, range| may_evict(range, seq))
+        };
+        self.entries
+            .make_room(now, full, signature, EVICTION_SCAN, evict)
     }
 
     /// Records that a node has submitted a publication that first came from a peer.
@@ -184,7 +245,9 @@ impl Duplicates {
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {
-        let Self { entries, ranges } = self;
+        let Self {
+            entries, ranges, ..
+        } = self;
         report.add("dedup", entries.len(), entries.capacity(), entries.memory());
         report.add(
             "numberings",
