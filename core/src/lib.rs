@@ -274,7 +274,7 @@ pub use request::{Group, Publish, Sources, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
-    DeadLetter, DeadLetterReason, PeerStatus, RealmInfo, RingWarning, Station, StationConfig,
-    StationLink, StationStatus, TopicInfo, ValidStationConfig,
+    DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo, RingWarning, Station,
+    StationConfig, StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };
 pub use time::{Duration, Instant, Now, WallMs, soonest};

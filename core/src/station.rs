@@ -241,7 +241,9 @@ impl Station {
         if binding == Binding::Local && !self.config.allow_local {
             return Err(Misuse::LocalNotAllowed);
         }
-        if self.links.connections.len() >= self.config.limits.links {
+        let (used, limit) = (self.links.connections.len(), self.config.limits.links);
+        self.reports.check_usage(now, "links", used + 1, limit);
+        if used >= limit {
             self.counts.links_refused += 1;
             let reason = HandshakeRefusal::Full.text();
             self.reports

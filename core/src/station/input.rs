@@ -178,7 +178,9 @@ impl Station {
             | Frame::SignSingly(_)
             | Frame::Skipped(_)
             | Frame::Subscribed(_) => return Err(LinkError::UnknownId),
-            Frame::Interest(_) | Frame::InterestWanted => return Err(LinkError::UnexpectedFrame),
+            Frame::Interest(_) | Frame::InterestSingle(_) | Frame::InterestWanted => {
+                return Err(LinkError::UnexpectedFrame);
+            }
             _ => self.handle_unknown(now, link, node, frame),
         }
         Ok(())

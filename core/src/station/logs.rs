@@ -125,6 +125,8 @@ impl TopicLogs {
     }
 
     /// Appends a publication, and calls `wake` for each cursor that now needs a turn on its link.
+    ///
+    /// Returns whether it raised a [`RingWarning`].
     pub(super) fn append(
         &mut self,
         now: Now,
@@ -133,11 +135,11 @@ impl TopicLogs {
         publication: &Publication<'_>,
         via: Via,
         mut wake: impl FnMut(LinkId, CursorId),
-    ) {
+    ) -> bool {
         let entry = LogEntry::new(publication, via, offset, now, self.horizon.unwrap_or(now));
         let position = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
-            return;
+            return false;
         };
         for (slot, reader) in log.readers.iter().enumerate() {
             if reader.next == position
@@ -149,7 +151,9 @@ impl TopicLogs {
                 }
             }
         }
-        if let Some(warning) = log.check_capacity(now) {
+        let warning = log.check_capacity(now);
+        let warned = warning.is_some();
+        if let Some(warning) = warning {
             self.counts.ring_warnings += 1;
             if self.warnings.len() == MAX_WARNINGS {
                 self.warnings.pop_front();
@@ -161,6 +165,7 @@ impl TopicLogs {
         {
             self.update(largest, |log, counts| log.evict(SkipReason::Budget, counts));
         }
+        warned
     }
 
     /// Evicts the expired publications at the start of every log.

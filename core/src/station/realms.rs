@@ -425,6 +425,11 @@ impl Realms {
         realm.or_insert_with(|| Realm::new(None, entropy)).opened_by = None;
     }
 
+    /// Whether a realm is pinned or has a filter.
+    pub(super) fn serves(&self, id: &RealmId) -> bool {
+        self.table.contains_key(id)
+    }
+
     pub(super) fn ids(&self) -> impl Iterator<Item = RealmId> {
         self.table.keys().copied()
     }

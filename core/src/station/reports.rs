@@ -31,6 +31,13 @@ impl Reports {
         self.queue(due);
     }
 
+    /// Warns if a table has just grown to nine tenths of its limit.
+    pub(super) fn check_usage(&mut self, now: Now, name: &'static str, used: usize, limit: usize) {
+        if used < limit && used == limit - limit / 10 {
+            self.record(now, DiagnosticCode::NearLimit, name);
+        }
+    }
+
     fn queue(&mut self, due: Option<Diagnostic>) {
         self.deadline = self.diagnostics.poll_timeout();
         let Some(due) = due else { return };

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::Station;
 use super::publish::{Checked, Submission};
 use super::types::{CursorId, Queue, Rejection, TopicId};
-use crate::code::PublishRefusal;
+use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId, StationRef};
@@ -73,6 +73,8 @@ impl Station {
             Destination::NewLog(cursors) => {
                 let topic = self.logs.open(now, publication, &cursors);
                 self.realms.add_topic(realm, publication.topic, topic);
+                self.reports
+                    .check_usage(now, "topics", self.logs.len(), self.config.limits.topics);
                 topic
             }
         };
@@ -85,8 +87,13 @@ impl Station {
         }
         let offset = self.realms.next_offset(realm);
         let wake = |link, cursor| self.links.wake(link, cursor);
-        self.logs
+        let warned = self
+            .logs
             .append(now, topic, offset, publication, input.via, wake);
+        if warned {
+            self.reports
+                .record(now, DiagnosticCode::NearLimit, "ring_items");
+        }
         Some(topic)
     }
 

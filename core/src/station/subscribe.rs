@@ -101,6 +101,11 @@ impl Station {
         let wildcard = topic::has_wildcard(request.filter);
         self.links.check_subscribe(link, wildcard)?;
         self.realms.check_subscribe(node, request)?;
+        if !self.realms.serves(&request.realm) {
+            let (used, limit) = (self.realms.len() + 1, self.config.limits.subscribed_realms);
+            self.reports
+                .check_usage(now, "subscribed_realms", used, limit);
+        }
 
         let single = self.config.batch_signatures && !self.links.has_batches(link);
         if single {

@@ -219,15 +219,15 @@ impl Announcer {
         }
         while session.in_flight.len() < WINDOW {
             let mut room = MIN_PEER_FRAME as usize - MAX_HEAD;
-            let single = |key: &FilterKey| {
+            let needs_single = |key: &FilterKey| {
                 batches && self.claims.get(key).is_some_and(|claim| claim.terms.single)
             };
-            let removed = take_fitting(&mut session.removed, &mut room, |_| false);
-            let added = take_fitting(&mut session.changed, &mut room, single);
-            let add: Vec<_> = added
-                .iter()
-                .map(|key| entry(key).with_single(single(key)))
-                .collect();
+            let removed = take_fitting(&mut session.removed, &mut room);
+            // The entries that one frame adds all need single signatures, or none does.
+            let single = session.changed.first().is_some_and(needs_single);
+            let fitting = take_fitting(&mut session.changed, &mut room).into_iter();
+            let (added, others): (Vec<_>, _) = fitting.partition(|key| needs_single(key) == single);
+            session.changed.extend(others);
             // One frame without entries ends the full set.
             let empty = removed.is_empty() && added.is_empty();
             if empty && core::mem::replace(&mut session.full_set_sent, true) {
@@ -241,8 +241,13 @@ impl Announcer {
                 }
             }
             self.version += 1;
-            send(&Frame::Interest(Interest {
-                add: InterestEntries::lend(&add),
+            let frame = if single {
+                Frame::InterestSingle
+            } else {
+                Frame::Interest
+            };
+            send(&frame(Interest {
+                add: InterestEntries::lend(&added.iter().map(entry).collect::<Vec<_>>()),
                 remove: InterestEntries::lend(&removed.iter().map(entry).collect::<Vec<_>>()),
                 to_version: self.version,
                 from_version: core::mem::replace(&mut session.base, self.version),
@@ -279,14 +284,10 @@ fn entry((realm, filter): &FilterKey) -> InterestEntry<'_> {
 }
 
 /// Takes keys while their entries fit into `room` bytes.
-fn take_fitting(
-    keys: &mut BTreeSet<FilterKey>,
-    room: &mut usize,
-    single: impl Fn(&FilterKey) -> bool,
-) -> Vec<FilterKey> {
+fn take_fitting(keys: &mut BTreeSet<FilterKey>, room: &mut usize) -> Vec<FilterKey> {
     let mut taken = Vec::new();
     while let Some(key) = keys.first()
-        && let Some(left) = room.checked_sub(entry(key).with_single(single(key)).encoded_len())
+        && let Some(left) = room.checked_sub(entry(key).encoded_len())
     {
         *room = left;
         taken.extend(keys.pop_first());

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use crate::RealmId;
 use crate::station::types::{Demand, Terms};
 use crate::topic::filter_trie::FilterTrie;
-use crate::wire::InterestEntry::{Filter, SingleFilter, SingleTopic, Topic};
 use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,7 +46,8 @@ impl Claims {
         (self.version, self.replacing) = (0, false);
     }
 
-    pub(super) fn apply(&mut self, frame: &Interest<'_>, limit: usize) -> Update {
+    /// Applies a change. `single` says whether its added entries need single signatures.
+    pub(super) fn apply(&mut self, frame: &Interest<'_>, single: bool, limit: usize) -> Update {
         if frame.to_version <= self.version {
             return Update::Late;
         } else if frame.from_version == 0 {
@@ -62,7 +62,7 @@ impl Claims {
         let mut accepted = alloc::vec![0; added.div_ceil(8).min(InterestAck::MAX_BYTES)];
         let mut dropped = added as u64;
         for (index, entry) in frame.add.take(accepted.len() * 8).enumerate() {
-            if self.add(entry, limit) {
+            if self.add(entry, single, limit) {
                 accepted[index / 8] |= 1 << (index % 8);
                 dropped -= 1;
             }
@@ -75,14 +75,14 @@ impl Claims {
 
     fn get_mut(&mut self, entry: InterestEntry<'_>) -> Option<&mut Claim> {
         match entry {
-            Topic(hash) | SingleTopic(hash) => self.topics.get_mut(&hash),
-            Filter { realm, filter } | SingleFilter { realm, filter } => {
+            InterestEntry::Topic(hash) => self.topics.get_mut(&hash),
+            InterestEntry::Filter { realm, filter } => {
                 self.filters.get_mut(&realm)?.get_mut(filter)
             }
         }
     }
 
-    fn add(&mut self, entry: InterestEntry<'_>, limit: usize) -> bool {
+    fn add(&mut self, entry: InterestEntry<'_>, single: bool, limit: usize) -> bool {
         if self.get_mut(entry).is_none() {
             if self.len >= limit {
                 return false;
@@ -90,14 +90,14 @@ impl Claims {
             self.len += 1;
         }
         let claim = match entry {
-            Topic(hash) | SingleTopic(hash) => self.topics.entry(hash).or_default(),
-            Filter { realm, filter } | SingleFilter { realm, filter } => {
+            InterestEntry::Topic(hash) => self.topics.entry(hash).or_default(),
+            InterestEntry::Filter { realm, filter } => {
                 self.filters.entry(realm).or_default().entry(filter)
             }
         };
         claim.terms = Terms {
             demand: Demand::Active,
-            single: entry.is_single(),
+            single,
         };
         claim.set = self.set;
         true
@@ -105,8 +105,8 @@ impl Claims {
 
     fn remove(&mut self, entry: InterestEntry<'_>) {
         let removed = match entry {
-            Topic(hash) | SingleTopic(hash) => self.topics.remove(&hash),
-            Filter { realm, filter } | SingleFilter { realm, filter } => {
+            InterestEntry::Topic(hash) => self.topics.remove(&hash),
+            InterestEntry::Filter { realm, filter } => {
                 let trie = self.filters.entry(realm).or_default();
                 let removed = trie.remove(filter);
                 if trie.is_empty() {

@@ -117,19 +117,22 @@ impl Peer {
                 return Err(LinkError::UnknownId);
             }
             Frame::FeedSync(offset) => self.feed.handle_sync(offset)?,
-            Frame::Interest(interest) => match self.claims.apply(&interest, self.max_claims) {
-                Update::Late => {}
-                Update::OutOfStep => send(&Frame::InterestWanted),
-                Update::Applied { accepted, dropped } => {
-                    send(&Frame::InterestAck(InterestAck {
-                        accepted: &accepted,
-                        to_version: interest.to_version,
-                    }));
-                    if dropped > 0 {
-                        events.push_back(MeshEvent::ClaimsDropped(self.station, dropped));
+            Frame::Interest(interest) | Frame::InterestSingle(interest) => {
+                let single = matches!(frame, Frame::InterestSingle(_));
+                match self.claims.apply(&interest, single, self.max_claims) {
+                    Update::Late => {}
+                    Update::OutOfStep => send(&Frame::InterestWanted),
+                    Update::Applied { accepted, dropped } => {
+                        send(&Frame::InterestAck(InterestAck {
+                            accepted: &accepted,
+                            to_version: interest.to_version,
+                        }));
+                        if dropped > 0 {
+                            events.push_back(MeshEvent::ClaimsDropped(self.station, dropped));
+                        }
                     }
                 }
-            },
+            }
             Frame::InterestIdle(entries) => self.claims.mark_idle(entries),
             Frame::Subscribed(answer) if !self.reader.is_open() => {
                 if !self.reader.open(now.mono, &answer) {
