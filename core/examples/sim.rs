@@ -8,6 +8,7 @@
 //! | Option | Effect |
 //! |---|---|
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
+//! | `--batches` | Mix hosts with and without batch signatures. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
@@ -31,6 +32,7 @@ struct Args {
     step: u64,
     single: bool,
     mesh: bool,
+    batches: bool,
     trace: bool,
     json: bool,
     habits: bool,
@@ -45,6 +47,7 @@ impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
         options.mesh = self.mesh;
+        options.batches = self.batches;
         options
     }
 }
@@ -56,6 +59,7 @@ fn parse() -> Result<Args, String> {
         step: 1,
         single: false,
         mesh: false,
+        batches: false,
         trace: false,
         json: false,
         habits: false,
@@ -87,6 +91,7 @@ fn parse() -> Result<Args, String> {
             "--step" => args.step = number(&value()?)?.max(1),
             "--count" => args.seeds = 0..number(&value()?)?,
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
+            "--batches" => args.batches = true,
             "--mesh" => args.mesh = true,
             "--trace" => args.trace = true,
             "--json" => args.json = true,

@@ -1,4 +1,4 @@
-//! The client: a coordinator of nine parts, each of which owns its state and its timers.
+//! The client: a coordinator of parts, each of which owns its state and its timers.
 //!
 //! This file holds the public methods. `receive` is the path of an incoming publication, and
 //! `dispatch` routes frames and timers. A part knows neither the client nor any other part.
@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use self::admission::Admission;
-pub use self::config::{ClientConfig, ValidClientConfig, Verification};
+pub use self::config::{Batches, ClientConfig, ValidClientConfig, Verification};
 use self::duplicates::Duplicates;
 use self::groups::Groups;
 use self::links::Links;
@@ -356,8 +356,8 @@ impl Client {
         let now = self.advance_clock(now);
         match (ask.parts_of(), answer) {
             ((Asked::Signature, ..), Answer::Verified(valid)) => {
-                let incoming = self.checks.take(ask).ok_or(Misuse::DeadHandle)?;
-                self.resume_verified(incoming, Some(valid));
+                self.finish_check(ask, Some(valid))
+                    .ok_or(Misuse::DeadHandle)?;
             }
             ((Asked::Source, slot, turn), Answer::Source(answer)) => {
                 let released = self.admission.answer(now, LookupId { slot, turn }, answer);
@@ -453,8 +453,12 @@ impl Client {
     }
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    ///
+    /// With [`Batches::Sign`], this first signs the publications made since the last call.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
-        self.links.poll_transmit(link, out)
+        self.with_outbox(Outbox::sign_batch);
+        self.links
+            .poll_transmit(link, out, |ticket| self.outbox.signed(ticket))
     }
 
     /// Reports that the transport has accepted this many bytes.
@@ -462,7 +466,8 @@ impl Client {
         let now = self.advance_clock(now);
         self.links.connections.handle_written(now, link, bytes);
         while let Some(ticket) = self.links.poll_written(link) {
-            self.actions.extend(self.outbox.handle_written(ticket));
+            self.actions
+                .extend(self.outbox.handle_written(link, ticket));
         }
     }
 
@@ -487,6 +492,17 @@ impl Client {
     /// The client's identity.
     pub fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// The proven identity of a link's station. `None` during the handshake.
+    pub fn peer_of(&self, link: LinkId) -> Option<NodeId> {
+        Some(self.links.connections.get(link)?.peer()?.id)
+    }
+
+    /// The number and the bytes of the publications that wait for [`Answer::Verified`]. One answer
+    /// can release a whole batch.
+    pub fn unverified(&self) -> (usize, usize) {
+        self.checks.backlog()
     }
 
     /// How often a diagnostic has occurred since the client was created.
@@ -514,6 +530,7 @@ impl Client {
                 ("dials_failed", self.links.dialler.dials_failed()),
                 ("dropped", self.reported(DiagnosticCode::FactsDropped)),
                 ("links_failed", counts.links_failed),
+                ("signatures_failed", self.outbox.signatures_failed),
                 ("stray_pongs", counts.stray_pongs),
                 ("unasked_frames", self.reports.unasked_frames),
                 ("unknown_frames", counts.unknown_frames),

@@ -244,8 +244,8 @@ pub use action::{
 };
 #[cfg(feature = "alloc")]
 pub use client::{
-    Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed,
-    SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
+    Batches, Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus,
+    RefusedUnsealed, SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
 };
 pub use collections::ring;
 #[cfg(feature = "alloc")]

@@ -106,7 +106,7 @@ machine!(Client);
 machine!(Station);
 
 /// Frames gathered into one write.
-const FRAMES_PER_WRITE: usize = 64;
+const FRAMES_PER_WRITE: usize = 256;
 /// The size at which gathering stops. The last frame may exceed it.
 const BYTES_PER_WRITE: usize = 64 * 1024;
 /// The minimum spare capacity for one read.
@@ -135,6 +135,7 @@ pub struct LinkIo {
     input: BytesMut,
     /// The allocated size of `input`. Its `capacity` shrinks as bytes are consumed.
     grown: usize,
+    may_read: bool,
     gathered: Vec<u8>,
     pieces: Vec<Piece>,
     /// The first unwritten byte is at `offset` in this piece.
@@ -149,6 +150,7 @@ impl LinkIo {
             link,
             input: BytesMut::new(),
             grown: 0,
+            may_read: true,
             gathered: Vec::new(),
             pieces: Vec::new(),
             piece: 0,
@@ -159,6 +161,12 @@ impl LinkIo {
     /// The link that these buffers belong to.
     pub fn link(&self) -> LinkId {
         self.link
+    }
+
+    /// Whether the driver may read from the socket. After a pause or an error, this is false until
+    /// [`handle_read`](Self::handle_read) returns [`Intake::Open`].
+    pub fn may_read(&self) -> bool {
+        self.may_read
     }
 
     /// Makes room for one read.
@@ -181,13 +189,14 @@ impl LinkIo {
         now: Now,
     ) -> Result<Intake, LinkError> {
         self.grown = self.grown.max(self.input.capacity());
-        let intake = machine.handle_input(now, self.link, &mut self.input)?;
+        let intake = machine.handle_input(now, self.link, &mut self.input);
+        self.may_read = intake == Ok(Intake::Open);
         if self.grown > 4 * READ_ROOM && self.input.len() < self.grown / 4 {
             // Shrink the buffer after a long frame, even if more input follows it.
             self.input = BytesMut::from(&self.input[..]);
             self.grown = self.input.capacity();
         }
-        Ok(intake)
+        intake
     }
 
     /// Gathers the next write unless one is in progress. Returns whether there is output.

@@ -198,6 +198,13 @@ impl Subscribe {
     }
 }
 
+/// Shows the filter and the sources, for logs.
+impl core::fmt::Display for Subscribe {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{} from {}", self.filter.escape_debug(), self.sources)
+    }
+}
+
 /// A request to publish.
 #[derive(Clone, Debug)]
 pub struct Publish {
@@ -269,6 +276,12 @@ impl Publish {
     pub fn by(mut self, publisher: PublisherId) -> Self {
         self.publisher = Some(publisher);
         self
+    }
+
+    /// Whether publishing may draw random bytes. If not, a driver can omit
+    /// [`crate::Client::top_up_entropy`].
+    pub fn draws_entropy(&self) -> bool {
+        self.group.is_some() || self.publisher.is_some()
     }
 
     /// Checks the topic, the time to live and the payload.

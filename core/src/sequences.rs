@@ -11,8 +11,8 @@ use crate::RealmId;
 use crate::error::Refusal;
 use crate::time::WallMs;
 
-/// The realm, the topic, and whether the sequence is for anycast.
-type Key = (RealmId, String, bool);
+/// A realm, and whether the sequences are for anycast.
+type Scope = (RealmId, bool);
 
 #[derive(Clone, Copy, Debug)]
 struct Sequence {
@@ -25,8 +25,8 @@ struct Sequence {
 /// The sequences of one publisher.
 #[derive(Debug)]
 pub(crate) struct Sequences {
-    by_topic: BTreeMap<Key, Sequence>,
-    by_use: BTreeMap<u64, Key>,
+    by_topic: BTreeMap<Scope, BTreeMap<String, Sequence>>,
+    by_use: BTreeMap<u64, (Scope, String)>,
     uses: u64,
     last_epoch: u64,
     /// The greatest epoch that is stored durably. No later run reuses an epoch up to it.
@@ -101,7 +101,8 @@ impl Sequences {
         topic: &str,
         one: bool,
     ) -> SequenceNumber {
-        match self.by_topic.get(&(realm, topic.to_owned(), one)) {
+        let topics = self.by_topic.get(&(realm, one));
+        match topics.and_then(|topics| topics.get(topic)) {
             Some(sequence) => SequenceNumber {
                 epoch: sequence.epoch,
                 seq: sequence.last + 1,
@@ -125,34 +126,54 @@ impl Sequences {
         number: SequenceNumber,
     ) {
         self.last_epoch = self.last_epoch.max(number.epoch);
+        let topics = self.by_topic.entry((realm, one)).or_default();
+        if let Some(sequence) = topics.get_mut(topic) {
+            (sequence.epoch, sequence.last) = (number.epoch, number.seq);
+            if sequence.used != self.uses
+                && let Some(key) = self.by_use.remove(&sequence.used)
+            {
+                self.uses += 1;
+                sequence.used = self.uses;
+                self.by_use.insert(self.uses, key);
+            }
+            return;
+        }
         self.uses += 1;
-        let key = (realm, topic.to_owned(), one);
-        let used = Sequence {
+        let sequence = Sequence {
             epoch: number.epoch,
             last: number.seq,
             used: self.uses,
         };
-        if let Some(before) = self.by_topic.insert(key.clone(), used) {
-            self.by_use.remove(&before.used);
-        } else if self.by_topic.len() > self.capacity
-            && let Some((_, oldest)) = self.by_use.pop_first()
-        {
-            self.by_topic.remove(&oldest);
+        topics.insert(topic.to_owned(), sequence);
+        self.by_use
+            .insert(self.uses, ((realm, one), topic.to_owned()));
+        if self.len() > self.capacity {
+            self.evict_oldest();
         }
-        self.by_use.insert(self.uses, key);
+    }
+
+    fn evict_oldest(&mut self) {
+        if let Some((_, (scope, topic))) = self.by_use.pop_first()
+            && let Some(topics) = self.by_topic.get_mut(&scope)
+        {
+            topics.remove(&topic);
+            if topics.is_empty() {
+                self.by_topic.remove(&scope);
+            }
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.by_topic.len()
+        self.by_use.len()
     }
 
     pub(crate) fn memory(&self) -> usize {
         let names: usize = self
-            .by_topic
-            .keys()
-            .map(|(_, topic, _)| topic.capacity())
+            .by_use
+            .values()
+            .map(|(_, topic)| topic.capacity())
             .sum();
-        2 * names + self.by_topic.len() * (size_of::<(Key, Sequence)>() + size_of::<(u64, Key)>())
+        2 * (names + self.len() * size_of::<(Scope, String, Sequence)>())
     }
 }
 

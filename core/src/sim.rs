@@ -69,6 +69,8 @@ pub struct Options {
     pub without: Vec<usize>,
     /// Whether the seed generates a mesh of stations. [`drawn`] does not describe such a run.
     pub mesh: bool,
+    /// Whether most hosts use batch signatures. The others behave like peers without the capability.
+    pub batches: bool,
 }
 
 impl Options {

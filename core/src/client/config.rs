@@ -25,6 +25,27 @@ pub enum Verification {
     Asked,
 }
 
+/// Whether a client uses batch signatures, where one signature covers up to 128 publications.
+///
+/// This crate verifies both forms. Code that parses [`crate::Delivery::bytes`] or
+/// [`crate::VerifyJob::object`] by other means may know only single signatures.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Batches {
+    /// The client sends and receives only single signatures.
+    #[default]
+    Off,
+    /// The client also receives batch signatures. With [`Verification::Asked`], the members of a
+    /// batch share one question. The client may verify a batch itself instead.
+    Accept,
+    /// Like `Accept`, and the client signs everything that was published between two calls of
+    /// `poll_transmit` as a batch. It never waits for a batch to fill.
+    ///
+    /// The signer then runs after `publish` has returned. If it fails, the publications settle as
+    /// `Unknown` and subscribers get `Skipped`. Prefer `Accept` for a signer that can fail.
+    Sign,
+}
+
 /// The settings of a client. All defaults are the safe choice.
 #[derive(Debug)]
 pub struct ClientConfig {
@@ -36,6 +57,7 @@ pub struct ClientConfig {
     pub(crate) max_frame: u32,
     pub(crate) probe_every: Duration,
     pub(crate) verification: Verification,
+    pub(crate) batches: Batches,
     pub(crate) last_epoch: u64,
     pub(crate) keep_epochs: bool,
     pub(crate) limits: ClientLimits,
@@ -53,6 +75,7 @@ impl ClientConfig {
             max_frame: DEFAULT_MAX_FRAME,
             probe_every: PROBE_EVERY,
             verification: Verification::Here,
+            batches: Batches::Off,
             last_epoch: 0,
             keep_epochs: false,
             limits: ClientLimits::default(),
@@ -108,6 +131,13 @@ impl ClientConfig {
     #[must_use]
     pub fn verification(mut self, verification: Verification) -> Self {
         self.verification = verification;
+        self
+    }
+
+    /// Sets whether the client receives and makes batch signatures. Default: [`Batches::Off`].
+    #[must_use]
+    pub fn batches(mut self, batches: Batches) -> Self {
+        self.batches = batches;
         self
     }
 
@@ -192,6 +222,7 @@ impl ClientConfig {
         let may_be_zero = [
             ("limits.resting_lanes", limits.resting_lanes),
             ("limits.dedup_entries", limits.dedup_entries),
+            ("limits.batch_window", limits.batch_window),
             ("limits.groups", limits.groups),
         ];
         let mut counts = at_least_one.iter().chain(&may_be_zero);

@@ -1,5 +1,7 @@
 //! Routes frames and timers to the parts of a client, and passes their results on.
 
+use core::ops::RangeInclusive;
+
 use bytes::{Buf, BytesMut};
 
 use super::Client;
@@ -9,14 +11,14 @@ use super::host::ClientHost;
 use super::outbox::{Outbox, SendContext};
 use super::types::UpstreamId;
 use super::upstream::{Sender, UpstreamEvent};
-use crate::action::{Intake, StationRef};
-use crate::code::{DiagnosticCode, ObjectFault};
+use crate::action::{Intake, Outcome, StationRef};
+use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{self, Event, Frame, Object, PREFIX, Phase, plain_event, whole_frame};
+use crate::wire::{self, Event, Frame, Object, PREFIX, plain_event, whole_frame};
 use crate::{LinkId, SubscriptionId};
 
 /// How often expired entries are removed, while there are any entries.
@@ -108,7 +110,10 @@ impl Client {
             match self.links.max_frame(link) {
                 None => self.handle_handshake(link, body)?,
                 Some(max_frame) => match self.read_events(link, max_frame, input)? {
-                    0 => self.handle_frame(link, &Frame::decode(body, Phase::Established)?)?,
+                    0 => {
+                        let capabilities = self.links.connections.capabilities(link);
+                        self.handle_frame(link, &Frame::decode_with(body, capabilities)?)?;
+                    }
                     read => len = read,
                 },
             }
@@ -179,12 +184,19 @@ impl Client {
                 self.handle_event(link, upstream, event, Object::parse(event.publication));
             }
             Frame::Published(answer) => {
-                self.links.check_id(link, answer.id)?;
-                match self.links.take_answered(self.now.mono, link, answer.id) {
-                    Some(ticket) => {
-                        self.with_outbox(|o, cx| o.handle_answer(cx, link, ticket, answer))
-                    }
-                    None => self.reports.unasked_frames += 1,
+                let subscribers = answer.subscribers;
+                let outcome = match (answer.outcome, answer.reason) {
+                    (OutcomeCode::Routed, _) => Outcome::Routed { subscribers },
+                    (OutcomeCode::Refused, Some(reason)) => Outcome::Refused(reason),
+                    _ => Outcome::NoSubscriber,
+                };
+                self.handle_published(link, &(answer.id..=answer.id), outcome)?;
+            }
+            &Frame::SignSingly(id) => {
+                self.links.check_id(link, id)?;
+                // Without a ticket, the publication has already been sent again.
+                if let Some(ticket) = self.links.take_answered(self.now.mono, link, &(id..=id)) {
+                    self.with_outbox(|outbox, cx| outbox.handle_sign_singly(cx, link, id, ticket));
                 }
             }
             Frame::Subscribed(wire::Subscribed { id, .. })
@@ -206,6 +218,23 @@ impl Client {
                 .connections
                 .handle_other_frame(self.now, link, frame),
         }
+        Ok(())
+    }
+
+    /// Applies one answer to all publications with these request ids.
+    fn handle_published(
+        &mut self,
+        link: LinkId,
+        ids: &RangeInclusive<u64>,
+        outcome: Outcome,
+    ) -> Result<(), LinkError> {
+        self.links.check_id(link, *ids.end())?;
+        let mut expected = false;
+        while let Some(ticket) = self.links.take_answered(self.now.mono, link, ids) {
+            self.with_outbox(|outbox, cx| outbox.handle_answer(cx, link, ticket, outcome));
+            expected = true;
+        }
+        self.reports.unasked_frames += u64::from(!expected);
         Ok(())
     }
 
@@ -379,8 +408,8 @@ impl Client {
         let now = self.now;
         match timer {
             Timer::Checks => {
-                if let Some(incoming) = self.checks.handle_timeout(now) {
-                    self.resume_verified(incoming, None);
+                if let Some(ask) = self.checks.handle_timeout(now) {
+                    self.finish_check(ask, None);
                 }
             }
             Timer::Groups => {

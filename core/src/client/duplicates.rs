@@ -15,9 +15,6 @@ use crate::rng::Rng;
 use crate::time::{Now, WallMs};
 use crate::wire::{Object, Publication, SKEW_MS};
 
-/// The number of entries that one search for an evictable entry examines.
-const EVICTION_BUDGET: usize = 4096;
-
 /// The fill level at which readers get a warning, in percent.
 const WARN_AT: u8 = 80;
 
@@ -122,17 +119,18 @@ impl Duplicates {
     pub(super) fn remember(
         &mut self,
         now: Now,
-        fact: &Fact,
+        fact: &mut Fact,
         fingerprint: &Fingerprint,
         covered: impl Fn(&LaneKey, u64, u64) -> bool,
     ) -> bool {
-        let (lane, offer, sequences) = (fact.key, &fact.offer, &mut self.sequences);
+        let (lane, offer, sequences) = (fact.key, &mut fact.offer, &mut self.sequences);
         let (epoch, signature) = (offer.epoch, fingerprint.signature);
         // No lane tracks an anycast, so its entry is never evicted early.
         let tag = match offer.anycast {
             true => interner::NONE,
             false => sequences.tag(now, SequenceKey { lane, epoch }, offer.until),
         };
+        offer.copy_possible = sequences.may_be_copy(tag, offer.seq);
         let entry = NewEntry {
             id: &fingerprint.hash,
             signature,
@@ -140,15 +138,10 @@ impl Duplicates {
             tag,
             seq: offer.seq,
         };
-        if let Err(full) = self.dedup.commit_new(now, entry) {
-            let evict = |tag, seq| {
-                sequences.try_evict(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq))
-            };
-            self.dedup
-                .make_room(now, full, signature, EVICTION_BUDGET, evict);
-            if self.dedup.commit_new(now, entry).is_err() {
-                return false;
-            }
+        let evict =
+            |tag, seq| sequences.try_evict(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq));
+        if self.dedup.commit_evicting(now, entry, evict).is_err() {
+            return false;
         }
         self.newest = self.newest.max(fact.delivery.published_at());
         true

@@ -4,10 +4,11 @@ mod window;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use self::window::PublishWindow;
 use super::answer_timer::ReadClock;
-use super::config::ClientConfig;
+use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
 use crate::action::{StationRef, Transmit};
@@ -19,14 +20,14 @@ use crate::link::dialler::{DialState, Dialler};
 use crate::link::{Binding, LinkSettings};
 use crate::rng::{Entropy, Seed};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, MAX_HEAD, Role, publish_head};
+use crate::wire::{Frame, MAX_HEAD, Role, capability, publish_head};
 use crate::{LinkId, Ticket};
 
 #[derive(Debug)]
 enum QueuedFrame {
     Encoded(Vec<u8>),
-    /// A publication, with its request id on this link.
-    Publish(Ticket, u64, Signed),
+    /// A publication, with its request id on this link. The outbox holds its bytes.
+    Publish(Ticket, u64),
 }
 
 /// The client's state for one link.
@@ -65,7 +66,12 @@ pub(super) struct Links {
 impl Links {
     pub(super) fn new(now: Now, config: &ClientConfig, seed: Seed, actions: &mut Actions) -> Self {
         let signer = &config.signer.0;
+        let batch = match config.batches {
+            Batches::Off => 0,
+            Batches::Accept | Batches::Sign => capability::BATCH,
+        };
         let settings = LinkSettings {
+            capabilities: batch,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,
@@ -144,7 +150,7 @@ impl Links {
         self.dialler.handle_stopped(state.station, ending);
         Some(Stopped {
             station: state.station,
-            unanswered: state.unanswered.take_all(),
+            unanswered: state.unanswered.take(|_, _| true),
             diagnosis: connection.diagnose(ending.reason()),
         })
     }
@@ -183,10 +189,15 @@ impl Links {
         }
     }
 
-    /// Returns the publication that a `published` frame answers, unless it was answered before.
-    pub(super) fn take_answered(&mut self, now: Instant, link: LinkId, id: u64) -> Option<Ticket> {
+    /// Removes and returns the first unanswered publication whose request id is in `ids`.
+    pub(super) fn take_answered(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        ids: &RangeInclusive<u64>,
+    ) -> Option<Ticket> {
         let (clock, state) = (self.read_clock(now, link)?, self.state(link)?);
-        let (ticket, station) = (state.unanswered.answer(clock, id)?, state.station);
+        let (ticket, station) = (state.unanswered.answer(clock, ids)?, state.station);
         self.unresponsive.remove(&station);
         Some(ticket)
     }
@@ -199,7 +210,13 @@ impl Links {
         writing.pop_front().map(|(_, ticket)| ticket)
     }
 
-    pub(super) fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+    /// Appends the next frame. `signed` returns the bytes of a queued publication.
+    pub(super) fn poll_transmit<'a>(
+        &mut self,
+        link: LinkId,
+        out: &mut Vec<u8>,
+        signed: impl FnOnce(Ticket) -> Option<Signed<'a>>,
+    ) -> Option<Transmit> {
         let connection = self.connections.get_mut(link)?;
         let (start, mut body) = (out.len(), None);
         if !connection.take_priority(out) {
@@ -209,11 +226,12 @@ impl Links {
                     out.extend_from_slice(&bytes);
                     link.handle_queued(bytes.len());
                 }
-                Some(QueuedFrame::Publish(ticket, id, Signed { object, route })) => {
+                Some(QueuedFrame::Publish(ticket, id)) => {
+                    let Signed { object, route } = signed(ticket)?;
                     publish_head(out, id, route, object.len());
                     link.handle_queued(out.len() - start + object.len());
                     state.writing.push_back((link.queued(), ticket));
-                    body = Some(object);
+                    body = Some(object.clone());
                 }
                 None => {}
             }
@@ -299,52 +317,55 @@ impl Links {
 }
 
 impl PublishSink for Links {
-    fn by_load(&self) -> Vec<LinkLoad> {
-        let loads = self.dialler.iter().filter_map(|(station, configured)| {
+    fn by_load(&self, loads: &mut Vec<LinkLoad>) {
+        let live = self.dialler.iter().filter_map(|(station, configured)| {
             let link = configured.link()?;
             let connection = self.connections.get(link).filter(|c| c.is_live())?;
             let is_overdue = connection.state.unanswered.is_overdue;
             Some(LinkLoad {
                 link,
+                carries_batches: connection.link.capabilities() & capability::BATCH != 0,
                 is_overdue,
                 is_unresponsive: is_overdue || self.unresponsive.contains(&station),
                 unanswered: connection.state.unanswered.len(),
                 max_len: (connection.peer()?.max_frame as usize).saturating_sub(MAX_HEAD),
             })
         });
-        let mut loads: Vec<_> = loads.collect();
+        loads.clear();
+        loads.extend(live);
         loads.sort_by_key(|load| (load.is_overdue, load.unanswered));
-        loads
     }
 
     fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant> {
         self.connections.get(link)?.state.unanswered.advanced_at
     }
 
-    fn send(
-        &mut self,
-        now: Instant,
-        link: LinkId,
-        ticket: Ticket,
-        signed: Signed,
-        actions: &mut Actions,
-    ) {
+    fn send(&mut self, now: Instant, link: LinkId, ticket: Ticket, actions: &mut Actions) {
         if let Some(clock) = self.read_clock(now, link)
             && let (Some(id), Some(state)) = (self.next_id(link), self.state(link))
         {
             state.unanswered.insert(clock, id, ticket);
-            state
-                .queue
-                .push_back(QueuedFrame::Publish(ticket, id, signed));
+            state.queue.push_back(QueuedFrame::Publish(ticket, id));
             self.connections.mark_ready(link, actions);
         }
+    }
+
+    fn recall(&mut self, link: LinkId, first: u64, select: &dyn Fn(Ticket) -> bool) -> Vec<Ticket> {
+        let Some(state) = self.state(link) else {
+            return Vec::new();
+        };
+        let select = |id, ticket| id >= first && select(ticket);
+        state.queue.retain(
+            |frame| !matches!(*frame, QueuedFrame::Publish(ticket, id) if select(id, ticket)),
+        );
+        state.unanswered.take(select)
     }
 
     fn withdraw(&mut self, link: LinkId, ticket: Ticket) {
         let matches = |frame: &_| matches!(frame, QueuedFrame::Publish(t, ..) if *t == ticket);
         if let Some(state) = self.state(link)
             && let Some(position) = state.queue.iter().position(matches)
-            && let Some(QueuedFrame::Publish(_, id, _)) = state.queue.remove(position)
+            && let Some(QueuedFrame::Publish(_, id)) = state.queue.remove(position)
         {
             state.unanswered.remove(id);
         }

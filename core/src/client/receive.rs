@@ -16,8 +16,8 @@ use super::duplicates::Probe;
 use super::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
-use crate::wire::{Object, Publication, Via};
-use crate::{NodeId, SubscriptionId};
+use crate::wire::{Object, Publication, Via, capability};
+use crate::{AskId, NodeId, SubscriptionId};
 
 /// The subscriptions that may still get the current publication.
 type Readers = Vec<SubscriptionId>;
@@ -50,7 +50,15 @@ impl Client {
         readers: &mut Readers,
     ) -> Result<(), ObjectFault> {
         let publication = &Publication::of_object(object, self.config.signer.0.profile())?;
-        let publisher = publication.publisher;
+        let (publisher, is_batched) = (publication.publisher, publication.batch.is_some());
+        if is_batched
+            && !self
+                .links
+                .connections
+                .supports(origin.link, capability::BATCH)
+        {
+            return Err(ObjectFault::Malformed);
+        }
 
         // 1. Match.
         let topic = self
@@ -73,7 +81,8 @@ impl Client {
         {
             return Err(fault);
         }
-        if self.checks.is_pending(&fingerprint) {
+        let root = self.checks.shared_root(publication, &fingerprint);
+        if self.checks.is_pending(&fingerprint, root.as_ref()) {
             return Err(ObjectFault::Duplicate);
         }
 
@@ -95,14 +104,17 @@ impl Client {
             origin,
         };
         let bytes = publication.bytes.len();
-        if self.checks.verify(publication)? {
+        if self
+            .checks
+            .verify(publication, &fingerprint, root.as_ref())?
+        {
             self.accept(incoming(), topic, readers);
         } else if self.checks.has_room(&fingerprint, bytes)
             && self.with_subscriptions(|all, host| all.make_room(host, bytes))
         {
             self.subscriptions.charge(bytes, None);
             self.actions
-                .push_back(self.checks.ask(self.now, incoming()));
+                .extend(self.checks.ask(self.now, incoming(), root));
         } else {
             self.drop_unverified(&publisher, &fingerprint, readers, DropReason::VerifyFull);
         }
@@ -153,7 +165,16 @@ impl Client {
     }
 
     /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
-    pub(super) fn resume_verified(&mut self, incoming: Incoming, valid: Option<bool>) {
+    pub(super) fn finish_check(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
+        let followers = self.checks.finish_batch(ask, valid == Some(true));
+        for ask in core::iter::once(ask).chain(followers) {
+            let incoming = self.checks.take(ask)?;
+            self.resume_verified(incoming, valid);
+        }
+        Some(())
+    }
+
+    fn resume_verified(&mut self, incoming: Incoming, valid: Option<bool>) {
         let (delivery, mut readers) = (&incoming.delivery, mem::take(&mut self.readers));
         let publisher = delivery.publisher();
         self.subscriptions.refund(delivery.bytes().len(), None);
@@ -215,10 +236,8 @@ impl Client {
         origin: Origin,
         readers: &mut Readers,
     ) {
-        fact.offer.copy_possible = self.duplicates.may_be_copy(&fact);
-
         // 4. Sources.
-        let (waiting, fate) = self.apply_sources(&fact, origin, readers);
+        let (waiting, fate) = self.apply_sources(&mut fact, origin, readers);
         if readers.is_empty() && waiting.is_empty() {
             return self.conclude(&fact, fate);
         }
@@ -230,7 +249,7 @@ impl Client {
         };
         if !self
             .duplicates
-            .remember(self.now, &fact, fingerprint, covered)
+            .remember(self.now, &mut fact, fingerprint, covered)
         {
             readers.extend(self.admission.cancel(waiting));
             return self.discard(&fact, readers, Some(DropReason::DedupFull));
@@ -256,7 +275,7 @@ impl Client {
     /// fate of the fact with all others.
     fn apply_sources(
         &mut self,
-        fact: &Fact,
+        fact: &mut Fact,
         origin: Origin,
         readers: &mut Readers,
     ) -> (Waiting, Fate) {
@@ -264,6 +283,7 @@ impl Client {
         if !self.admission.uses_lookups() {
             return (Waiting::new(), fate);
         }
+        fact.offer.copy_possible = self.duplicates.may_be_copy(fact);
         self.expire_lookups();
         let Withheld { rejected, waiting } =
             self.admission

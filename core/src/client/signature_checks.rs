@@ -2,8 +2,11 @@
 //!
 //! Anyone can send an unverified publication, so the pending checks are limited in number and to a
 //! quarter of `ClientLimits::held_bytes`.
+//!
+//! Members of a batch share a check only if each one's own path leads to the same signed root. A
+//! copy with a corrupted path therefore cannot decide the fate of the real publication.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use super::config::{ClientConfig, Verification};
@@ -17,7 +20,7 @@ use crate::limits::MemoryReport;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
 use crate::verifier::Verifier;
-use crate::wire::{Object, Publication};
+use crate::wire::{Object, Publication, SignedRoot};
 
 /// How long the driver may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,12 +29,16 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// bounds the chain that a forger can make the client search.
 const MAX_COPIES: usize = 16;
 
+/// From this size on, verifying a batch costs less than holding its members for the driver.
+const LARGE_BATCH: u8 = 8;
+
 /// The number of answered checks that may stay in the deadline queue, beyond one per pending check.
 const DEADLINE_SLACK: usize = 64;
 
 #[derive(Debug)]
 struct Pending {
     incoming: Incoming,
+    root: Option<SignedRoot>,
     /// The next check in the same bucket.
     next: Option<AskId>,
 }
@@ -45,6 +52,8 @@ pub(super) struct SignatureChecks {
     pending: Arena<AskId, Pending>,
     /// The newest check in each hash bucket. The length is a power of two.
     buckets: Vec<Option<AskId>>,
+    /// For each root that the driver is checking, the members that arrived after the first.
+    followers: BTreeMap<SignedRoot, Vec<AskId>>,
     /// The deadlines, earliest first. Some belong to checks that have been answered.
     deadlines: VecDeque<(Instant, AskId)>,
     /// May be earlier than any deadline, so that the driver's timer rarely has to move.
@@ -67,6 +76,7 @@ impl SignatureChecks {
             mode: config.verification,
             pending: Arena::keeping(limits.pending_verifications),
             buckets: alloc::vec![None; buckets],
+            followers: BTreeMap::new(),
             deadlines: VecDeque::new(),
             timer: None,
             bytes: 0,
@@ -79,6 +89,11 @@ impl SignatureChecks {
         self.pending.len() == 0
     }
 
+    /// The number and the bytes of the pending publications.
+    pub(super) fn backlog(&self) -> (usize, usize) {
+        (self.pending.len(), self.bytes)
+    }
+
     fn bucket(&self, fingerprint: &Fingerprint) -> usize {
         fingerprint.keyed as usize & (self.buckets.len() - 1)
     }
@@ -89,16 +104,46 @@ impl SignatureChecks {
         core::iter::successors(first, move |(_, pending)| get(pending.next))
     }
 
+    /// The root under which a member of a batch would wait for the driver.
+    pub(super) fn shared_root(
+        &self,
+        publication: &Publication<'_>,
+        fingerprint: &Fingerprint,
+    ) -> Option<SignedRoot> {
+        // A large batch waits only so that it does not overtake pending publications.
+        let may_wait = publication.batch?.count() < LARGE_BATCH || !self.is_idle();
+        (self.mode == Verification::Asked && may_wait)
+            .then(|| publication.signed_root(&fingerprint.hash))?
+    }
+
     /// Whether the same publication with the same signature is already being checked.
-    pub(super) fn is_pending(&self, fingerprint: &Fingerprint) -> bool {
-        self.chain(fingerprint)
-            .any(|(_, pending)| pending.incoming.fingerprint == *fingerprint)
+    pub(super) fn is_pending(&self, fingerprint: &Fingerprint, root: Option<&SignedRoot>) -> bool {
+        self.chain(fingerprint).any(|(_, pending)| {
+            pending.incoming.fingerprint == *fingerprint && pending.root.as_ref() == root
+        })
     }
 
     /// Returns true if the signature is verified, and false if the driver has to be asked.
-    pub(super) fn verify(&mut self, publication: &Publication<'_>) -> Result<bool, ObjectFault> {
-        if self.mode == Verification::Here {
-            return self.verifier.verify(publication).map(|()| true);
+    pub(super) fn verify(
+        &mut self,
+        publication: &Publication<'_>,
+        fingerprint: &Fingerprint,
+        root: Option<&SignedRoot>,
+    ) -> Result<bool, ObjectFault> {
+        let ask = match root {
+            None => self.mode == Verification::Asked && publication.batch.is_none(),
+            // Forged copies must not use up the room of the real publication.
+            Some(root) => {
+                !self.verifier.has_root(root)
+                    && self.copies(fingerprint) == 0
+                    && self.has_room(fingerprint, publication.bytes.len())
+            }
+        };
+        if !ask {
+            return self
+                .verifier
+                .verify_hashed(publication, &fingerprint.hash)
+                .map(|()| true);
         }
         match self.verifier.key_of(&publication.publisher) {
             Some(key) if key != publication.key => Err(ObjectFault::KeyIdMismatch),
@@ -107,37 +152,66 @@ impl SignatureChecks {
     }
 
     pub(super) fn has_room(&self, fingerprint: &Fingerprint, bytes: usize) -> bool {
-        let hashes = self
-            .chain(fingerprint)
-            .map(|(_, p)| p.incoming.fingerprint.hash);
         self.pending.len() < self.max_pending
             && self.bytes.saturating_add(bytes) <= self.max_bytes
-            && hashes.filter(|hash| *hash == fingerprint.hash).count() < MAX_COPIES
+            && self.copies(fingerprint) < MAX_COPIES
     }
 
-    /// Holds a publication and returns the question for the driver.
-    pub(super) fn ask(&mut self, now: Now, incoming: Incoming) -> Action {
+    /// The number of pending copies of a publication, under any signature.
+    fn copies(&self, fingerprint: &Fingerprint) -> usize {
+        self.chain(fingerprint)
+            .filter(|(_, pending)| pending.incoming.fingerprint.hash == fingerprint.hash)
+            .count()
+    }
+
+    /// Holds a publication. Returns the question for the driver, unless one about `root` is open.
+    pub(super) fn ask(
+        &mut self,
+        now: Now,
+        incoming: Incoming,
+        root: Option<SignedRoot>,
+    ) -> Option<Action> {
         let (object, bucket) = (
             incoming.delivery.shared(),
             self.bucket(&incoming.fingerprint),
         );
         let (next, deadline) = (self.buckets[bucket], now.mono.saturating_add(TIMEOUT));
-        let ask = self.pending.insert(Pending { incoming, next });
+        let ask = self.pending.insert(Pending {
+            incoming,
+            root,
+            next,
+        });
         self.buckets[bucket] = Some(ask);
         self.bytes += object.len();
+        if let Some(followers) = root.and_then(|root| self.followers.get_mut(&root)) {
+            followers.push(ask);
+            return None;
+        }
+        self.followers.extend(root.map(|root| (root, Vec::new())));
         self.deadlines.push_back((deadline, ask));
         self.timer.get_or_insert(deadline);
         let question = Question::Verify(VerifyJob::new(object, self.profile));
-        Action::Ask {
+        Some(Action::Ask {
             ask,
             question,
             deadline,
+        })
+    }
+
+    /// Returns the other checks that share the answer to `ask`, and caches a `valid` root.
+    pub(super) fn finish_batch(&mut self, ask: AskId, valid: bool) -> Vec<AskId> {
+        let Some(root) = self.pending.get(ask).and_then(|pending| pending.root) else {
+            return Vec::new();
+        };
+        if valid {
+            self.verifier.cache_root(root);
         }
+        self.followers.remove(&root).unwrap_or_default()
     }
 
     /// Ends a check and returns its publication.
     pub(super) fn take(&mut self, ask: AskId) -> Option<Incoming> {
-        let Pending { incoming, next } = self.pending.remove(ask)?;
+        let Pending { incoming, next, .. } = self.pending.remove(ask)?;
         let bucket = self.bucket(&incoming.fingerprint);
         let previous = self
             .chain(&incoming.fingerprint)
@@ -176,12 +250,11 @@ impl SignatureChecks {
         self.timer
     }
 
-    /// Returns one publication whose check was not answered in time.
-    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<Incoming> {
-        let due = self.deadlines.front().filter(|(at, _)| *at <= now.mono);
-        let expired = due.copied().and_then(|(_, ask)| self.take(ask));
-        self.timer = self.deadlines.front().map(|(at, _)| *at);
-        expired
+    /// Returns one question that was not answered in time. The caller then ends its check.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<AskId> {
+        let first = self.deadlines.front();
+        self.timer = first.map(|(at, _)| *at);
+        first.filter(|(at, _)| *at <= now.mono).map(|(_, ask)| *ask)
     }
 
     pub(super) fn sweep(&mut self) {
@@ -199,7 +272,8 @@ impl SignatureChecks {
 
     pub(super) fn report_pending_memory(&self, report: &mut MemoryReport) {
         let deadlines = self.deadlines.capacity() * size_of::<(Instant, AskId)>();
-        let bytes = self.pending.memory() + size_of_val(&*self.buckets) + deadlines;
+        let roots = 2 * self.followers.len() * size_of::<(SignedRoot, Vec<AskId>)>();
+        let bytes = self.pending.memory() + roots + size_of_val(&*self.buckets) + deadlines;
         report.add("verifications", self.pending.len(), self.max_pending, bytes);
     }
 }

@@ -13,7 +13,7 @@ pub(super) use crate::subscriptions::types::{
     Fact, LaneKey, LaneRef, MAX_RESUMED_STATIONS, StationOffset, TopicId,
 };
 use crate::time::Instant;
-use crate::wire::Route;
+use crate::wire::{MAX_BATCH_OVERHEAD, Route};
 use crate::{LinkId, PublicationHash, Ticket};
 
 /// The actions that the driver has not taken yet.
@@ -54,9 +54,9 @@ pub(super) struct Incoming {
 }
 
 /// A signed publication, ready to send.
-#[derive(Clone, Debug)]
-pub(super) struct Signed {
-    pub(super) object: Bytes,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Signed<'a> {
+    pub(super) object: &'a Bytes,
     pub(super) route: Route,
 }
 
@@ -67,6 +67,7 @@ pub(super) struct LinkLoad {
     pub(super) unanswered: usize,
     /// The size of the largest publication that the station reads, in bytes.
     pub(super) max_len: usize,
+    pub(super) carries_batches: bool,
     /// Whether an answer is overdue on this link.
     pub(super) is_overdue: bool,
     /// Whether an answer is overdue, or the station lost its last link that way and has not
@@ -74,23 +75,27 @@ pub(super) struct LinkLoad {
     pub(super) is_unresponsive: bool,
 }
 
+impl LinkLoad {
+    /// Whether the link can carry the batch form of a publication whose single form has `len` bytes.
+    pub(super) fn fits_batched(&self, len: usize) -> bool {
+        self.carries_batches && len + MAX_BATCH_OVERHEAD <= self.max_len
+    }
+}
+
 /// A set of links that send publications.
 pub(super) trait PublishSink {
-    /// The established links, least loaded first and overdue ones last. Equal loads are in
-    /// configuration order.
-    fn by_load(&self) -> Vec<LinkLoad>;
+    /// Fills `loads` with the established links, least loaded first and overdue ones last. Equal
+    /// loads are in configuration order.
+    fn by_load(&self, loads: &mut Vec<LinkLoad>);
 
     /// When a link's station last advanced through its backlog, if it has one.
     fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant>;
 
-    fn send(
-        &mut self,
-        now: Instant,
-        link: LinkId,
-        ticket: Ticket,
-        signed: Signed,
-        actions: &mut Actions,
-    );
+    fn send(&mut self, now: Instant, link: LinkId, ticket: Ticket, actions: &mut Actions);
+
+    /// Takes the selected publications from request `first` on off a link, and returns them in order.
+    /// Their answers are no longer expected.
+    fn recall(&mut self, link: LinkId, first: u64, select: &dyn Fn(Ticket) -> bool) -> Vec<Ticket>;
 
     /// Removes a publication that is still queued, which frees its slot in the publish window.
     fn withdraw(&mut self, link: LinkId, ticket: Ticket);

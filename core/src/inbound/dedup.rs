@@ -135,6 +135,9 @@ pub struct Dedup<S, I, C> {
     /// The latest time seen.
     mono: Instant,
     evict_cursor: usize,
+    /// The slots that `commit_evicting` may examine after its first search has failed.
+    #[cfg(feature = "alloc")]
+    search_credit: usize,
     /// A wrapping count of commits.
     commits: u32,
     /// The initial generation of new slots. No deallocated slot had a greater one.
@@ -161,6 +164,37 @@ impl HeapDedup {
             PublisherQuota::heap(shares),
             rng,
         )
+    }
+
+    /// Records a publication that is known to be absent, and makes room as in `make_room`.
+    ///
+    /// A long run of slots may hold nothing to evict, for example the entries of another publisher.
+    /// Each commit earns credit for searching past such a run, which bounds the average cost.
+    pub(crate) fn commit_evicting(
+        &mut self,
+        now: Now,
+        new: NewEntry<'_>,
+        mut covered: impl FnMut(u32, u64) -> bool,
+    ) -> Result<EntryRef, DedupFull> {
+        const SLOTS_PER_SEARCH: usize = 4096;
+        /// A publisher at its quota holds a quarter of the slots, so it earns twice what it needs.
+        const CREDIT_PER_COMMIT: usize = 8;
+
+        let mut searched = false;
+        loop {
+            let result = self.commit_new(now, new);
+            let Err(full) = result else {
+                self.search_credit = (self.search_credit + CREDIT_PER_COMMIT).min(self.used);
+                return result;
+            };
+            if core::mem::replace(&mut searched, true) {
+                self.search_credit = self
+                    .search_credit
+                    .checked_sub(SLOTS_PER_SEARCH)
+                    .ok_or(full)?;
+            }
+            self.make_room(now, full, new.signature, SLOTS_PER_SEARCH, &mut covered);
+        }
     }
 
     /// The expiry of the entry with this signature.
@@ -216,6 +250,8 @@ where
             tick: 0,
             mono: Instant::ORIGIN,
             evict_cursor: 0,
+            #[cfg(feature = "alloc")]
+            search_credit: 0,
             commits: 0,
             next_generation: 0,
         }

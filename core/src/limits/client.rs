@@ -35,6 +35,9 @@ pub struct ClientLimits {
     /// Unanswered publications per link. Default 256. At the limit, publishing is refused with
     /// `WouldBlock`.
     pub publish_window: usize,
+    /// Extends `publish_window` for batch-signed publications of up to 16 KiB. Default 1024. It has
+    /// no effect if `publish_window` is below its default.
+    pub batch_window: usize,
     /// Unsettled publications. Default 1024. At the limit, publishing would block.
     pub tickets: usize,
     /// Open publishers ([`crate::Client::open_publisher`]). Default 256. The same number of
@@ -79,7 +82,8 @@ impl Default for ClientLimits {
             held_bytes: 64 << 20,
             queue_capacity: 1024,
             order_max_buffer: 1024,
-            publish_window: 256,
+            publish_window: PUBLISH_WINDOW,
+            batch_window: 1024,
             tickets: 1024,
             open_publishers: 256,
             counters: 65_536,
@@ -95,6 +99,8 @@ impl Default for ClientLimits {
     }
 }
 
+const PUBLISH_WINDOW: usize = 256;
+
 /// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
 pub(crate) const CLEAR_RUNS: usize = 64;
 
@@ -105,6 +111,14 @@ pub(crate) const RECENT_DROPS: usize = 4096;
 pub(crate) const DISCARDED_RUNS: usize = 1024;
 
 impl ClientLimits {
+    /// The window that applies to small batch-signed publications.
+    pub(crate) fn extended_window(&self) -> usize {
+        match self.publish_window < PUBLISH_WINDOW {
+            true => self.publish_window,
+            false => self.publish_window.max(self.batch_window),
+        }
+    }
+
     /// The number of facts that may wait for lookups. Each is longer than its key and signature.
     pub(crate) fn held_facts(&self) -> usize {
         let lookups = self.sources.max_publishers;
@@ -119,7 +133,7 @@ impl ClientLimits {
         // The sizes allow for storage that grows by doubling.
         let link = sum(&[
             (1, 4096),
-            (self.publish_window, 256),
+            (self.extended_window(), 256),
             (self.subscriptions, 256),
             (self.answers, 128),
         ]);
@@ -162,7 +176,7 @@ impl ClientLimits {
             (1, self.held_bytes),
             (self.lanes.saturating_mul(2).min(1 << 16), 768),
             (self.publishers, 1024),
-            (self.pending_verifications, 256),
+            (self.pending_verifications, 1024),
             (self.tickets, 1024),
             (self.open_publishers, 1024 + 512 + 2 * TOPIC),
             (self.counters, 2 * TOPIC + 512),

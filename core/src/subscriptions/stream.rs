@@ -24,6 +24,9 @@ pub(super) struct Stream {
     pub(super) last_read: Option<u64>,
     pub(super) delivered: u64,
     pub(super) late: u64,
+    pub(super) skipped: u64,
+    pub(super) dropped: u64,
+    pub(super) conflicts: u64,
 }
 
 impl Stream {
@@ -45,6 +48,9 @@ impl Stream {
             last_read: None,
             delivered: 0,
             late: 0,
+            skipped: 0,
+            dropped: 0,
+            conflicts: 0,
         }
     }
 
@@ -83,13 +89,26 @@ impl Stream {
         }
         let late = match &item {
             Item::Fact(delivery) => Some(delivery.late()),
-            Item::Notice(_) => None,
+            Item::Notice(notice) => {
+                self.count_missed(notice, item.missed());
+                None
+            }
         };
         self.change(cx, |queue| drop(queue.push(item)));
         if let Some(late) = late.filter(|_| !self.has_overflowed()) {
             self.delivered += 1;
             self.late += u64::from(late);
         }
+    }
+
+    fn count_missed(&mut self, notice: &Notice, missed: u64) {
+        let total = match notice {
+            Notice::Skipped { .. } => &mut self.skipped,
+            Notice::Dropped { .. } => &mut self.dropped,
+            Notice::Conflict { .. } => &mut self.conflicts,
+            _ => return,
+        };
+        *total = total.saturating_add(missed);
     }
 
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {

@@ -34,6 +34,12 @@ pub struct SubscriptionStatus {
     pub delivered: u64,
     /// How many of the delivered facts were marked late.
     pub late: u64,
+    /// The number of publications in all `Skipped` notices so far. Some may have arrived late.
+    pub skipped: u64,
+    /// The number of publications in all `Dropped` notices so far.
+    pub dropped: u64,
+    /// The number of publications in all `Conflict` notices so far.
+    pub conflicts: u64,
     /// The number of facts discarded because a newer one was delivered (`latest_only`).
     pub superseded: u64,
     /// The number of publications whose publisher the subscription's sources refused. See
@@ -390,6 +396,9 @@ impl Subscriber {
             queued: self.stream.queue().len(),
             delivered: self.stream.delivered,
             late: self.stream.late,
+            skipped: self.stream.skipped,
+            dropped: self.stream.dropped,
+            conflicts: self.stream.conflicts,
             superseded: self.superseded,
             source_refused: 0,
             held: self.lanes.active().map(|(_, l)| l.machine.held()).sum(),

@@ -1,5 +1,7 @@
 //! Regression tests. A comment in the past tense describes a failure known from another system.
 
+mod batch_signing;
+mod batch_verifying;
 mod clocks;
 #[path = "../common/mod.rs"]
 mod common;

@@ -226,12 +226,25 @@ impl Far {
         station: StationRef,
         mesh: [u8; 32],
     ) -> Self {
+        Self::answer_as(client, now, signer, station, |settings| {
+            settings.mesh = Some(mesh)
+        })
+    }
+
+    /// Accepts a client's dial with adjusted settings and completes the handshake.
+    pub fn answer_as(
+        client: &mut Client,
+        now: Now,
+        signer: impl Signer + 'static,
+        station: StationRef,
+        adjust: impl FnOnce(&mut LinkSettings),
+    ) -> Self {
         let mut far = Self::answering(client, now, signer, station);
-        let settings = LinkSettings {
+        let mut settings = LinkSettings {
             allow_local: true,
-            mesh: Some(mesh),
             ..LinkSettings::new(far.signer.profile(), far.signer.public_key(), Role::Station)
         };
+        adjust(&mut settings);
         let link = Link::accept(now.mono, settings, Binding::Local, [8; 32]);
         far.link = link.expect("local links are allowed");
         far.shake_hands(client, now);
@@ -658,6 +671,11 @@ impl Node {
                 Far::answer(&mut client, at(0), station, StationRef(n))
             })
             .collect();
+        Self::over(client, links, request)
+    }
+
+    /// Subscribes on established links.
+    pub fn over(mut client: Client, links: Vec<Far>, request: Subscribe) -> Self {
         let stream = client.subscribe(at(0), request).expect("accepted here");
         let mut node = Self {
             client,

@@ -2,8 +2,9 @@
 //!
 //! A station handles publications in order, so each is timed from when it becomes the oldest.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use crate::Ticket;
 use crate::client::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
@@ -17,8 +18,8 @@ const BACKLOG: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct PublishWindow {
-    /// Tickets by request id.
-    unanswered: BTreeMap<u64, Ticket>,
+    /// Request ids in ascending order, with their tickets.
+    unanswered: VecDeque<(u64, Ticket)>,
     /// The wait for the oldest publication, and the time of its next check.
     timer: Option<(AnswerTimer, Instant)>,
     has_backlog: bool,
@@ -37,30 +38,58 @@ impl PublishWindow {
         if self.unanswered.is_empty() {
             self.restart_timer(clock);
         }
-        self.unanswered.insert(id, ticket);
+        self.unanswered.push_back((id, ticket));
         self.has_backlog |= self.len() >= BACKLOG;
     }
 
-    /// Removes a publication that the station has answered.
-    pub(super) fn answer(&mut self, clock: ReadClock, id: u64) -> Option<Ticket> {
-        if self.unanswered.keys().next() == Some(&id) {
+    /// The index of the first publication whose request id is in `ids`.
+    fn position(&self, ids: &RangeInclusive<u64>) -> Option<usize> {
+        let is_before = |(id, _): &(u64, Ticket)| id < ids.start();
+        let index = match is_before(self.unanswered.front()?) {
+            true => self.unanswered.partition_point(is_before),
+            false => 0,
+        };
+        ids.contains(&self.unanswered.get(index)?.0)
+            .then_some(index)
+    }
+
+    /// Removes the first of the publications that the station has answered.
+    pub(super) fn answer(&mut self, clock: ReadClock, ids: &RangeInclusive<u64>) -> Option<Ticket> {
+        let index = self.position(ids)?;
+        if index == 0 {
             self.restart_timer(clock);
             self.advanced_at = self.has_backlog.then_some(clock.now);
         }
-        self.remove(id)
+        self.remove_at(index)
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Ticket> {
-        let ticket = self.unanswered.remove(&id);
+        self.remove_at(self.position(&(id..=id))?)
+    }
+
+    fn remove_at(&mut self, index: usize) -> Option<Ticket> {
+        let (_, ticket) = self.unanswered.remove(index)?;
+        self.reset_if_empty();
+        Some(ticket)
+    }
+
+    /// Removes the selected publications and returns them in order.
+    pub(super) fn take(&mut self, select: impl Fn(u64, Ticket) -> bool) -> Vec<Ticket> {
+        let mut taken = Vec::new();
+        self.unanswered.retain(|&(id, ticket)| {
+            let selected = select(id, ticket);
+            taken.extend(selected.then_some(ticket));
+            !selected
+        });
+        self.reset_if_empty();
+        taken
+    }
+
+    fn reset_if_empty(&mut self) {
         if self.unanswered.is_empty() {
             (self.timer, self.advanced_at) = (None, None);
             (self.has_backlog, self.is_overdue) = (false, false);
         }
-        ticket
-    }
-
-    pub(super) fn take_all(&mut self) -> Vec<Ticket> {
-        core::mem::take(self).unanswered.into_values().collect()
     }
 
     fn restart_timer(&mut self, clock: ReadClock) {

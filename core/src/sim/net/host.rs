@@ -83,15 +83,16 @@ impl Host {
         Some(self.clock.true_time(mono?))
     }
 
-    /// Returns how many publications this host's station has refused.
+    /// Returns how many publications this host's station has refused or turned back.
     pub(super) fn refusals(&self) -> u64 {
         let Some(Kind::Station(station)) = &self.kind else {
             return 0;
         };
-        let mut counts = station.status().counters.into_iter();
+        let counts = station.status().counters.into_iter();
         counts
-            .find(|(name, _)| *name == "publications_refused")
-            .map_or(0, |(_, count)| count)
+            .filter(|(name, _)| matches!(*name, "publications_refused" | "turned_back"))
+            .map(|(_, count)| count)
+            .sum()
     }
 
     /// Notes that a stream was drained, which may end a pause.

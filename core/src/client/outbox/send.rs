@@ -1,0 +1,213 @@
+//! The path of a request to the links: choose links, number, encode, queue and sign.
+//!
+//! A publication that does not fit is refused before it uses a sequence number.
+
+use alloc::vec::Vec;
+
+use super::signing::{MAX_BATCH_BYTES, Outgoing, sign_draft};
+use super::unsettled::Unsettled;
+use super::{Outbox, SendContext};
+use crate::Ticket;
+use crate::action::Outcome;
+use crate::client::config::Batches;
+use crate::client::types::LinkLoad;
+use crate::crypto::{Seal, SealError, Subkey};
+use crate::error::Refusal;
+use crate::request::Publish;
+use crate::sequences::SequenceNumber;
+use crate::time::Now;
+use crate::wire::{Body, Draft, Route};
+
+/// The largest payload to which `ClientLimits::batch_window` applies.
+const SMALL_PAYLOAD: usize = 16 * 1024;
+
+/// The id of a group key and this node's subkey for it.
+type SealingKey<'a> = ([u8; 8], &'a Subkey);
+
+impl Outbox {
+    /// Checks everything about a request that depends on neither keys nor links.
+    pub(crate) fn check(&self, now: Now, request: &Publish) -> Result<(), Refusal> {
+        request.check()?;
+        if now.wall.as_millis() == 0 {
+            return Err(Refusal::UnsetClock);
+        }
+        let has_ended = |id| self.publishers.get(id).is_none_or(|p| p.ended);
+        match request.publisher.is_some_and(has_ended) {
+            true => Err(Refusal::PublisherEnded),
+            false => Ok(()),
+        }
+    }
+
+    /// Numbers and sends a request that has passed `check`.
+    pub(crate) fn publish(
+        &mut self,
+        cx: &mut SendContext<'_>,
+        request: &Publish,
+        key: Option<SealingKey<'_>>,
+    ) -> Result<Ticket, Refusal> {
+        self.choose_links(cx, request);
+        let number = self
+            .sequences
+            .next(cx.now.wall, request.realm, &request.topic, request.one);
+        let may_batch = cx.config.batches == Batches::Sign
+            && self.loads.iter().all(|load| load.carries_batches)
+            && !self.singly.contains(cx.now.mono, number.epoch);
+        let limits = &cx.config.limits;
+        // Publications that have lost a link use the plain window, and new ones must not starve them.
+        let window =
+            match may_batch && request.payload.len() <= SMALL_PAYLOAD && self.needs_link.is_empty()
+            {
+                true => limits.extended_window(),
+                false => limits.publish_window,
+            };
+        let busiest = self.loads.iter().map(|load| load.unanswered).max();
+        if busiest.ok_or(Refusal::NoStation)? >= window || self.len() >= limits.tickets {
+            return Err(Refusal::WouldBlock);
+        }
+        number.check()?;
+        if !self.sequences.is_kept(number) {
+            return Err(Refusal::EpochNotKept {
+                epoch: number.epoch,
+            });
+        }
+        let outgoing = self.encode(cx, request, number, key, may_batch)?;
+        if let Some(publisher) = request.publisher.and_then(|id| self.publishers.get_mut(id))
+            && let Some(started) = publisher.add(request, cx.entropy)
+        {
+            self.announce(cx, &started);
+        }
+        Ok(self.send(cx, Unsettled::new(cx.now.mono, outgoing, request.publisher)))
+    }
+
+    /// Chooses one link for an anycast, and otherwise up to `replication_factor`.
+    pub(super) fn choose_links(&mut self, cx: &SendContext<'_>, request: &Publish) {
+        let (links, copies) = (&mut self.loads, cx.config.replication_factor);
+        cx.links.by_load(links);
+        // The full window of an unresponsive station must not block the other stations.
+        let window = cx.config.limits.publish_window;
+        let counts = |load: &LinkLoad| !load.is_unresponsive || load.unanswered < window;
+        if links.iter().any(counts) {
+            links.retain(counts);
+        }
+        links.truncate(if request.one { 1 } else { copies });
+    }
+
+    /// Sends an announcement on the chosen links, or counts it as dropped. Announcements may exceed
+    /// the publish window.
+    pub(super) fn announce(&mut self, cx: &mut SendContext<'_>, request: &Publish) {
+        let (limits, wall) = (&cx.config.limits, cx.now.wall);
+        if self.len() < limits.tickets + limits.open_publishers
+            && let Some(number) = self
+                .sequences
+                .next_kept(wall, request.realm, &request.topic)
+            && let Ok(outgoing) = self.encode(cx, request, number, None, false)
+        {
+            let mut unsettled = Unsettled::new(cx.now.mono, outgoing, None);
+            unsettled.is_announcement = true;
+            self.send(cx, unsettled);
+        } else {
+            self.announcements_dropped += 1;
+        }
+    }
+
+    /// Encodes a publication if it fits the chosen links, and marks its number as used. It is
+    /// signed now unless it can join a batch.
+    fn encode(
+        &mut self,
+        cx: &mut SendContext<'_>,
+        request: &Publish,
+        number: SequenceNumber,
+        key: Option<SealingKey<'_>>,
+        may_batch: bool,
+    ) -> Result<Outgoing, Refusal> {
+        let draft = Draft {
+            realm: request.realm,
+            topic: &request.topic,
+            publisher: self.node,
+            epoch: Some(number.epoch),
+            seq: number.seq,
+            published_at: cx.now.wall,
+            ttl_ms: request.ttl_ms()?,
+            one: request.one,
+            body: Body::Payload(&request.payload),
+        };
+        let signer = &*cx.config.signer.0;
+        let len = match key {
+            Some(_) => draft.sealed_object_len(signer.profile()),
+            None => draft.object_len(signer.profile()),
+        };
+        let limit = self
+            .loads
+            .iter()
+            .map(|load| load.max_len)
+            .min()
+            .unwrap_or(0) as u32;
+        if len > limit as usize {
+            return Err(Refusal::TooLarge { limit });
+        }
+        let seal = key.map(|(key_id, subkey)| Seal {
+            key_id,
+            subkey,
+            entropy: cx.entropy.draw(),
+        });
+        let fits = len <= MAX_BATCH_BYTES && self.loads.iter().all(|load| load.fits_batched(len));
+        let object = if may_batch && fits {
+            if !self.batch.has_room(request.realm, len) {
+                self.sign_batch(cx);
+            }
+            self.batch
+                .encode(&draft, seal.as_ref(), signer)
+                .map(|()| None)
+        } else {
+            sign_draft(&draft, seal.as_ref(), signer, len).map(Some)
+        };
+        let object = object.map_err(|error| match error {
+            SealError::Signer => Refusal::Signer,
+            SealError::TooLong => Refusal::TooLarge { limit },
+        })?;
+        self.sequences
+            .commit(request.realm, &request.topic, request.one, number);
+        Ok(Outgoing {
+            object,
+            single_len: len,
+            epoch: number.epoch,
+            route: if request.one { Route::One } else { Route::All },
+        })
+    }
+
+    /// Queues a publication on the chosen links.
+    fn send(&mut self, cx: &mut SendContext<'_>, mut unsettled: Unsettled) -> Ticket {
+        self.unsettled.insert_with(|ticket| {
+            self.timers.insert(unsettled.deadline, ticket);
+            if unsettled.outgoing.object.is_none() {
+                self.batch.add(ticket);
+            }
+            for load in &self.loads {
+                unsettled.add_link(load.link);
+                cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+            }
+            unsettled
+        })
+    }
+
+    /// Signs the pending batch. If the signer fails, the publications leave their links and settle
+    /// at their deadlines.
+    pub(crate) fn sign_batch(&mut self, cx: &mut SendContext<'_>) {
+        if self.batch.is_empty() {
+            return;
+        }
+        for (ticket, object) in self.batch.sign(&*cx.config.signer.0) {
+            let Some(unsettled) = self.unsettled.get_mut(ticket) else {
+                continue;
+            };
+            if object.is_none() {
+                self.signatures_failed += 1;
+                for link in unsettled.awaiting().collect::<Vec<_>>() {
+                    cx.links.withdraw(link, ticket);
+                    unsettled.finish_attempt(link, Outcome::Unknown);
+                }
+            }
+            unsettled.outgoing.object = object;
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! How a client verifies and deduplicates the members of a batch.
+
+use std::ops::RangeInclusive;
+
+use tidings::code::ObjectFault;
+use tidings::wire::{BatchTree, Object, capability};
+use tidings::{
+    Answer, Batches, ClientConfig, ClientLimits, PublicationHash, StationRef, Verification,
+};
+
+use super::common::{self, Fact, Far, Node, asked, at, open, signer};
+
+fn reader(batches: Batches, verification: Verification) -> Node {
+    let config = ClientConfig::new(signer(1)).batches(batches);
+    let mut client = common::client(config.verification(verification).station(None));
+    let far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
+        settings.capabilities = capability::BATCH;
+    });
+    Node::over(client, vec![far], open())
+}
+
+fn batch(seqs: RangeInclusive<u64>) -> Vec<Vec<u8>> {
+    let tbs = |seq| {
+        let single = Fact::numbered(seq).sign(&signer(7));
+        Object::parse(&single).expect("an object").tbs.to_vec()
+    };
+    let members: Vec<_> = seqs.map(tbs).collect();
+    let tree = BatchTree::new(members.iter().map(|tbs| PublicationHash::of_tbs(tbs)));
+    let signed = tree.expect("a batch").sign(&signer(7)).expect("a key");
+    let mut objects = vec![Vec::new(); members.len()];
+    for (index, tbs) in members.iter().enumerate() {
+        signed.write_object(index, tbs, &mut objects[index]);
+    }
+    objects
+}
+
+fn send(node: &mut Node, objects: &[Vec<u8>]) {
+    for object in objects {
+        node.object(at(0), 0, object);
+    }
+}
+
+/// Runs the open checks and returns their number.
+fn verify(node: &mut Node) -> usize {
+    let jobs = asked(&mut node.client);
+    for (ask, job) in &jobs {
+        assert_eq!(
+            node.client.answer(at(0), *ask, Answer::Verified(job.run())),
+            Ok(())
+        );
+    }
+    jobs.len()
+}
+
+#[test]
+fn each_member_is_delivered_once_in_any_form() {
+    let mut node = reader(Batches::Accept, Verification::Here);
+    node.seq(at(0), 0, 1);
+    send(
+        &mut node,
+        &[batch(1..=3), batch(1..=3), batch(3..=4)].concat(),
+    );
+    node.seq(at(0), 0, 4);
+    assert_eq!(node.words(), ["1", "2", "3", "4"]);
+    assert_eq!(node.faults(ObjectFault::Duplicate), 6);
+}
+
+#[test]
+fn a_client_without_batches_rejects_them() {
+    let mut node = reader(Batches::Off, Verification::Asked);
+    send(&mut node, &batch(1..=2));
+    assert_eq!((verify(&mut node), node.words().len()), (0, 0));
+    assert_eq!(node.faults(ObjectFault::Malformed), 2);
+}
+
+#[test]
+fn members_share_one_question_and_later_ones_use_the_cache() {
+    let (mut node, members) = (reader(Batches::Accept, Verification::Asked), batch(1..=4));
+    send(&mut node, &members[..3]);
+    send(&mut node, &members[..3]);
+    assert_eq!(node.client.unverified().0, 3);
+    assert_eq!(verify(&mut node), 1);
+    send(&mut node, &members[3..]);
+    assert_eq!(node.words(), ["1", "2", "3", "4"]);
+    assert_eq!(node.client.unverified(), (0, 0));
+}
+
+#[test]
+fn a_large_batch_waits_only_behind_pending_checks() {
+    let mut node = reader(Batches::Accept, Verification::Asked);
+    send(&mut node, &batch(1..=8));
+    assert_eq!(node.words().len(), 8);
+    node.seq(at(0), 0, 9);
+    send(&mut node, &batch(10..=17));
+    assert_eq!((verify(&mut node), node.words().len()), (2, 9));
+}
+
+#[test]
+fn copies_with_corrupted_paths_never_suppress_the_real_publication() {
+    for verification in [Verification::Here, Verification::Asked] {
+        let mut node = reader(Batches::Accept, verification);
+        for member in batch(1..=3) {
+            for change in 1..=40 {
+                let mut forged = member.clone();
+                *forged.last_mut().expect("a path") ^= change;
+                send(&mut node, &[forged]);
+            }
+            send(&mut node, &[member]);
+        }
+        verify(&mut node);
+        assert_eq!(node.words(), ["1", "2", "3"]);
+        assert_eq!(node.faults(ObjectFault::SignatureInvalid), 120);
+    }
+}
+
+#[test]
+fn an_unanswered_question_drops_all_members_and_the_status_has_the_totals() {
+    let mut node = reader(Batches::Accept, Verification::Asked);
+    send(&mut node, &batch(1..=8));
+    send(&mut node, &batch(9..=11));
+    node.time(at(20_000));
+    assert_eq!(node.words()[8..], ["dropped unanswered 3"]);
+
+    asked(&mut node.client);
+    node.seq(at(20_000), 0, 13);
+    node.fact(
+        at(20_000),
+        0,
+        Fact {
+            value: 99,
+            ..Fact::numbered(8)
+        },
+    );
+    for (ask, _) in asked(&mut node.client) {
+        assert_eq!(
+            node.client.answer(at(20_000), ask, Answer::Verified(true)),
+            Ok(())
+        );
+    }
+    node.time(at(40_000));
+    let status = node.client.subscription(node.stream).expect("open");
+    assert_eq!(
+        (status.dropped, status.skipped, status.conflicts),
+        (3, 4, 1)
+    );
+}
+
+#[test]
+fn eviction_searches_past_the_entries_of_another_publisher() {
+    let mut limits = ClientLimits::default();
+    limits.dedup_entries = 16_384;
+    let mut node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, open());
+    for key in [7, 8] {
+        node.publisher = Box::new(signer(key));
+        for seq in 1..=4200 {
+            node.seq(at(0), 0, seq);
+            assert_eq!(node.words(), [seq.to_string()]);
+        }
+    }
+}
