@@ -1,87 +1,20 @@
-//! The command line: subcommands, flags, defaults and help texts.
+//! Flags of the subcommands that run nodes, with their defaults and help texts.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::builder::{NonEmptyStringValueParser, PathBufValueParser, TypedValueParser};
-use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::{Args, Subcommand, ValueEnum};
 use tidings::code::SealPolicy;
 use tidings::{NodeId, Sources, topic};
 
 use crate::config::{Config, NodePart};
-use crate::exit::{Exit, Failure, print};
+use crate::exit::Failure;
 use crate::template::Template;
-use crate::{keyfile, parse, stderr};
+use crate::{keyfile, parse};
 
 /// The default address of a station, for listening and for connecting.
 pub(crate) const DEFAULT_LISTEN: &str = "tcp://127.0.0.1:7400";
-
-/// Publish and subscribe with a notice for everything that may be missing.
-#[derive(Debug, Parser)]
-#[command(name = "tidings", version, arg_required_else_help = true)]
-#[command(
-    after_help = "Exit codes: 0 done, 1 a fact was lost or the ledger does not balance, 2 usage, 3 no station, 4 refused.\n\
-    Facts go to standard output, everything else to standard error."
-)]
-pub(crate) struct Cli {
-    #[command(subcommand)]
-    pub(crate) command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum Command {
-    /// Measure throughput and latency, and check that every fact arrives
-    #[command(subcommand)]
-    Bench(BenchCommand),
-    /// Check a configuration file, or print an example with every key
-    #[command(subcommand)]
-    Config(ConfigCommand),
-    /// Run a folder of test vectors against this implementation
-    Conformance(ConformanceArgs),
-    /// Run three stations, a publisher and three subscribers through a series of outages
-    Demo(DemoArgs),
-    /// Explain a notice, refusal or reason code; without a code, list them all
-    Explain {
-        /// The code's name or number
-        code: Option<String>,
-    },
-    /// Create the keys of a sealed group
-    #[command(subcommand)]
-    Group(GroupCommand),
-    /// Print the node id of a key file
-    Id {
-        /// The key file
-        #[arg(value_parser = path())]
-        file: PathBuf,
-    },
-    /// Create a secret key in FILE and its epoch file FILE.epoch; keep the two together
-    Keygen {
-        /// The key file to create; an existing file is never overwritten
-        #[arg(value_parser = path())]
-        file: PathBuf,
-    },
-    /// Publish a message, lines of text, JSON values or a whole file
-    Pub(PubArgs),
-    /// Run a station until Ctrl-C
-    Station(StationArgs),
-    /// Subscribe, print facts in order, and report any that may be missing
-    Sub(SubArgs),
-}
-
-impl Command {
-    /// The node options, if this subcommand runs a node.
-    fn node(&mut self) -> Option<&mut NodeArgs> {
-        match self {
-            Self::Bench(BenchCommand::Pub { node, .. } | BenchCommand::Sub { node, .. }) => {
-                Some(node)
-            }
-            Self::Pub(args) => Some(&mut args.node),
-            Self::Sub(args) => Some(&mut args.node),
-            _ => None,
-        }
-    }
-}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
@@ -233,7 +166,7 @@ impl NodeArgs {
     }
 
     /// Fills the options that the command line omits from the configuration file.
-    fn apply_config(&mut self) -> Result<(), Failure> {
+    pub(crate) fn apply_config(&mut self) -> Result<(), Failure> {
         self.file = Config::load_or_default(self.config.as_deref())?.node;
         if self.stations.is_empty() {
             self.stations.clone_from(&self.file.stations);
@@ -246,33 +179,6 @@ impl NodeArgs {
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());
         Ok(())
     }
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct StationArgs {
-    /// Read settings from the [station] table of this file; flags take precedence
-    #[arg(long, value_name = "FILE", value_parser = path())]
-    pub(crate) config: Option<PathBuf>,
-    /// Where to listen: tls://HOST:PORT, or tcp://HOST:PORT for this host only; port 0 picks a free
-    /// port [default: tcp://127.0.0.1:7400]
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) listen: Option<String>,
-    /// The station's key file [default: a temporary key]
-    #[arg(long, value_name = "FILE", value_parser = path())]
-    pub(crate) key: Option<PathBuf>,
-    /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = parse_probe)]
-    pub(crate) probe: Option<Duration>,
-    /// Publications retained per topic for slow or returning subscribers [default: 10,000]
-    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=10_000_000))]
-    pub(crate) ring: Option<u32>,
-    /// Another station of the mesh: tls://NODEID@HOST:PORT, or tcp://NODEID@HOST:PORT on this host;
-    /// repeatable; needs --key; the station skips its own address
-    #[arg(long = "peer", value_name = "ADDRESS")]
-    pub(crate) peers: Vec<String>,
-    /// The name of the mesh; peers with different names refuse each other
-    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) mesh_name: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -395,7 +301,7 @@ pub(crate) enum Source {
     Org(String),
 }
 
-fn parse_probe(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_probe(text: &str) -> Result<Duration, String> {
     let every = parse::duration(text)?;
     (Duration::from_secs(1)..=Duration::from_secs(3600))
         .contains(&every)
@@ -404,7 +310,7 @@ fn parse_probe(text: &str) -> Result<Duration, String> {
 }
 
 /// Expands `~`, which a shell leaves alone in `--key=~/node.key`.
-fn path() -> impl TypedValueParser<Value = PathBuf> {
+pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|path| parse::path(Path::new(""), &path))
 }
 
@@ -470,62 +376,4 @@ pub(crate) enum Sabotage {
     Dup,
     /// Exchange two received facts
     Swap,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ConformanceArgs {
-    /// The folder that holds the vectors
-    #[arg(default_value = "vectors", value_parser = path())]
-    pub(crate) dir: PathBuf,
-    /// Print the table as JSON
-    #[arg(long)]
-    pub(crate) json: bool,
-}
-
-/// Parses the command line and loads its configuration file. `Err` is the result of a run that ends
-/// here, after help, the version or a usage error.
-pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
-    let mut cli = Cli::try_parse().map_err(|error| match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => print(&error.to_string()),
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            error.to_string().lines().for_each(stderr::log);
-            Ok(Exit::Usage)
-        }
-        _ => Err(Failure::usage(one_line(&error.to_string()))),
-    })?;
-    if let Some(node) = cli.command.node() {
-        node.apply_config().map_err(Err)?;
-    }
-    Ok(cli)
-}
-
-/// Clap's message without its usage block, as `what: why. next step`.
-fn one_line(message: &str) -> String {
-    let lines = message
-        .lines()
-        .take_while(|line| !line.starts_with("Usage: "));
-    let why: Vec<&str> = lines
-        .filter(|line| !line.starts_with("For more information"))
-        .map(|line| line.trim().trim_start_matches("error: "))
-        .filter(|line| !line.is_empty())
-        .collect();
-    format!(
-        "cannot read the command line: {}. see {} --help",
-        why.join(" "),
-        subcommand_path()
-    )
-}
-
-/// The subcommand path on the command line, as far as it is valid.
-fn subcommand_path() -> String {
-    let all = Cli::command();
-    let (mut command, mut path) = (&all, "tidings".to_owned());
-    for word in std::env::args_os().skip(1) {
-        let Some(next) = command.find_subcommand(&word) else {
-            break;
-        };
-        path = format!("{path} {}", next.get_name());
-        command = next;
-    }
-    path
 }

@@ -1,68 +1,105 @@
-//! `tidings conformance`: runs a folder of vectors and prints one row per family.
+//! `tidings conformance`: runs the vectors, or tests another implementation over a socket.
 
-use serde_json::{Value, json};
-use tidings_conformance::Report;
+mod connection;
+mod facts;
+mod program;
+mod station_cases;
+mod subscriber_cases;
+mod vectors;
+mod wait;
 
-use crate::args::ConformanceArgs;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use serde_json::json;
+
+use crate::args::path;
 use crate::exit::{Exit, Failure, print};
-use crate::format::count;
-use crate::stderr::log;
+use crate::signals::Shutdown;
+use crate::{format, parse};
+use wait::Case;
 
-/// Failures printed per family. `--json` lists all of them.
-const MAX_SHOWN: usize = 5;
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("subject").conflicts_with("dir")))]
+pub(crate) struct ConformanceArgs {
+    /// The folder that holds the vectors [default: ./vectors if it exists, else the built-in ones]
+    #[arg(value_parser = path())]
+    dir: Option<PathBuf>,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+    /// Test the station at this address, in the realm "conformance"
+    #[arg(long, value_name = "ADDRESS", group = "subject")]
+    station: Option<String>,
+    /// Run only this case; repeatable
+    #[arg(long = "case", value_name = "NAME", requires = "subject")]
+    cases: Vec<String>,
+    /// How long to wait for each expected line or frame
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse::duration)]
+    timeout: Duration,
+    /// Test a program that subscribes to conformance/facts at {address}, or {host} and {port}, and
+    /// prints JSON lines like tidings sub --json
+    #[arg(last = true, group = "subject")]
+    program: Vec<OsString>,
+}
 
-pub(crate) fn run(args: &ConformanceArgs) -> Result<Exit, Failure> {
-    let dir = args.dir.display();
-    let wrong_folder = |cause| Failure::usage(format!("{cause}. name the folder that holds them"));
-    let reports = tidings_conformance::run(&args.dir)
-        .map_err(|error| wrong_folder(format!("cannot read the vectors in {dir}: {error}")))?;
-    if reports.is_empty() {
-        return Err(wrong_folder(format!(
-            "no vectors in {dir}: it holds no .json file"
+/// The cases block the main thread. The runtime only watches for signals.
+pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
+    match (&args.station, args.program.split_first()) {
+        (Some(address), _) => run_cases(&args, station_cases::ALL, || {
+            station_cases::Rig::new(address, args.timeout)
+        }),
+        (None, Some((program, words))) => run_cases(&args, subscriber_cases::ALL, || {
+            subscriber_cases::Rig::new(program, words, args.timeout)
+        }),
+        (None, None) => vectors::run(args.dir.as_deref(), args.json),
+    }
+}
+
+/// Runs each selected case on a fresh rig.
+fn run_cases<R>(
+    args: &ConformanceArgs,
+    all: &[Case<R>],
+    rig: impl Fn() -> Result<R, Failure>,
+) -> Result<Exit, Failure> {
+    let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
+    if let Some(unknown) = args
+        .cases
+        .iter()
+        .find(|name| !names.contains(&name.as_str()))
+    {
+        let names = names.join(", ");
+        return Err(Failure::usage(format!(
+            "there is no case {unknown}. choose from {names}"
         )));
     }
-    for Report { family, failed, .. } in &reports {
-        let family = family.escape_debug();
-        for failure in failed.iter().take(MAX_SHOWN) {
-            log(format_args!("{family}: {failure}"));
+    let (mut results, mut failed) = (Vec::new(), 0);
+    for (name, case) in all {
+        if !args.cases.is_empty() && !args.cases.iter().any(|wanted| wanted == name) {
+            continue;
         }
-        if failed.len() > MAX_SHOWN {
-            let more = count((failed.len() - MAX_SHOWN) as u64);
-            log(format_args!("{family}: {more} more"));
+        let result = case(&mut rig()?);
+        if Shutdown::is_requested() {
+            return Err(Failure::new(
+                Exit::Lost,
+                format!("interrupted in the case {name}"),
+            ));
+        }
+        let failure = result.err().map(|why| format::printable(&why.to_string()));
+        failed += usize::from(failure.is_some());
+        match failure {
+            _ if args.json => results.push(json!({ "case": name, "failure": failure })),
+            Some(why) => _ = print(&format!("{name:<16} FAILED: {why}\n"))?,
+            None => _ = print(&format!("{name:<16} ok\n"))?,
         }
     }
-    let failed = reports.iter().map(|report| report.failed.len()).sum();
-    print(&if args.json {
-        as_json(&reports, failed)
-    } else {
-        as_table(&reports)
-    })?;
+    if args.json {
+        print(&format!(
+            "{:#}\n",
+            json!({ "cases": results, "failed": failed })
+        ))?;
+    }
     Ok(if failed == 0 { Exit::Done } else { Exit::Lost })
-}
-
-fn as_table(reports: &[Report]) -> String {
-    let row = |name: &str, [accepted, refused, failed]: [String; 3]| {
-        format!("{name:<16} {accepted:>8} {refused:>8} {failed:>8}\n")
-    };
-    let mut table = row("family", ["accepted", "refused", "failed"].map(Into::into));
-    let mut totals = [0; 3];
-    for report in reports {
-        let counts = [report.accepted, report.refused, report.failed.len() as u64];
-        table += &row(&report.family.escape_debug().to_string(), counts.map(count));
-        totals = std::array::from_fn(|column| totals[column] + counts[column]);
-    }
-    table + &row("all", totals.map(count))
-}
-
-fn as_json(reports: &[Report], failed: usize) -> String {
-    let row = |report: &Report| {
-        json!({
-            "family": report.family,
-            "accepted": report.accepted,
-            "refused": report.refused,
-            "failed": report.failed,
-        })
-    };
-    let families: Value = reports.iter().map(row).collect();
-    format!("{:#}\n", json!({ "families": families, "failed": failed }))
 }

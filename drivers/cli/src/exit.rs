@@ -54,6 +54,8 @@ impl fmt::Display for Failure {
     }
 }
 
+impl std::error::Error for Failure {}
+
 /// Maps a write error on standard output to a result. A closed pipe is not a failure.
 pub(crate) fn output_failed(error: &io::Error) -> Result<Exit, Failure> {
     if error.kind() == io::ErrorKind::BrokenPipe {

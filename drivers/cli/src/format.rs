@@ -63,10 +63,21 @@ pub(crate) fn now() -> u64 {
 
 /// Escapes control characters other than tab, so that text cannot control a terminal.
 pub(crate) fn printable(text: &str) -> String {
+    escape_controls(text, |c| c.escape_default().to_string())
+}
+
+/// Like [`printable`], for a line of JSON. The line keeps its value.
+pub(crate) fn printable_json(line: &str) -> String {
+    escape_controls(line, |c| format!("\\u{:04x}", u32::from(c)))
+}
+
+fn escape_controls(text: &str, escape: fn(char) -> String) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
-        if c.is_control() && c != '\t' {
-            safe.extend(c.escape_default());
+        // Unicode's line separators and direction overrides also rearrange a line.
+        let rearranges = matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if (c.is_control() && c != '\t') || rearranges {
+            safe += &escape(c);
         } else {
             safe.push(c);
         }
@@ -138,6 +149,7 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
+        assert_eq!(printable_json("é\u{9b}\u{202e}"), "é\\u009b\\u202e");
         assert_eq!(printable("a\u{1b}[2Jb\tc"), "a\\u{1b}[2Jb\tc");
     }
 }

@@ -4,6 +4,7 @@ mod args;
 mod audit;
 mod bench;
 mod blocking;
+mod command;
 mod config;
 mod conformance;
 mod demo;
@@ -13,7 +14,10 @@ mod format;
 mod groupfile;
 mod json;
 mod keyfile;
+mod logging;
+mod manual;
 mod missing;
+mod monitor;
 mod node;
 mod output;
 mod parse;
@@ -30,22 +34,24 @@ mod stderr;
 mod subscribe;
 mod template;
 mod textfile;
+mod top;
 
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use args::{Command, ConfigCommand, GroupCommand};
+use args::{ConfigCommand, GroupCommand};
+use command::Command;
 use exit::{Exit, Failure};
 use signals::Shutdown;
 
 fn main() -> ExitCode {
-    let outcome = match args::parse() {
+    let outcome = match command::parse() {
         Ok(cli) => run(cli.command),
         Err(ended) => ended,
     };
     let exit = outcome.unwrap_or_else(|failure| {
-        stderr::log(&failure);
+        stderr::log_at(tracing::Level::ERROR, &failure);
         failure.exit
     });
     stderr::flush(match Shutdown::is_requested() {
@@ -58,9 +64,10 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Bench(command) => block_on(bench::run(command)),
+        Command::Completions { shell } => manual::print_completions(shell),
         Command::Config(ConfigCommand::Check { file, json }) => config::check(&file, json),
         Command::Config(ConfigCommand::Example) => config::print_example(),
-        Command::Conformance(args) => conformance::run(&args),
+        Command::Conformance(args) => block_on(conformance::run(args)),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Explain { code } => explain::run(code.as_deref()),
         Command::Group(GroupCommand::Keygen {
@@ -75,9 +82,11 @@ fn run(command: Command) -> Result<Exit, Failure> {
             let key = keyfile::generate(&file)?;
             exit::print(&format!("{}\n", key.node_id()))
         }
+        Command::Man { dir } => manual::write_pages(&dir),
         Command::Pub(args) => block_on(publish::run(args)),
         Command::Station(args) => block_on(station::run(args)),
         Command::Sub(args) => block_on(subscribe::run(args)),
+        Command::Top(args) => block_on(top::run(args)),
     }
 }
 

@@ -1,22 +1,28 @@
 //! `tidings station`: runs one station until a signal stops it.
 
+mod args;
 mod dead_letters;
+#[cfg(unix)]
+mod open_files;
 mod peers;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidings::code::DiagnosticCode;
 use tidings::diagnostic::Diagnostic;
-use tidings_tokio::{LimitReached, StationServer, TlsFaults};
+use tidings_tokio::{StationServer, TlsFaults};
 
-use crate::args::{DEFAULT_LISTEN, StationArgs};
-use crate::config::Config;
+use crate::args::DEFAULT_LISTEN;
 use crate::exit::{Exit, Failure, print};
 use crate::format::count;
+use crate::monitor::Monitor;
+use crate::monitor::snapshot::rejected_connections;
 use crate::node::{counter, start_failure};
 use crate::signals::Shutdown;
 use crate::stderr::log;
 use crate::{format, keyfile};
+pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
 use peers::PeerLog;
 
@@ -25,20 +31,12 @@ const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `tidings station`.
 pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
-    let mut settings = Config::load_or_default(args.config.as_deref())?.station;
-    let key_file = args.key.or_else(|| settings.key.take());
-    let key = keyfile::load_or_generate(key_file.as_deref())?;
-    let listen = args.listen.or_else(|| settings.listen.take());
-    if let Some(ring) = args.ring {
-        settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
-    }
-    settings.probe_every = args.probe.or(settings.probe_every);
-    settings.mesh_name = args.mesh_name.or(settings.mesh_name);
-    if !args.peers.is_empty() {
-        settings.peers = args.peers;
-    }
+    let settings = args.into_settings()?;
+    let key_file = settings.key.as_deref();
+    let key = keyfile::load_or_generate(key_file)?;
+    let monitor = settings.metrics.map(Monitor::bind).transpose()?;
     let mut builder = StationServer::builder(key)
-        .listen(listen.as_deref().unwrap_or(DEFAULT_LISTEN))
+        .listen(settings.listen.as_deref().unwrap_or(DEFAULT_LISTEN))
         .map_err(|error| {
             Failure::usage(format!(
                 "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
@@ -60,9 +58,19 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         .start()
         .await
         .map_err(|error| start_failure(&error))?;
+    let station = Arc::new(station);
     let address = address(&station);
     let program = format::program();
-    keyfile::log_identity(station.id(), key_file.as_deref());
+    keyfile::log_identity(station.id(), key_file);
+    #[cfg(unix)]
+    open_files::raise_limit(settings.limits.links);
+    if let Some(monitor) = monitor {
+        log(format_args!(
+            "metrics on http://{}/metrics",
+            monitor.address
+        ));
+        tokio::spawn(monitor.serve(Arc::clone(&station)));
+    }
     // The station keeps running if standard output is closed.
     print(&format!(
         "station {}\nlistening on {}\nCtrl-C stops it. in other terminals:\n\n  \
@@ -102,6 +110,10 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
 /// Logs refusals and gaps. The core reports the first of a kind at once, and then a count every
 /// 10 s.
 fn log_report(report: Diagnostic) {
+    // The driver has logged the report already if its target is enabled.
+    if tracing::enabled!(target: "tidings::report", tracing::Level::WARN) {
+        return;
+    }
     let what = match report.code {
         DiagnosticCode::HandshakeFailed => "handshake refused or failed",
         DiagnosticCode::RegistrationRefused => "subscription refused",
@@ -135,12 +147,9 @@ fn address(station: &StationServer) -> String {
 
 /// Counts of failed TLS handshakes and of connections rejected at a limit, by reason.
 fn rejections(station: &StationServer) -> String {
-    let (faults, doors) = (station.tls_faults(), station.doors());
-    let faults = faults.iter().map(|(fault, times)| (fault.text(), times));
-    let limits = LimitReached::ALL.iter();
-    let limits = limits.map(|limit| (limit.text(), doors.refused(*limit)));
-    let each: Vec<String> = faults
-        .chain(limits.filter(|(_, times)| *times > 0))
+    let each: Vec<String> = rejected_connections(station)
+        .into_iter()
+        .filter(|(_, times)| *times > 0)
         .map(|(why, times)| format!("{} {why}", count(times)))
         .collect();
     clause("turned away", &each)

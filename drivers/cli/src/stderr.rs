@@ -3,11 +3,14 @@
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
+use tracing::Level;
+
 use crate::blocking::{self, Blocking};
-use crate::format::{count, printable};
+use crate::format::{self, count};
 
 /// The most bytes that wait to be written. The oldest lines go first, so the ledger survives.
 const MAX_QUEUED: usize = 1 << 20;
@@ -20,6 +23,7 @@ pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
 const ERASE_ROW: &str = "\r\x1b[K";
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue::new());
+static JSON: AtomicBool = AtomicBool::new(false);
 static CHANGED: Condvar = Condvar::new();
 
 struct Queue {
@@ -54,9 +58,9 @@ impl Queue {
     fn pop(&mut self) -> Option<String> {
         if self.dropped > 0 {
             let dropped = count(std::mem::take(&mut self.dropped));
-            return Some(format!(
-                "{dropped} messages omitted: standard error was not read in time\n"
-            ));
+            let message =
+                format!("{dropped} messages omitted: standard error was not read in time");
+            return Some(render(Level::WARN, &message));
         }
         self.lines
             .pop_front()
@@ -66,12 +70,49 @@ impl Queue {
 
 /// Queues one line, with its control characters escaped. Never blocks.
 pub(crate) fn log(line: impl Display) {
-    enqueue(printable(&line.to_string()) + "\n");
+    log_at(Level::INFO, line);
+}
+
+/// Like [`log`]. Only the JSON format shows the level.
+pub(crate) fn log_at(level: Level, line: impl Display) {
+    enqueue(render(level, &line.to_string()));
+}
+
+/// Like [`log`], for a line that is already in the selected format.
+pub(crate) fn write_line(line: &str) {
+    enqueue(escape(line));
+}
+
+fn render(level: Level, message: &str) -> String {
+    if !JSON.load(Ordering::Relaxed) {
+        return escape(message);
+    }
+    let event = serde_json::json!({
+        "timestamp": format::utc(format::now()),
+        "level": level.as_str(),
+        "message": message,
+        "target": "tidings",
+    });
+    escape(&event.to_string())
+}
+
+fn escape(line: &str) -> String {
+    match JSON.load(Ordering::Relaxed) {
+        true => format::printable_json(line) + "\n",
+        false => format::printable(line) + "\n",
+    }
+}
+
+/// Writes all later messages as JSON lines.
+pub(crate) fn use_json() {
+    JSON.store(true, Ordering::Relaxed);
 }
 
 /// Shows a progress row on a terminal. The next message replaces it.
 pub(crate) fn progress(row: impl Display) {
-    enqueue(row.to_string());
+    if !JSON.load(Ordering::Relaxed) {
+        enqueue(row.to_string());
+    }
 }
 
 /// Waits until the queue is written. Gives up after `wait` if the reader has stalled.

@@ -4,7 +4,7 @@ mod common;
 
 use std::path::{Path, PathBuf};
 
-use common::{folder, run, stderr, stdout};
+use common::{Station, folder, refused, run, stderr, stdout, tidings};
 use serde_json::Value;
 
 fn vectors() -> PathBuf {
@@ -47,9 +47,13 @@ fn every_vector_of_the_repository_passes() {
             "{family}"
         );
     }
-    let output = run(&["conformance", "--json", vectors().to_str().unwrap()]);
+    let rows = stdout(&output).lines().count();
+    // This folder has no vectors, so the command runs its own copy.
+    let mut builtin = tidings(&["conformance", "--json"]);
+    let output = builtin.current_dir(folder("empty")).output().unwrap();
     let table: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(table["failed"], 0);
+    assert_eq!(table["families"].as_array().unwrap().len(), rows - 2);
 }
 
 #[test]
@@ -96,4 +100,81 @@ fn a_folder_without_vectors_is_a_usage_error() {
         assert_eq!(output.status.code(), Some(2));
         assert_eq!(stderr(&output).lines().count(), 1);
     }
+}
+
+/// Tests `tidings sub` with `suffix` appended to its shell command.
+#[cfg(unix)]
+fn test_sub(flags: &[&str], suffix: &str) -> (Option<i32>, String) {
+    let line =
+        format!("\"$0\" sub conformance/facts --from open --json --station {{address}} {suffix}");
+    let program = ["--", "sh", "-c", &line, env!("CARGO_BIN_EXE_tidings")];
+    let output = run(&[&["conformance"], flags, &program].concat());
+    (output.status.code(), stdout(&output) + &stderr(&output))
+}
+
+#[test]
+#[cfg(unix)]
+fn our_subscriber_passes() {
+    let (code, report) = test_sub(&[], "");
+    assert_eq!(
+        (code, report.matches(" ok\n").count()),
+        (Some(0), 9),
+        "{report}"
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn faulty_subscribers_fail() {
+    for (case, fault, message) in [
+        ("reordered", "--mode as_arrives", "\"seq\":3"),
+        ("duplicates", "| sed -u p", "\"seq\":1"),
+        ("missing", "| sed -u /skipped/d", "\"seq\":3"),
+        ("in_order", "| sed -u s/^/x/", "not JSON"),
+        ("in_order", "--no-such-flag", "the program ended"),
+    ] {
+        let (code, report) = test_sub(&["--case", case], fault);
+        assert_eq!(code, Some(1), "{report}");
+        assert!(report.contains(message), "{report}");
+    }
+}
+
+#[test]
+fn our_station_passes_over_tcp_and_tls() {
+    for listen in ["tcp://127.0.0.1:0", "tls://127.0.0.1:0"] {
+        let station = Station::start_at(listen, &[]);
+        let output = run(&["conformance", "--station", &station.address]);
+        let report = stdout(&output) + &stderr(&output);
+        assert_eq!(
+            (output.status.code(), report.matches(" ok\n").count()),
+            (Some(0), 10),
+            "{report}"
+        );
+    }
+}
+
+#[test]
+fn a_station_that_cannot_replay_fails() {
+    let station = Station::start(&["--ring", "1"]);
+    let output = run(&[
+        "conformance",
+        "--json",
+        "--case",
+        "resume",
+        "--station",
+        &station.address,
+    ]);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(report["cases"][0]["failure"].is_string(), "{report}");
+}
+
+#[test]
+fn mistakes_in_the_command_line_are_named() {
+    refused(&["conformance", "--", "program"], "{address}");
+    refused(
+        &["conformance", "--", "./missing", "{port}"],
+        "cannot start",
+    );
+    refused(&["conformance", "--case", "x", "--", "program"], "in_order");
 }

@@ -9,7 +9,7 @@ use tidings::diagnostic::Diagnostic;
 
 type Callback = dyn Fn(Diagnostic) + Send + Sync;
 
-/// The destination of `Action::Report`. The default only logs, under the target `tidings`.
+/// The destination of `Action::Report`. The default logs under the target `tidings::report`.
 #[derive(Clone, Default)]
 pub struct Reporter(Option<Arc<AssertUnwindSafe<Box<Callback>>>>);
 
@@ -29,9 +29,9 @@ impl Reporter {
         } = diagnostic;
         let station = diagnostic.station.map(|station| station.0);
         if code == DiagnosticCode::DeliveryResumed {
-            tracing::info!(target: "tidings", count, station, reason, "{}", code.text());
+            tracing::info!(target: "tidings::report", count, station, reason, "{}", code.text());
         } else {
-            tracing::warn!(target: "tidings", count, station, reason, "{}", code.text());
+            tracing::warn!(target: "tidings::report", count, station, reason, "{}", code.text());
         }
         if let Some(callback) = &self.0 {
             contain_panic("report", || (callback.0)(diagnostic));

@@ -9,6 +9,7 @@ pub(super) const TEXT: &str = r#"# Settings of a tidings station and node. Every
 [station]                              # tidings station --config FILE
 listen = "tcp://127.0.0.1:7400"        # this host only; use "tls://0.0.0.0:7400" on a network
 #key = "station.key"                   # from tidings keygen; without it the node id changes on every start
+#metrics = "127.0.0.1:7401"            # serve /metrics, /healthz and /status here, without authentication
 probe_every = "30s"                    # keepalive interval; two missed answers close the link
 max_frame = "1MiB"                     # the longest frame that the station accepts
 pin = []                               # names of realms with a reserved place in subscribed_realms

@@ -1,3 +1,9 @@
+use tidings::{ClientConfig, ClientLimits, StationConfig, StationLimits};
+use tidings_tokio::ConnectionLimits;
+
+use super::node::*;
+use super::station::*;
+use super::values::placeholder_key;
 use super::*;
 
 fn parse(text: &str) -> Result<Config, Vec<Fault>> {

@@ -10,6 +10,7 @@ mod first_steps;
 mod input;
 mod main_job;
 mod mesh;
+mod monitoring;
 mod positions;
 mod signals;
 mod site;

@@ -1,0 +1,177 @@
+//! Logs, the HTTP endpoint, `top`, and the generated manual.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::Value;
+
+use crate::common::numbers;
+use crate::site::{Process, Site, is_available};
+
+const STATION: &str = "station --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
+
+fn between(text: &str, start: &str, end: &str) -> String {
+    let (_, rest) = text.split_once(start).unwrap();
+    rest.split_once(end).unwrap().0.to_owned()
+}
+
+/// Returns a site whose nodes use a monitored station, that station, and its HTTP address.
+fn monitored(flags: &str) -> (Site, Process, String) {
+    let mut site = Site::new();
+    let station = site.start(&format!("{STATION} {flags}"));
+    let station = station.awaits("Ctrl-C").awaits("/metrics");
+    site.station.address = between(&station.out(), "listening on ", "\n");
+    let http = between(&station.err(), "http://", "/metrics");
+    (site, station, http)
+}
+
+/// Returns the status code and the body.
+fn request(address: &str, line: &str) -> (u16, String) {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream
+        .write_all(format!("{line} HTTP/1.1\r\nHost: test\r\n\r\n").as_bytes())
+        .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    (head[9..12].parse().unwrap(), body.to_owned())
+}
+
+#[test]
+fn counters_equal_the_ledgers() {
+    let (site, _station, http) = monitored("");
+    site.publish("", numbers(0, 7))
+        .exits(0)
+        .logged("no subscriber 7,");
+    let readers = [site.sub("--count 300"), site.sub("--count 300")];
+    site.publish("", numbers(0, 300))
+        .exits(0)
+        .logged("routed 300,");
+    for reader in readers {
+        reader.exits(0).logged("delivered 300,");
+    }
+
+    let (_, metrics) = request(&http, "GET /metrics");
+    let status: Value = serde_json::from_str(&request(&http, "GET /status").1).unwrap();
+    for (name, total) in [
+        ("admitted", 307),
+        ("dead_letters_no_subscriber", 7),
+        ("events", 600),
+        ("publications_refused", 0),
+        ("skipped", 0),
+    ] {
+        assert!(
+            metrics.contains(&format!("\ntidings_{name}_total {total}\n")),
+            "{name}: {metrics}"
+        );
+        assert_eq!(status["counters"][name], total);
+    }
+    assert!(!metrics.contains("demo"), "topics must not become labels");
+    assert_eq!(status["topics"][0]["published"], 300);
+    let top = site.start(&format!("top {http}")).exits(0).out();
+    assert!(
+        top.contains("admitted 307") && top.contains("demo/a"),
+        "{top}"
+    );
+
+    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/alerts.yml");
+    let text = std::fs::read_to_string(rules).unwrap();
+    for name in text.split(|c: char| !c.is_alphabetic() && c != '_') {
+        let needs_no_peer = name.starts_with("tidings_") && !name.contains("peer");
+        assert!(!needs_no_peer || metrics.contains(name), "{name}");
+    }
+    if is_available("promtool --version") {
+        site.shell("promtool check metrics").feed(metrics).exits(0);
+        site.shell(&format!("promtool check rules '{rules}'"))
+            .exits(0);
+    }
+}
+
+#[test]
+fn idle_and_invalid_clients_do_not_stop_the_endpoint() {
+    let (site, _station, http) = monitored("");
+    let _idle: Vec<_> = (0..70)
+        .map(|_| TcpStream::connect(&http).unwrap())
+        .collect();
+    for (line, status) in [
+        ("\x01", 400),
+        ("GET /", 404),
+        ("POST /status", 405),
+        ("GET /healthz?a", 200),
+    ] {
+        assert_eq!(request(&http, line).0, status, "{line}");
+    }
+    let taken = format!("station --listen tcp://127.0.0.1:0 --metrics {http}");
+    site.start(&taken).exits(2).logged("cannot serve metrics");
+    let not_http = site.station.address.replace("tcp://", "");
+    site.start(&format!("top {not_http}"))
+        .exits(3)
+        .logged("--metrics");
+}
+
+#[test]
+fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
+    let (site, station, _) = monitored("-vv --log-format json");
+    let id = site.keygen("node.key");
+    let reader = site.sub("--count 1 -vv --log-format json");
+    let writer = site.publish("--key node.key -vv --log-format json", "confidential\n");
+    let (writer, reader) = (writer.exits(0), reader.exits(0).logged("\"sources\""));
+    site.start("pub other/\u{202e}x AT -m confidential")
+        .exits(0);
+    let station = station.awaits("dead letters").stops("-TERM", 0).logged(&id);
+    let failed = site
+        .start("id \x1b[2J\u{9b} --log-format json")
+        .exits(2)
+        .logged("ERROR");
+    for line in [station, writer, reader, failed]
+        .map(|process| process.err())
+        .concat()
+        .lines()
+    {
+        let event: Value = serde_json::from_str(line).expect(line);
+        assert!(
+            event["message"].is_string() && event["timestamp"].is_string(),
+            "{line}"
+        );
+        assert!(
+            !line.contains("confidential") && !line.contains(['\x1b', '\u{9b}', '\u{202e}']),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn rust_log_selects_events_and_never_stops_a_run() {
+    let site = Site::new();
+    let publish = |filter| {
+        site.shell(&format!("env RUST_LOG={filter} $T pub demo/a -m x $AT"))
+            .exits(0)
+    };
+    publish("tidings=info").logged("INFO");
+    assert!(!publish("").err().contains("INFO"));
+    publish("tidings=loud").logged("RUST_LOG is ignored");
+}
+
+#[test]
+fn a_station_raises_its_limit_on_open_files_or_warns() {
+    let site = Site::new();
+    let station = site.shell(&format!(
+        "sh -c 'ulimit -Sn 64; ulimit -Hn 500; exec $T {STATION}'"
+    ));
+    let station = station.awaits("the limit of 500 open files is too low");
+    let limits =
+        std::fs::read_to_string(format!("/proc/{}/limits", station.running.0.id())).unwrap();
+    assert_eq!(
+        between(&limits, "open files", "files").replace(' ', ""),
+        "500500"
+    );
+}
+
+#[test]
+fn completions_and_man_pages_cover_subcommands() {
+    let site = Site::new();
+    let script = site.start("completions bash").exits(0).out();
+    assert!(script.contains("--metrics"));
+    site.start("man pages").exits(0);
+    assert!(site.read("pages/tidings-station.1").contains("metrics"));
+}
