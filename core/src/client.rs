@@ -4,7 +4,6 @@
 //! `dispatch` routes frames and timers. A part knows neither the client nor any other part.
 
 mod admission;
-mod answer_timer;
 mod config;
 mod dispatch;
 mod duplicates;

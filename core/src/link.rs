@@ -13,7 +13,7 @@
 //! Any error ends the link, and later calls repeat it. [`Link::poll_transmit`] may still hold a
 //! refusal then, which should be sent.
 
-#[cfg(feature = "alloc")]
+pub(crate) mod answer_timer;
 pub(crate) mod backoff;
 #[cfg(feature = "alloc")]
 pub(crate) mod connection;

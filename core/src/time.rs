@@ -109,7 +109,6 @@ impl Now {
     }
 }
 
-#[cfg(feature = "alloc")]
 impl Now {
     /// Clamps the monotonic time so that it is no earlier than `before`.
     pub(crate) fn after(self, before: Self) -> Self {
@@ -124,6 +123,7 @@ impl Now {
     }
 
     /// Returns the smaller elapsed time of the two clocks.
+    #[cfg(feature = "alloc")]
     pub(crate) fn shortest_since(self, at: Self) -> Duration {
         let mono = self.mono.saturating_since(at.mono);
         mono.min(self.wall_since(at))

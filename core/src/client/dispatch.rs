@@ -5,7 +5,6 @@ use core::ops::RangeInclusive;
 use bytes::{Buf, BytesMut};
 
 use super::Client;
-use super::answer_timer::ReadClock;
 use super::groups::{Groups, KeyUpdate};
 use super::host::ClientHost;
 use super::outbox::{Outbox, SendContext};
@@ -14,6 +13,7 @@ use super::upstream::{Sender, UpstreamEvent};
 use crate::action::{Intake, Outcome, StationRef};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
+use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;

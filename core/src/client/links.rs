@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use self::window::PublishWindow;
-use super::answer_timer::ReadClock;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
@@ -15,6 +14,7 @@ use crate::action::{StationRef, Transmit};
 use crate::code::DiagnosticCode;
 use crate::crypto::Signer;
 use crate::error::{LinkError, Misuse};
+use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
 use crate::link::{Binding, LinkSettings};

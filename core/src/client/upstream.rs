@@ -8,22 +8,20 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use super::types::{MAX_RESUMED_STATIONS, Origin, StationOffset, UpstreamId};
-use crate::code::{CloseReason, SkipReason, SubscribeRefusal};
+use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::deadlines::Deadlines;
-use crate::inbound::continuity::{
-    Accepted, Advance, Carrier, Continuity, ContinuityEvent, Resume, Skip,
-};
+use crate::inbound::continuity::{Accepted, Advance, Carrier, Continuity, ContinuityEvent, Skip};
 use crate::link::Peer;
+use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use crate::link::backoff::Backoff;
 use crate::link::connection::{MESH, SILENT};
 use crate::notice::Notice;
 use crate::request::Subscribe;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{self, Frame, ResumeOutcome};
+use crate::wire::{self, Frame};
 use crate::{LinkId, NodeId, RealmId, StationRef, SubscriptionId};
 
 /// How often a running replay is announced. Lanes wait ten times as long for the next announcement.
@@ -96,13 +94,6 @@ impl UpstreamSubscription {
         if let Some(request) = self.requests.get_mut(&link) {
             request.timer = AnswerTimer::start(clock);
         }
-    }
-
-    /// The number of publications that a link's replay still owes, and the start of its window.
-    #[inline]
-    fn replay_owed(&self, link: LinkId) -> Option<(u64, Now)> {
-        let carrier = self.continuity.carrier(link)?;
-        Some((carrier.replay_left()?, carrier.level()))
     }
 }
 
@@ -305,18 +296,9 @@ impl Upstream {
         let requested_at = subscription.requests.get_mut(&from.link)?.pending.take()?;
         subscription.restart_timer(from.link, from.clock);
         subscription.refusals.remove(&from.link);
-        let accepted = Accepted {
-            link: from.link,
-            station: from.peer.id,
-            mesh: from.peer.mesh.unwrap_or(*from.peer.id.as_bytes()),
-            since: core::cmp::max_by_key(requested_at, sent_despite_stall(now, from), |at| at.mono),
-            resume: match frame.resume {
-                ResumeOutcome::Resumed { count } => Resume::Resumed { count },
-                ResumeOutcome::Expired { .. } => Resume::Expired,
-                _ => Resume::None,
-            },
-            position: frame.position,
-        };
+        let since =
+            core::cmp::max_by_key(requested_at, sent_despite_stall(now, from), |at| at.mono);
+        let accepted = Accepted::from_frame(from.link, from.peer, since, frame);
         let event = subscription.continuity.handle_accepted(now, accepted);
         let start = subscription.continuity.carrier(from.link).map(offset);
         let replaying = subscription.continuity.is_replaying();
@@ -369,14 +351,15 @@ impl Upstream {
     ) -> Option<()> {
         let subscription = self.subscriptions.get_mut(id)?;
         let (link, sent) = (from.link, Some(from.sent_after));
-        let (owed, continuity) = (subscription.replay_owed(link), &mut subscription.continuity);
+        let continuity = &mut subscription.continuity;
+        let owed = continuity.replay_owed(link);
         let advance = continuity.handle_progress(now, link, frame.offset, frame.behind_ms, sent)?;
         // During a replay the station owes events, and `progress` is no substitute.
         if advance != Advance::Replayed {
             subscription.restart_timer(link, from.clock);
         }
-        if let Some(owed) = owed {
-            self.check_replay(now, id, link, owed, advance);
+        if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
+            self.skip(now, id, link, &skip);
         }
         self.advanced(now, id, advance);
         Some(())
@@ -392,19 +375,8 @@ impl Upstream {
         let subscription = self.subscriptions.get_mut(id)?;
         subscription.continuity.carrier(from.link)?;
         subscription.restart_timer(from.link, from.clock);
-        // The ages count from when the frame was sent, which may have been before a suspend.
-        let delay = age_ms(now, sent_despite_stall(now, from));
-        let at_peer = frame.reason == SkipReason::PeerInterrupted;
-        let skip = Skip {
-            from: frame.from.saturating_add(delay),
-            to: frame.to,
-            count: frame.count,
-            peer: frame.peer.filter(|_| at_peer),
-        };
-        let event = subscription
-            .continuity
-            .handle_skipped(now, from.link, &skip);
-        self.continuity_changed(id, event);
+        let skip = Skip::from_frame(now, sent_despite_stall(now, from), frame);
+        self.skip(now, id, from.link, &skip);
         Some(())
     }
 
@@ -420,11 +392,11 @@ impl Upstream {
         offset: u64,
     ) -> Option<Origin> {
         let subscription = self.subscriptions.get_mut(id)?;
-        let owed = subscription.replay_owed(link);
+        let owed = subscription.continuity.replay_owed(link);
         let advance = subscription.continuity.handle_event(link, offset)?;
         subscription.restart_timer(link, clock);
-        if let Some(owed) = owed {
-            self.check_replay(now, id, link, owed, advance);
+        if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
+            self.skip(now, id, link, &skip);
         }
         self.advanced(now, id, advance);
         let replayed = matches!(advance, Advance::Replayed | Advance::ReplayEnds);
@@ -435,30 +407,10 @@ impl Upstream {
         })
     }
 
-    /// Reports a gap if a frame has ended a replay short of its promised count.
-    fn check_replay(
-        &mut self,
-        now: Now,
-        id: UpstreamId,
-        link: LinkId,
-        (owed, since): (u64, Now),
-        advance: Advance,
-    ) {
-        let count = match advance {
-            Advance::Live | Advance::Replayed => 0,
-            Advance::ReplayEnds => owed.saturating_sub(1),
-            Advance::LiveAfterReplay => owed,
-        };
-        if count > 0
-            && let Some(subscription) = self.subscriptions.get_mut(id)
-        {
-            let skip = Skip {
-                from: age_ms(now, since),
-                to: 0,
-                count,
-                peer: None,
-            };
-            let event = subscription.continuity.handle_skipped(now, link, &skip);
+    /// Reports a gap, unless another station has covered it.
+    fn skip(&mut self, now: Now, id: UpstreamId, link: LinkId, skip: &Skip) {
+        if let Some(subscription) = self.subscriptions.get_mut(id) {
+            let event = subscription.continuity.handle_skipped(now, link, skip);
             self.continuity_changed(id, event);
         }
     }
@@ -593,11 +545,6 @@ pub(super) struct Sender<'a> {
     /// The earliest time at which the station can have sent the frame.
     pub(super) sent_after: Now,
     pub(super) clock: ReadClock,
-}
-
-/// The time since `then` in milliseconds, rounded up, by the clock that shows more.
-fn age_ms(now: Now, then: Now) -> u64 {
-    u64::try_from(now.longest_since(then).as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
 }
 
 /// The earliest time at which a frame was sent. In a mesh, it allows for an unnoticed stall.

@@ -23,6 +23,7 @@
 //! clocks disagree, a window starts at the earlier of the two times.
 
 mod carrier;
+mod frames;
 
 use crate::NodeId;
 use crate::code::{CloseReason, GapReason};

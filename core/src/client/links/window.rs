@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use crate::Ticket;
-use crate::client::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
+use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use crate::time::{Duration, Instant};
 
 /// How long the oldest publication may wait before the client prefers other links.

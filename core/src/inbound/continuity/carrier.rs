@@ -120,7 +120,6 @@ impl<L> Carrier<L> {
     }
 
     /// The number of promised publications still to come. `None` if no replay is running.
-    #[cfg(feature = "alloc")]
     pub(crate) fn replay_left(&self) -> Option<u64> {
         self.replay.map(|replay| replay.remaining)
     }

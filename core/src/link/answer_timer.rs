@@ -2,11 +2,12 @@
 //!
 //! Only reading time counts. While the client is not reading, the frame may already have arrived.
 
+#[cfg(feature = "alloc")]
 use crate::link::connection::Connection;
 use crate::time::{Duration, Instant};
 
 /// How long a station may owe a frame before the client closes the link.
-pub(super) const STATION_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const STATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A timer that fires later than this indicates that the process was not running.
 const LATE: Duration = Duration::from_secs(1);
@@ -17,15 +18,16 @@ const GRACE: Duration = Duration::from_secs(15);
 
 /// The current time, with the pauses of one link.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ReadClock {
-    pub(super) now: Instant,
-    paused_total: Duration,
-    is_paused: bool,
+pub(crate) struct ReadClock {
+    pub(crate) now: Instant,
+    pub(crate) paused_total: Duration,
+    pub(crate) is_paused: bool,
 }
 
+#[cfg(feature = "alloc")]
 impl ReadClock {
     #[inline]
-    pub(super) fn of<T>(connection: &Connection<T>, now: Instant) -> Self {
+    pub(crate) fn of<T>(connection: &Connection<T>, now: Instant) -> Self {
         Self {
             now,
             paused_total: connection.paused_time(now),
@@ -36,13 +38,13 @@ impl ReadClock {
 
 /// One wait. Its owner schedules a check, and restarts the wait without moving that check.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct AnswerTimer {
+pub(crate) struct AnswerTimer {
     start: ReadClock,
     had_grace: bool,
 }
 
 impl AnswerTimer {
-    pub(super) fn start(start: ReadClock) -> Self {
+    pub(crate) fn start(start: ReadClock) -> Self {
         Self {
             start,
             had_grace: false,
@@ -50,7 +52,7 @@ impl AnswerTimer {
     }
 
     /// Runs the check scheduled for `due`. Returns the next one, or `None` if `timeout` has passed.
-    pub(super) fn check(
+    pub(crate) fn check(
         &mut self,
         clock: ReadClock,
         due: Instant,

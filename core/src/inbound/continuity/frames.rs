@@ -1,0 +1,79 @@
+//! Translates a station's frames into the inputs of a [`Continuity`].
+
+use super::{Accepted, Advance, CarrierSlot, Continuity, Resume, Skip};
+use crate::code::SkipReason;
+use crate::link::Peer;
+use crate::time::Now;
+use crate::wire::{ResumeOutcome, Skipped, Subscribed};
+
+impl<L> Accepted<L> {
+    /// `since` is the earliest time at which the station can have sent the frame.
+    pub(crate) fn from_frame(link: L, station: &Peer, since: Now, frame: &Subscribed) -> Self {
+        Self {
+            link,
+            station: station.id,
+            mesh: station.mesh.unwrap_or(*station.id.as_bytes()),
+            since,
+            resume: match frame.resume {
+                ResumeOutcome::Resumed { count } => Resume::Resumed { count },
+                ResumeOutcome::Expired { .. } => Resume::Expired,
+                ResumeOutcome::None => Resume::None,
+            },
+            position: frame.position,
+        }
+    }
+}
+
+impl Skip {
+    /// The frame's ages count from when it was sent, which is no earlier than `sent_after`.
+    pub(crate) fn from_frame(now: Now, sent_after: Now, frame: &Skipped) -> Self {
+        let at_peer = frame.reason == SkipReason::PeerInterrupted;
+        Self {
+            from: frame.from.saturating_add(age_ms(now, sent_after)),
+            to: frame.to,
+            count: frame.count,
+            peer: frame.peer.filter(|_| at_peer),
+        }
+    }
+}
+
+/// The publications that a running replay has yet to deliver.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplayOwed {
+    count: u64,
+    since: Now,
+}
+
+impl ReplayOwed {
+    /// The loss to report if the next frame has ended the replay short of its promised count.
+    pub(crate) fn shortfall(self, now: Now, advance: Advance) -> Option<Skip> {
+        let count = match advance {
+            Advance::Live | Advance::Replayed => 0,
+            Advance::ReplayEnds => self.count.saturating_sub(1),
+            Advance::LiveAfterReplay => self.count,
+        };
+        (count > 0).then(|| Skip {
+            from: age_ms(now, self.since),
+            to: 0,
+            count,
+            peer: None,
+        })
+    }
+}
+
+impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// Returns `None` if the link is not replaying.
+    #[inline]
+    pub(crate) fn replay_owed(&self, link: L) -> Option<ReplayOwed> {
+        let carrier = self.carrier(link)?;
+        Some(ReplayOwed {
+            count: carrier.replay_left()?,
+            since: carrier.level(),
+        })
+    }
+}
+
+/// The time since `then` in milliseconds, rounded up, by the clock that shows more.
+fn age_ms(now: Now, then: Now) -> u64 {
+    u64::try_from(now.longest_since(then).as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
+}
