@@ -144,6 +144,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
+//! | [`embedded`] | a whole node in fixed memory, built from the modules below |
 //! | [`wire`], [`topic`] | frames, publications, topics and filters |
 //! | [`crypto`] | keys, signatures and payload encryption |
 //! | [`link`] | the handshake and deadlines of one link |
@@ -204,6 +205,7 @@ mod delivery;
 mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
+pub mod embedded;
 mod error;
 #[cfg(feature = "alloc")]
 pub mod hub;

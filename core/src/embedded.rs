@@ -1,0 +1,51 @@
+//! A node that needs no allocator.
+//!
+//! A [`Node`] keeps one link to one station. It subscribes, publishes, verifies, orders, decrypts
+//! and resumes in fixed memory. Input beyond that memory causes back-pressure or a [`Notice`].
+//!
+//! Each turn of a driver has these steps:
+//!
+//! 1. Pass received bytes to [`Node::handle_input`], and keep those that it does not take.
+//! 2. Call [`Node::handle_timeout`].
+//! 3. Call [`Node::poll_event`] until it returns `None`.
+//! 4. Write [`Node::output`] and call [`Node::handle_written`].
+//! 5. If nothing happened, sleep until the transport is ready or [`Node::poll_timeout`] passes.
+//!
+//! ```
+//! use tidings::crypto::SecretKey;
+//! use tidings::embedded::{Config, Event, Node, Sources, Storage};
+//! use tidings::{Binding, Entropy, Instant, Now, RealmId, WallMs};
+//!
+//! // A real device stores its key, and gets entropy from a hardware generator.
+//! let (key, entropy) = (SecretKey::from_seed([1; 32]), Entropy::from_hardware([2; 32]));
+//! // 512-byte frames, 4 lanes and 2 buffered publications.
+//! let mut storage = Storage::<512, 4, 2>::new();
+//! let mut node: Node<'_> = Node::new(Config::new(&key).allow_local(true), &mut storage, entropy);
+//!
+//! // A wall time of 0 means that the device has no wall clock.
+//! let now = Now::new(Instant::ORIGIN, WallMs::new(0));
+//! node.subscribe(now, RealmId::of_name("plant"), "plant/valves/*", Sources::Open)?;
+//! assert!(matches!(node.poll_event(), Some(Event::Dial)));
+//! node.handle_connected(now, Binding::Local)?;
+//! assert!(!node.output().is_empty());
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+//!
+//! `drivers/firmware` is a complete driver. `docs/embedding.md` lists the differences from
+//! `Client`.
+
+mod config;
+mod connection;
+mod event;
+mod framing;
+mod group;
+mod inbox;
+mod node;
+mod outbox;
+mod refusal;
+mod subscription;
+
+pub use config::{Config, MAX_TOPIC, Sources, Storage};
+pub use event::{Event, Fact, Notice, SubscriptionId, Ticket};
+pub use node::Node;
+pub use refusal::Refusal;

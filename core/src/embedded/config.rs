@@ -1,0 +1,142 @@
+//! The settings and the memory of a node.
+
+use core::fmt;
+
+use heapless::Vec;
+
+use super::inbox::{Held, KeyedLane};
+use crate::crypto::Signer;
+use crate::inbound::lane::LaneConfig;
+use crate::link::LinkSettings;
+use crate::wire::{MIN_MAX_FRAME, Role};
+use crate::{Duration, NodeId};
+
+/// The longest topic or filter that a [`Node`](super::Node) handles, in bytes.
+pub const MAX_TOPIC: usize = 128;
+
+/// The settings of a [`Node`](super::Node).
+#[derive(Clone, Copy)]
+#[must_use]
+pub struct Config<'a> {
+    pub(super) signer: &'a dyn Signer,
+    pub(super) link: LinkSettings,
+    pub(super) station: Option<NodeId>,
+    pub(super) order_timeout: Duration,
+    pub(super) stored_epoch: Option<u64>,
+}
+
+impl<'a> Config<'a> {
+    /// The default settings for a node with this key.
+    pub fn new(signer: &'a dyn Signer) -> Self {
+        Self {
+            signer,
+            link: LinkSettings::new(signer.profile(), signer.public_key(), Role::Node),
+            station: None,
+            order_timeout: LaneConfig::default().order_timeout,
+            stored_epoch: None,
+        }
+    }
+
+    /// Accepts only the station with this id. By default the node accepts any station.
+    pub fn station(mut self, id: NodeId) -> Self {
+        self.station = Some(id);
+        self
+    }
+
+    /// Allows [`Binding::Local`](crate::Binding::Local). Off by default.
+    pub fn allow_local(mut self, allow: bool) -> Self {
+        self.link.allow_local = allow;
+        self
+    }
+
+    /// Sets the keepalive interval, between 1 s and 1 h. The default is 30 s.
+    pub fn probe_every(mut self, every: Duration) -> Self {
+        self.link.probe_every = every;
+        self
+    }
+
+    /// Sets how long the node waits for a missing sequence number. The default is 250 ms.
+    pub fn order_timeout(mut self, timeout: Duration) -> Self {
+        self.order_timeout = timeout;
+        self
+    }
+
+    /// Passes the epoch that the device has stored, or 0 at its first start.
+    ///
+    /// The node then uses only greater epochs. It refuses to publish in a new epoch until
+    /// [`Node::epochs_kept`](super::Node::epochs_kept) confirms that the device has stored it.
+    pub fn stored_epoch(mut self, epoch: u64) -> Self {
+        self.stored_epoch = Some(epoch);
+        self
+    }
+}
+
+impl fmt::Debug for Config<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Config")
+            .field("link", &self.link)
+            .field("station", &self.station)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The publishers that a subscription accepts.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Sources<'a> {
+    /// Only these publishers. Others cost no signature check and occupy no lane.
+    Nodes(&'a [NodeId]),
+    /// Every publisher with a valid signature.
+    Open,
+}
+
+/// The buffers and tables of a [`Node`](super::Node). Put it in a `static` to keep it off the stack.
+///
+/// - `FRAME` is the longest frame in bytes, from 512 to 65,535.
+/// - `LANES` is the number of sequences that the node can follow. Each publisher needs one lane per
+///   topic and subscription.
+/// - `HELD` is the number of publications that can wait for their turn, from 1 to 255. Restoring the
+///   order of swapped publications needs at least 2.
+pub struct Storage<const FRAME: usize, const LANES: usize, const HELD: usize> {
+    pub(super) input: [u8; FRAME],
+    pub(super) output: [u8; FRAME],
+    pub(super) scratch: [u8; FRAME],
+    pub(super) buffers: [[u8; FRAME]; HELD],
+    pub(super) held: [Option<Held>; HELD],
+    pub(super) lanes: Vec<KeyedLane, LANES>,
+}
+
+impl<const FRAME: usize, const LANES: usize, const HELD: usize> Storage<FRAME, LANES, HELD> {
+    /// Creates empty storage. A size outside its range fails the build.
+    pub const fn new() -> Self {
+        const {
+            let valid = FRAME >= MIN_MAX_FRAME as usize && FRAME <= 65_535;
+            assert!(valid, "FRAME must be from 512 to 65,535");
+            assert!(HELD >= 1 && HELD <= 255, "HELD must be from 1 to 255");
+        }
+        Self {
+            input: [0; FRAME],
+            output: [0; FRAME],
+            scratch: [0; FRAME],
+            buffers: [[0; FRAME]; HELD],
+            held: [None; HELD],
+            lanes: Vec::new(),
+        }
+    }
+}
+
+impl<const FRAME: usize, const LANES: usize, const HELD: usize> Default
+    for Storage<FRAME, LANES, HELD>
+{
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<const FRAME: usize, const LANES: usize, const HELD: usize> fmt::Debug
+    for Storage<FRAME, LANES, HELD>
+{
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Storage").finish_non_exhaustive()
+    }
+}

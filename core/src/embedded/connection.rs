@@ -1,0 +1,271 @@
+//! The link to the station: dialling, the handshake, keepalive, pausing and closing.
+
+use super::framing::FrameWriter;
+use super::{Config, Event};
+use crate::code::CloseReason;
+use crate::crypto::Signer;
+use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
+use crate::link::backoff::Backoff;
+use crate::link::{Link, Peer};
+use crate::wire::{Frame, Goodbye};
+use crate::{Binding, Duration, Instant, LinkError, Now, Rng, soonest};
+
+pub(super) struct Connection<'a> {
+    link: Option<Link>,
+    writer: FrameWriter<'a>,
+    backoff: Backoff,
+    dial_at: Option<Instant>,
+    /// A `Close` that the driver has not polled yet.
+    close: Option<(CloseReason, Option<LinkError>)>,
+    /// Frames that wait for the writer.
+    pong: Option<[u8; 16]>,
+    goodbye: Option<Goodbye<'static>>,
+    /// When the handshake completed.
+    since: Option<Now>,
+    /// The duration of the last established link.
+    uptime: Duration,
+    /// Request ids continue across links, so that tickets never repeat.
+    next_id: u64,
+    first_id: u64,
+    paused_since: Option<Instant>,
+    paused_total: Duration,
+}
+
+impl<'a> Connection<'a> {
+    pub(super) fn new(output: &'a mut [u8], jitter: Rng) -> Self {
+        Self {
+            link: None,
+            writer: FrameWriter::new(output),
+            backoff: Backoff::new(jitter),
+            dial_at: Some(Instant::ORIGIN),
+            close: None,
+            pong: None,
+            goodbye: None,
+            since: None,
+            uptime: Duration::ZERO,
+            next_id: 1,
+            first_id: 1,
+            paused_since: None,
+            paused_total: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn start(
+        &mut self,
+        now: Instant,
+        config: &Config<'_>,
+        binding: Binding,
+        nonce: [u8; 32],
+    ) -> Result<(), LinkError> {
+        self.discard_output();
+        self.link = Some(Link::dial(
+            now,
+            config.link,
+            config.station,
+            binding,
+            nonce,
+        )?);
+        (self.dial_at, self.first_id) = (None, self.next_id);
+        Ok(())
+    }
+
+    /// Ends the link. An established peer gets a `goodbye` if there is a `detail`.
+    pub(super) fn end(
+        &mut self,
+        now: Instant,
+        reason: CloseReason,
+        error: Option<LinkError>,
+        detail: Option<&'static str>,
+    ) {
+        if let Some(since) = self.since.take() {
+            self.uptime = now.saturating_since(since.mono);
+            self.goodbye = detail.map(|detail| Goodbye { detail, reason });
+        }
+        self.pause(now, false);
+        (self.link, self.pong) = (None, None);
+        self.close = Some((reason, error));
+    }
+
+    /// Schedules the next dial after the transport has ended.
+    pub(super) fn redial(&mut self, now: Instant) {
+        self.discard_output();
+        self.dial_at.get_or_insert_with(|| {
+            let uptime = core::mem::take(&mut self.uptime);
+            now.saturating_add(self.backoff.after(uptime, false))
+        });
+    }
+
+    fn discard_output(&mut self) {
+        self.writer.advance(usize::MAX);
+        (self.close, self.goodbye) = (None, None);
+    }
+
+    pub(super) fn has_link(&self) -> bool {
+        self.link.is_some()
+    }
+
+    /// The station, while the link is established.
+    pub(super) fn peer(&self) -> Option<&Peer> {
+        self.link.as_ref()?.peer()
+    }
+
+    pub(super) fn handshake(
+        &mut self,
+        now: Now,
+        body: &[u8],
+        signer: &dyn Signer,
+    ) -> Result<(), LinkError> {
+        if let Some(link) = &mut self.link {
+            link.handle_frame(now, body, signer)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn handle_established(&mut self, now: Now) {
+        self.since = Some(now);
+    }
+
+    pub(super) fn handle_partial(&mut self, now: Instant, present: bool) {
+        if let Some(link) = &mut self.link {
+            link.handle_partial(now, present);
+        }
+    }
+
+    pub(super) fn handle_ping(&mut self, nonce: &[u8; 16]) {
+        self.pong = Some(*nonce);
+    }
+
+    pub(super) fn handle_pong(&mut self, now: Now, nonce: &[u8; 16]) {
+        if let Some(link) = &mut self.link {
+            link.handle_pong(now, nonce);
+        }
+    }
+
+    pub(super) fn owes_pong(&self) -> bool {
+        self.pong.is_some()
+    }
+
+    /// Checks that the node has used this request id on the current link.
+    pub(super) fn check_id(&self, id: u64) -> Result<(), LinkError> {
+        let used = (self.first_id..self.next_id).contains(&id);
+        used.then_some(()).ok_or(LinkError::UnknownId)
+    }
+
+    /// The earliest time at which the station can have sent the frame that arrives now.
+    pub(super) fn sent_after(&self) -> Option<Now> {
+        let probe = self.link.as_ref()?.answered();
+        probe.map(|probe| probe.asked).or(self.since)
+    }
+
+    /// Records whether the node has stopped reading.
+    pub(super) fn pause(&mut self, now: Instant, paused: bool) {
+        self.paused_total = self.clock(now).paused_total;
+        self.paused_since = paused.then_some(now);
+        if let Some(link) = &mut self.link {
+            link.handle_paused(now, paused);
+        }
+    }
+
+    pub(super) fn clock(&self, now: Instant) -> ReadClock {
+        let pause = now.saturating_since(self.paused_since.unwrap_or(now));
+        ReadClock {
+            now,
+            paused_total: self.paused_total.saturating_add(pause),
+            is_paused: self.paused_since.is_some(),
+        }
+    }
+
+    /// Queues the link's next frame if the writer is free.
+    pub(super) fn flush(&mut self) {
+        if let Some(link) = &mut self.link {
+            self.writer.fill(|sink| {
+                link.poll_transmit(sink);
+            });
+        }
+        if !self.output().is_empty() {
+            return;
+        }
+        if let Some(nonce) = self.pong.take() {
+            self.send(&Frame::Pong(&nonce));
+        } else if let Some(goodbye) = self.goodbye.take() {
+            self.send(&Frame::Goodbye(goodbye));
+        }
+    }
+
+    /// The id for the next request.
+    pub(super) fn next_id(&self) -> u64 {
+        self.next_id
+    }
+
+    /// Queues a frame. The writer must be free.
+    pub(super) fn send(&mut self, frame: &Frame<'_>) {
+        self.next_id += u64::from(matches!(frame, Frame::Publish(_) | Frame::Subscribe(_)));
+        let bytes = self.writer.fill(|sink| frame.encode_framed_to(sink));
+        if let Some(link) = &mut self.link {
+            link.handle_queued(bytes);
+        }
+    }
+
+    /// Lends the output buffer while it is free.
+    pub(super) fn spare(&mut self) -> Option<&mut [u8]> {
+        self.writer.spare()
+    }
+
+    pub(super) fn output(&self) -> &[u8] {
+        self.writer.unwritten()
+    }
+
+    pub(super) fn handle_written(&mut self, now: Now, bytes: usize) {
+        let bytes = self.writer.advance(bytes);
+        if let Some(link) = &mut self.link {
+            link.handle_written(now, bytes);
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<(), LinkError> {
+        self.link
+            .as_mut()
+            .map_or(Ok(()), |link| link.handle_timeout(now))
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(
+            self.dial_at,
+            self.link.as_ref().and_then(Link::poll_timeout),
+        )
+    }
+
+    pub(super) fn poll_event(&mut self, now: Instant) -> Option<Event<'static>> {
+        if let Some((reason, error)) = self.close.take() {
+            return Some(Event::Close { reason, error });
+        }
+        self.dial_at.take_if(|at| *at <= now).map(|_| Event::Dial)
+    }
+}
+
+/// The wait for a frame that the station owes.
+#[derive(Clone, Copy)]
+pub(super) struct Deadline {
+    timer: AnswerTimer,
+    pub(super) at: Instant,
+}
+
+impl Deadline {
+    pub(super) fn start(clock: ReadClock) -> Self {
+        Self {
+            timer: AnswerTimer::start(clock),
+            at: clock.now.saturating_add(STATION_TIMEOUT),
+        }
+    }
+
+    /// Returns whether the time is up. A pause in reading extends the wait.
+    pub(super) fn has_passed(&mut self, clock: ReadClock) -> bool {
+        if clock.now >= self.at {
+            self.at = self
+                .timer
+                .check(clock, self.at, STATION_TIMEOUT)
+                .unwrap_or(self.at);
+        }
+        clock.now >= self.at
+    }
+}

@@ -1,0 +1,293 @@
+//! Verified publications on their way to the application: their buffers and their lanes.
+//!
+//! The lanes recognise copies by sequence number. A table of hashes would need an entry for every
+//! unexpired publication.
+
+use heapless::{String, VecView};
+
+use super::{MAX_TOPIC, Notice, SubscriptionId};
+use crate::code::{DropReason, ObjectFault};
+use crate::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot};
+use crate::wire::{Object, Publication, SKEW_MS};
+use crate::{Instant, NodeId, Now, WallMs};
+
+/// The number of publications that can wait behind a gap in one lane.
+const REORDER: usize = 1;
+
+/// The contents of a buffer.
+#[derive(Clone, Copy)]
+pub(super) struct Held {
+    subscription: SubscriptionId,
+    len: usize,
+}
+
+/// A lane whose items are buffer indices, and the sequence that it follows.
+pub(super) struct KeyedLane {
+    subscription: SubscriptionId,
+    publisher: NodeId,
+    topic: String<MAX_TOPIC>,
+    /// Anycast publications have their own sequence numbers.
+    anycast: bool,
+    /// The greatest `(published_at, seq)` seen. A publication above it cannot be a copy.
+    newest: (WallMs, u64),
+    lane: Lane<u8, [Option<OrderSlot<u8>>; REORDER]>,
+}
+
+/// The reason a publication is not delivered.
+pub(super) enum Rejection {
+    Discarded(ObjectFault),
+    /// The subscriber needs a notice.
+    Dropped(DropReason),
+}
+
+pub(super) enum Item<'a> {
+    Fact {
+        object: &'a [u8],
+        epoch: u64,
+        late: bool,
+    },
+    Notice(Notice<'a>),
+}
+
+pub(super) struct Inbox<'a> {
+    lanes: &'a mut VecView<KeyedLane>,
+    held: &'a mut [Option<Held>],
+    /// One buffer of `frame` bytes for each entry of `held`.
+    buffers: &'a mut [u8],
+    frame: usize,
+    /// When a lane was last evicted.
+    forgotten_at: Option<WallMs>,
+}
+
+impl<'a> Inbox<'a> {
+    pub(super) fn new(
+        lanes: &'a mut VecView<KeyedLane>,
+        held: &'a mut [Option<Held>],
+        buffers: &'a mut [u8],
+    ) -> Self {
+        lanes.clear();
+        held.fill(None);
+        Self {
+            frame: buffers.len() / held.len(),
+            lanes,
+            held,
+            buffers,
+            forgotten_at: None,
+        }
+    }
+
+    /// Whether a buffer is free and every lane can take a publication.
+    pub(super) fn has_room(&self) -> bool {
+        self.held.iter().any(Option::is_none)
+            && !self.lanes.iter().any(|keyed| keyed.lane.is_ready())
+    }
+
+    /// Passes a verified publication to its lane. `config` applies if the lane is new.
+    pub(super) fn offer(
+        &mut self,
+        now: Now,
+        subscription: SubscriptionId,
+        config: LaneConfig,
+        publication: &Publication<'_>,
+        replayed: bool,
+    ) -> Result<(), Rejection> {
+        const DUPLICATE: Rejection = Rejection::Discarded(ObjectFault::Duplicate);
+        const FULL: Rejection = Rejection::Dropped(DropReason::BytesFull);
+        if self.holds(subscription, publication) {
+            return Err(DUPLICATE);
+        }
+        let buffer = self.held.iter().position(Option::is_none).ok_or(FULL)?;
+        let index = match self.find(subscription, publication) {
+            Some(index) => index,
+            None => self
+                .open_lane(now, subscription, config, publication)
+                .map_err(Rejection::Dropped)?,
+        };
+        let KeyedLane { lane, newest, .. } = &mut self.lanes[index];
+        let stamp = (publication.published_at, publication.seq);
+        let offer = Offer {
+            epoch: publication.epoch.unwrap_or(0),
+            seq: publication.seq,
+            until: publication.expires_at(),
+            replayed,
+            anycast: false,
+            copy_possible: stamp <= *newest,
+        };
+        *newest = stamp.max(*newest);
+        let covered = lane.covers(offer.epoch, offer.seq);
+        match lane.offer(now, offer, buffer as u8) {
+            OfferResult::Taken => {
+                let len = publication.bytes.len();
+                self.buffers[buffer * self.frame..][..len].copy_from_slice(publication.bytes);
+                self.held[buffer] = Some(Held { subscription, len });
+                Ok(())
+            }
+            // The lane reports the conflict.
+            OfferResult::Conflict(_) => Ok(()),
+            OfferResult::Busy(_) => Err(FULL),
+            _ if covered => Err(DUPLICATE),
+            // The lane no longer tracks this epoch, so the publication may be new.
+            _ => Err(Rejection::Dropped(DropReason::DedupFull)),
+        }
+    }
+
+    /// Lets a lane move past a verified publication that the node rejects. Returns whether the lane
+    /// had already passed its number.
+    pub(super) fn pass_over(
+        &mut self,
+        now: Now,
+        subscription: SubscriptionId,
+        publication: &Publication<'_>,
+    ) -> bool {
+        self.find(subscription, publication).is_some_and(|index| {
+            let (lane, epoch) = (&mut self.lanes[index].lane, publication.epoch.unwrap_or(0));
+            let covered = lane.covers(epoch, publication.seq);
+            // A lane without room reports the number as skipped later.
+            lane.close(now, epoch, publication.seq) && covered
+        })
+    }
+
+    fn holds(&self, subscription: SubscriptionId, publication: &Publication<'_>) -> bool {
+        self.held.iter().enumerate().any(|(buffer, held)| {
+            held.filter(|held| held.subscription == subscription)
+                .and_then(|held| Object::parse(self.bytes(buffer, held)).ok())
+                .is_some_and(|object| object.tbs == publication.tbs)
+        })
+    }
+
+    fn bytes(&self, buffer: usize, held: Held) -> &[u8] {
+        &self.buffers[buffer * self.frame..][..held.len]
+    }
+
+    fn find(&self, subscription: SubscriptionId, publication: &Publication<'_>) -> Option<usize> {
+        self.lanes.iter().position(|keyed| {
+            keyed.subscription == subscription
+                && keyed.publisher == publication.publisher
+                && keyed.topic == publication.topic
+                && keyed.anycast == publication.one
+        })
+    }
+
+    // A lane is large. Inlining would keep it on the stack during signature checks.
+    #[inline(never)]
+    fn open_lane(
+        &mut self,
+        now: Now,
+        subscription: SubscriptionId,
+        mut config: LaneConfig,
+        publication: &Publication<'_>,
+    ) -> Result<usize, DropReason> {
+        let topic = String::try_from(publication.topic).or(Err(DropReason::BytesFull))?;
+        let began = WallMs::new(publication.epoch.unwrap_or(0) / 1000 + SKEW_MS);
+        config.forgotten = self.forgotten_at.is_some_and(|at| began <= at);
+        if publication.one {
+            (config.sparse, config.order_max_buffer) = (true, 1);
+        }
+        if self.lanes.is_full() {
+            self.evict(now);
+        }
+        let keyed = KeyedLane {
+            subscription,
+            publisher: publication.publisher,
+            topic,
+            anycast: publication.one,
+            newest: (WallMs::new(0), 0),
+            lane: Lane::new(Default::default(), config),
+        };
+        match self.lanes.push(keyed) {
+            Ok(()) => Ok(self.lanes.len() - 1),
+            Err(_) => Err(DropReason::LanesFull),
+        }
+    }
+
+    /// Removes one lane whose publications have all expired. No copy of them can be delivered.
+    fn evict(&mut self, now: Now) {
+        let expired = |keyed: &mut KeyedLane| {
+            keyed
+                .lane
+                .rest(now)
+                .is_some_and(|idle| idle.is_expired(now))
+        };
+        if let Some(index) = self.lanes.iter_mut().position(expired) {
+            self.lanes.swap_remove(index);
+            self.forgotten_at = Some(now.wall);
+        }
+    }
+
+    pub(super) fn remove(&mut self, subscription: SubscriptionId) {
+        self.lanes
+            .retain(|keyed| keyed.subscription != subscription);
+        for held in &mut *self.held {
+            held.take_if(|held| held.subscription == subscription);
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Now) {
+        for keyed in &mut *self.lanes {
+            keyed.lane.handle_timeout(now);
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.lanes
+            .iter()
+            .filter_map(|keyed| keyed.lane.poll_timeout())
+            .min()
+    }
+
+    /// Finds a lane with an item, except for publications that `must_wait`.
+    pub(super) fn ready_lane(&mut self, mut must_wait: impl FnMut(&[u8]) -> bool) -> Option<usize> {
+        (0..self.lanes.len()).find(|&index| {
+            let lane = &mut self.lanes[index].lane;
+            match lane.front().map(|front| usize::from(*front.item)) {
+                Some(buffer) => {
+                    self.held[buffer].is_some_and(|held| !must_wait(self.bytes(buffer, held)))
+                }
+                None => lane.is_ready(),
+            }
+        })
+    }
+
+    /// Takes a lane's next item. A fact's buffer is free again when the borrow ends.
+    pub(super) fn pop(&mut self, index: usize) -> Option<(SubscriptionId, Item<'_>)> {
+        let item = self.lanes[index].lane.poll()?;
+        let keyed = &self.lanes[index];
+        let item = match item {
+            LaneItem::Fact {
+                epoch, late, item, ..
+            } => {
+                let held = self.held[usize::from(item)].take()?;
+                let (object, late) = (self.bytes(item.into(), held), late && !keyed.anycast);
+                return Some((
+                    keyed.subscription,
+                    Item::Fact {
+                        object,
+                        epoch,
+                        late,
+                    },
+                ));
+            }
+            LaneItem::Conflict {
+                epoch,
+                first,
+                last,
+                count,
+            } => LaneItem::Conflict {
+                epoch,
+                first,
+                last,
+                count,
+            },
+            LaneItem::Restarted { epoch, greater } => LaneItem::Restarted { epoch, greater },
+            LaneItem::Resynced { epoch } => LaneItem::Resynced { epoch },
+            LaneItem::Skipped { epoch, first, last } => LaneItem::Skipped { epoch, first, last },
+            LaneItem::TwoCounters { epoch } => LaneItem::TwoCounters { epoch },
+        };
+        let notice = Notice::Sequence {
+            publisher: keyed.publisher,
+            topic: &keyed.topic,
+            item,
+        };
+        Some((keyed.subscription, Item::Notice(notice)))
+    }
+}

@@ -1,0 +1,231 @@
+//! The path of incoming bytes, from top to bottom:
+//!
+//! ```text
+//! frame ─► position ─► match and sources ─► verify ─► copies and order ─► decrypt ─► event
+//! ```
+
+use super::Node;
+use crate::code::{DropReason, ObjectFault};
+use crate::crypto::Profile;
+use crate::embedded::framing::FrameReader;
+use crate::embedded::inbox::{Item, Rejection};
+use crate::embedded::subscription::{Arrival, Subscription};
+use crate::embedded::{Event, Fact, Notice};
+use crate::inbound::continuity::Advance;
+use crate::inbound::lane::LaneConfig;
+use crate::wire::{self, Body, Frame, Phase, Publication};
+use crate::{LinkError, Now};
+
+// The `inline(never)` attributes keep the stack frames of separate steps from adding up.
+impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TOPICS> {
+    pub(super) fn read_frames(
+        &mut self,
+        reader: &mut FrameReader<'_>,
+        input: &mut &[u8],
+    ) -> Result<(), LinkError> {
+        while self.connection.has_link() && !input.is_empty() {
+            let paused = self.must_pause();
+            self.connection.pause(self.now.mono, paused);
+            if paused {
+                break;
+            }
+            let body = reader.read(input)?;
+            self.connection
+                .handle_partial(self.now.mono, body.is_none());
+            match body {
+                Some(body) if self.is_connected() => self.handle_frame(body)?,
+                Some(body) => self.handle_handshake(body)?,
+                None => break,
+            }
+            self.flush();
+        }
+        Ok(())
+    }
+
+    /// Whether the results of another frame might find no room.
+    fn must_pause(&self) -> bool {
+        self.connection.owes_pong()
+            || self.discarded.is_some()
+            || self.subscriptions.iter().any(Subscription::has_notice)
+            || !self.inbox.has_room()
+    }
+
+    #[inline(never)]
+    fn handle_handshake(&mut self, body: &[u8]) -> Result<(), LinkError> {
+        self.connection
+            .handshake(self.now, body, self.config.signer)?;
+        // The station's proof covers its wall time.
+        if let Some(wall) = self.connection.peer().and_then(|station| station.wall) {
+            self.station_time
+                .get_or_insert_with(|| Now::new(self.now.mono, wall));
+            let now = self.advance_clock(self.now);
+            self.connection.handle_established(now);
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn handle_frame(&mut self, body: &[u8]) -> Result<(), LinkError> {
+        match &Frame::decode(body, Phase::Established)? {
+            frame @ (Frame::Event(wire::Event { id, .. })
+            | Frame::Progress(wire::Progress { id, .. })
+            | Frame::Refused(wire::Refused { id, .. })
+            | Frame::Skipped(wire::Skipped { id, .. })
+            | Frame::Subscribed(wire::Subscribed { id, .. })) => {
+                self.connection.check_id(*id)?;
+                if let (Some((index, advance)), Frame::Event(event)) =
+                    (self.route(*id, frame), frame)
+                {
+                    let replayed = matches!(advance, Advance::Replayed | Advance::ReplayEnds);
+                    self.discarded = self.receive(index, event.publication, replayed).err();
+                }
+            }
+            Frame::Published(answer) => {
+                self.connection.check_id(answer.id)?;
+                self.outbox
+                    .handle_answer(self.connection.clock(self.now.mono), answer);
+            }
+            Frame::Ping(nonce) => self.connection.handle_ping(nonce),
+            Frame::Pong(nonce) => self.connection.handle_pong(self.now, nonce),
+            Frame::Goodbye(goodbye) => self.end_link(goodbye.reason, None, None),
+            Frame::Interest(_)
+            | Frame::InterestWanted
+            | Frame::Publish(_)
+            | Frame::Subscribe(_)
+            | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Passes a frame to its subscription, and returns the index of that subscription.
+    #[inline(never)]
+    fn route(&mut self, request: u64, frame: &Frame<'_>) -> Option<(usize, Advance)> {
+        let index = self
+            .subscriptions
+            .iter()
+            .position(|s| s.has_request(request))?;
+        let arrival = Arrival {
+            now: self.now,
+            sent_after: self.connection.sent_after()?,
+            clock: self.connection.clock(self.now.mono),
+            station: self.connection.peer()?,
+        };
+        Some((
+            index,
+            self.subscriptions[index].handle_frame(&arrival, frame)?,
+        ))
+    }
+
+    fn receive(&mut self, index: usize, object: &[u8], replayed: bool) -> Result<(), ObjectFault> {
+        let publication = Publication::parse(object, self.config.link.profile)?;
+        // The node announces no capabilities.
+        if publication.batch.is_some() {
+            return Err(ObjectFault::Malformed);
+        }
+        self.subscriptions[index].wants(&publication)?;
+        verify(object, self.config.link.profile)?;
+        match self.accept(index, &publication, replayed) {
+            Ok(()) => self.group.prefetch(self.now, &publication),
+            Err(Rejection::Discarded(fault)) => return Err(fault),
+            Err(Rejection::Dropped(reason)) => {
+                self.subscriptions[index].record_drop(self.now, reason, &publication.publisher);
+            }
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn accept(
+        &mut self,
+        index: usize,
+        publication: &Publication<'_>,
+        replayed: bool,
+    ) -> Result<(), Rejection> {
+        let (
+            now,
+            Subscription {
+                id, accepted_at, ..
+            },
+        ) = (self.now, &self.subscriptions[index]);
+        if let Err((fault, _)) = publication.freshness(now.wall) {
+            return Err(match self.inbox.pass_over(now, *id, publication) {
+                true => Rejection::Discarded(fault),
+                false => Rejection::Dropped(DropReason::OutOfDate),
+            });
+        }
+        if self.group.lacks_seal(publication) {
+            self.inbox.pass_over(now, *id, publication);
+            return Err(Rejection::Discarded(ObjectFault::ClearRefused));
+        }
+        let config = LaneConfig {
+            order_timeout: self.config.order_timeout,
+            accepted_wall: accepted_at.unwrap_or(now.wall),
+            ..LaneConfig::default()
+        };
+        self.inbox.offer(now, *id, config, publication, replayed)
+    }
+
+    /// Finds a lane whose next item does not wait for a key.
+    pub(super) fn ready_lane(&mut self) -> Option<usize> {
+        self.inbox.ready_lane(|object| {
+            Publication::parse(object, self.config.link.profile)
+                .is_ok_and(|publication| self.group.awaits_key(self.now, &publication))
+        })
+    }
+
+    pub(super) fn deliver(&mut self, lane: usize) -> Option<Event<'_>> {
+        let (id, object, epoch, late) = match self.inbox.pop(lane)? {
+            (
+                id,
+                Item::Fact {
+                    object,
+                    epoch,
+                    late,
+                },
+            ) => (id, object, epoch, late),
+            (id, Item::Notice(notice)) => return Some(Event::Notice(id, notice)),
+        };
+        let publication = Publication::parse(object, self.config.link.profile).ok()?;
+        let Publication {
+            publisher,
+            topic,
+            seq,
+            published_at,
+            ..
+        } = publication;
+        let sealed = matches!(publication.body, Body::Sealed(_));
+        Some(
+            match self.group.open(self.now, &publication, self.scratch) {
+                Ok(payload) => Event::Fact(
+                    id,
+                    Fact {
+                        publisher,
+                        topic,
+                        epoch,
+                        seq,
+                        published_at,
+                        late,
+                        sealed,
+                        payload,
+                    },
+                ),
+                Err(reason) => Event::Notice(
+                    id,
+                    Notice::Unopened {
+                        publisher,
+                        topic,
+                        epoch,
+                        seq,
+                        reason,
+                    },
+                ),
+            },
+        )
+    }
+}
+
+#[inline(never)]
+fn verify(object: &[u8], profile: Profile) -> Result<(), ObjectFault> {
+    Publication::open(object, profile).map(drop)
+}

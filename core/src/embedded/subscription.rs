@@ -1,0 +1,272 @@
+//! One subscription at the station: its request, its position and its notices.
+
+use heapless::Deque;
+
+use super::connection::Deadline;
+use super::{Notice, Sources, SubscriptionId};
+use crate::code::{CloseReason, DropReason, ObjectFault, SubscribeRefusal};
+use crate::collections::TableKey;
+use crate::inbound::continuity::{
+    Accepted, Advance, CarrierSlot, Continuity, ContinuityEvent, Skip,
+};
+use crate::inbound::drop_report::{DropReports, Dropped, ReportSlot};
+use crate::link::Peer;
+use crate::link::answer_timer::ReadClock;
+use crate::link::backoff::Backoff;
+use crate::wire::{self, Frame, Publication};
+use crate::{Duration, Instant, NodeId, Now, RealmId, Rng, WallMs, soonest, topic};
+
+/// The circumstances in which a frame arrived.
+pub(super) struct Arrival<'a> {
+    pub(super) now: Now,
+    pub(super) sent_after: Now,
+    pub(super) clock: ReadClock,
+    pub(super) station: &'a Peer,
+}
+
+enum State {
+    /// The `subscribe` waits for a link or for room in the output.
+    Unsent,
+    Sent {
+        request: u64,
+        deadline: Deadline,
+    },
+    Refused {
+        retry_at: Instant,
+    },
+    /// The `unsubscribe` waits for room in the output.
+    Ending {
+        request: u64,
+    },
+    Ended,
+}
+
+pub(super) struct Subscription<'a> {
+    pub(super) id: SubscriptionId,
+    /// When a station first accepted the subscription.
+    pub(super) accepted_at: Option<WallMs>,
+    realm: RealmId,
+    filter: &'a str,
+    sources: Sources<'a>,
+    state: State,
+    backoff: Backoff,
+    /// The station's previous answer, if that was a refusal.
+    refusal: Option<SubscribeRefusal>,
+    /// With a single station it never sets a timer.
+    continuity: Continuity<(), [CarrierSlot<()>; 1]>,
+    drops: DropReports<DropReason, [ReportSlot<DropReason>; 1]>,
+    unread: Unread,
+}
+
+/// The node reads no frame while a notice is unread. This is therefore enough room for the notices
+/// of one frame and of the link's end.
+#[derive(Default)]
+struct Unread {
+    continuity: Deque<ContinuityEvent, 2>,
+    refusal: Option<SubscribeRefusal>,
+    dropped: Option<Dropped<DropReason>>,
+}
+
+impl<'a> Subscription<'a> {
+    pub(super) fn new(
+        id: SubscriptionId,
+        realm: RealmId,
+        filter: &'a str,
+        sources: Sources<'a>,
+        jitter: Rng,
+    ) -> Self {
+        Self {
+            id,
+            accepted_at: None,
+            realm,
+            filter,
+            sources,
+            state: State::Unsent,
+            backoff: Backoff::new(jitter),
+            refusal: None,
+            continuity: Continuity::new([None]),
+            drops: DropReports::new([None]),
+            unread: Unread::default(),
+        }
+    }
+
+    pub(super) fn end(&mut self) {
+        self.state = match self.state {
+            State::Sent { request, .. } | State::Ending { request } => State::Ending { request },
+            _ => State::Ended,
+        };
+        self.unread = Unread::default();
+        self.drops.finish();
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        matches!(self.state, State::Ended)
+    }
+
+    pub(super) fn has_request(&self, id: u64) -> bool {
+        matches!(self.state, State::Sent { request, .. } if request == id)
+    }
+
+    pub(super) fn is_carried(&self) -> bool {
+        matches!(self.state, State::Sent { .. }) && self.continuity.carrier(()).is_some()
+    }
+
+    /// Returns the frame that is due. A `subscribe` gets the id `request`.
+    pub(super) fn poll_frame(
+        &mut self,
+        clock: ReadClock,
+        station: &NodeId,
+        request: u64,
+    ) -> Option<Frame<'a>> {
+        match self.state {
+            State::Unsent => {
+                let deadline = Deadline::start(clock);
+                self.state = State::Sent { request, deadline };
+                Some(Frame::Subscribe(wire::Subscribe {
+                    id: request,
+                    realm: self.realm,
+                    filter: self.filter,
+                    resume: self.continuity.position_of(station),
+                }))
+            }
+            State::Ending { request } => {
+                self.state = State::Ended;
+                Some(Frame::Unsubscribe(request))
+            }
+            _ => None,
+        }
+    }
+
+    /// Handles a frame with this subscription's request id. Returns `None` if it was not expected.
+    pub(super) fn handle_frame(
+        &mut self,
+        arrival: &Arrival<'_>,
+        frame: &Frame<'_>,
+    ) -> Option<Advance> {
+        let Arrival {
+            now, sent_after, ..
+        } = *arrival;
+        let owed = self.continuity.replay_owed(());
+        let mut advance = Advance::Live;
+        match frame {
+            Frame::Subscribed(frame) if !self.is_carried() => {
+                self.accepted_at.get_or_insert(now.wall);
+                self.refusal = None;
+                let accepted = Accepted::from_frame((), arrival.station, sent_after, frame);
+                let event = self.continuity.handle_accepted(now, accepted);
+                self.notify(event);
+            }
+            Frame::Refused(frame) => self.handle_refused(now, frame.reason),
+            Frame::Skipped(frame) if self.is_carried() => {
+                self.skip(now, &Skip::from_frame(now, sent_after, frame));
+            }
+            Frame::Event(event) => advance = self.continuity.handle_event((), event.offset)?,
+            Frame::Progress(frame) => {
+                let (continuity, sent) = (&mut self.continuity, Some(sent_after));
+                advance =
+                    continuity.handle_progress(now, (), frame.offset, frame.behind_ms, sent)?;
+                // During a replay only events extend the deadline.
+                if advance == Advance::Replayed {
+                    return Some(advance);
+                }
+            }
+            _ => return None,
+        }
+        if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
+            self.skip(now, &skip);
+        }
+        if let State::Sent { deadline, .. } = &mut self.state {
+            *deadline = Deadline::start(arrival.clock);
+        }
+        Some(advance)
+    }
+
+    fn handle_refused(&mut self, now: Now, reason: SubscribeRefusal) {
+        self.interrupt(now, CloseReason::Refused);
+        if self.refusal.replace(reason) != Some(reason) {
+            self.unread.refusal = Some(reason);
+        }
+        let retry_at = now
+            .mono
+            .saturating_add(self.backoff.after(Duration::ZERO, false));
+        self.state = State::Refused { retry_at };
+    }
+
+    /// Records that the station no longer serves the subscription.
+    pub(super) fn interrupt(&mut self, now: Now, reason: CloseReason) {
+        if let State::Ending { .. } | State::Ended = self.state {
+            self.state = State::Ended;
+            return;
+        }
+        self.state = State::Unsent;
+        let event = self.continuity.handle_ended(now, (), reason);
+        self.notify(event);
+    }
+
+    fn skip(&mut self, now: Now, skip: &Skip) {
+        let event = self.continuity.handle_skipped(now, (), skip);
+        self.notify(event);
+    }
+
+    fn notify(&mut self, event: Option<ContinuityEvent>) {
+        if let Some(event) = event {
+            let queued = self.unread.continuity.push_back(event);
+            debug_assert!(queued.is_ok(), "an unread notice pauses the link");
+        }
+    }
+
+    /// Checks the realm, the filter and the sources.
+    pub(super) fn wants(&self, publication: &Publication<'_>) -> Result<(), ObjectFault> {
+        if publication.realm != self.realm || !topic::matches(self.filter, publication.topic) {
+            return Err(ObjectFault::Unmatched);
+        }
+        match self.sources {
+            Sources::Nodes(nodes) if !nodes.contains(&publication.publisher) => {
+                Err(ObjectFault::SourceRefused)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn record_drop(&mut self, now: Now, reason: DropReason, publisher: &NodeId) {
+        self.unread.dropped = self.drops.record(now, reason, publisher.prefix()[0], 1);
+    }
+
+    /// The error is the detail of the `goodbye` for a station that has missed its deadline.
+    pub(super) fn handle_timeout(&mut self, clock: ReadClock) -> Result<(), &'static str> {
+        if matches!(self.state, State::Refused { retry_at } if retry_at <= clock.now) {
+            self.state = State::Unsent;
+        }
+        if let State::Sent { deadline, .. } = &mut self.state
+            && deadline.has_passed(clock)
+        {
+            return Err(match self.is_carried() {
+                true => "subscription_silent",
+                false => "subscribe_unanswered",
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let request = match self.state {
+            State::Sent { deadline, .. } => Some(deadline.at),
+            State::Refused { retry_at } => Some(retry_at),
+            _ => None,
+        };
+        soonest(request, self.drops.poll_timeout())
+    }
+
+    pub(super) fn has_notice(&self) -> bool {
+        let unread = &self.unread;
+        !unread.continuity.is_empty() || unread.refusal.is_some() || unread.dropped.is_some()
+    }
+
+    pub(super) fn poll_notice(&mut self, now: Instant) -> Option<Notice<'static>> {
+        let unread = &mut self.unread;
+        (unread.continuity.pop_front().map(Notice::Continuity))
+            .or_else(|| unread.refusal.take().map(Notice::Refused))
+            .or_else(|| unread.dropped.take().map(Notice::Dropped))
+            .or_else(|| self.drops.handle_timeout(now).map(Notice::Dropped))
+    }
+}

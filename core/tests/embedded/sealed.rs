@@ -1,0 +1,100 @@
+//! Sealed groups.
+
+use tidings::code::SealPolicy;
+use tidings::crypto::{PeriodKey, Seal, Subkey};
+use tidings::embedded::Refusal;
+use tidings::keyring::{KeyPeriod, KeySelector, NoKey};
+use tidings::sim::fake_signer;
+
+use crate::rig::{NOTHING, REALM, Rig, START, TOPIC, draft, id_of};
+
+const KEY_ID: [u8; 8] = *b"period 1";
+const SECRET: [u8; 32] = [3; 32];
+
+fn sealed(seq: u64, key_id: [u8; 8], secret: [u8; 32]) -> Vec<u8> {
+    let subkey = &Subkey::derive(&PeriodKey::new(key_id, secret), &id_of(0));
+    let (seal, mut object) = (
+        Seal {
+            key_id,
+            subkey,
+            entropy: [4; 32],
+        },
+        Vec::new(),
+    );
+    draft(0, seq)
+        .sign_sealed(&fake_signer(0), &seal, &mut object)
+        .unwrap();
+    object
+}
+
+fn joined() -> Rig {
+    let mut rig = Rig::subscribed(0);
+    rig.node
+        .join_group(rig.uptime(), REALM, "plant/hall")
+        .unwrap();
+    assert_eq!(rig.run(50), ["keys wanted"]);
+    rig
+}
+
+fn supply_keys(rig: &mut Rig) {
+    let periods = [KeyPeriod::new(
+        KEY_ID,
+        SECRET,
+        START,
+        START.saturating_add(900_000),
+    )];
+    let answer = Ok((SealPolicy::Required, &periods[..]));
+    rig.node
+        .handle_keys(rig.uptime(), KeySelector::Current, answer)
+        .unwrap();
+}
+
+#[test]
+fn publications_wait_for_their_key() {
+    let mut rig = joined();
+    (1..=3).for_each(|seq| rig.inject(&sealed(seq, KEY_ID, SECRET)));
+    assert_eq!(rig.run(2000), NOTHING);
+    supply_keys(&mut rig);
+    assert_eq!(rig.run(50), ["1 sealed", "2 sealed", "3 sealed"]);
+    assert_eq!(rig.facts[0].2, [0x01]);
+}
+
+#[test]
+fn unreadable_and_unsealed_publications_are_not_delivered() {
+    let mut rig = joined();
+    supply_keys(&mut rig);
+    rig.inject(&sealed(1, KEY_ID, [9; 32]));
+    rig.inject_numbers(0, &[2]);
+    rig.inject(&sealed(3, *b"period 2", SECRET));
+    rig.inject(&sealed(4, KEY_ID, SECRET));
+    assert_eq!(
+        rig.run(14_000),
+        ["unopened 1 tag_invalid", "clear_refused", "keys wanted"]
+    );
+    assert_eq!(rig.run(2000), ["unopened 3 no_distributor", "4 sealed"]);
+}
+
+#[test]
+fn a_node_outside_the_group_gets_a_notice() {
+    let mut rig = Rig::subscribed(0);
+    assert_eq!(
+        rig.node.join_group(rig.now, REALM, "plant"),
+        Err(Refusal::BadGroup)
+    );
+    rig.inject(&sealed(1, KEY_ID, SECRET));
+    assert_eq!(rig.run(50), ["unopened 1 no_group"]);
+}
+
+#[test]
+fn topics_under_the_prefix_are_never_published_unsealed() {
+    let mut rig = joined();
+    assert_eq!(
+        rig.publish(TOPIC, &[0x01]),
+        Err(Refusal::NoKey(NoKey::Pending))
+    );
+    supply_keys(&mut rig);
+    rig.publish(TOPIC, &[0x01]).unwrap();
+    assert_eq!(rig.run(100), ["1 sealed"]);
+    rig.publish("plant/hallway", &[0x01]).unwrap();
+    assert_eq!(rig.run(100), ["1"]);
+}
