@@ -222,6 +222,8 @@ mod notice;
 #[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
+pub mod record;
+#[cfg(feature = "alloc")]
 mod request;
 mod rng;
 #[cfg(feature = "alloc")]

@@ -1,0 +1,174 @@
+//! The client's methods for records, and the built-in resolver for sources.
+
+use super::records::{Output, RecordLink};
+use super::{Client, ClientConfig};
+use crate::action::{Answer, Source, SourceQuestion};
+use crate::inbound::verdicts::SourceAnswer;
+use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
+use crate::time::Now;
+use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
+use crate::{AskId, KeyId, LinkId, RealmId};
+
+/// Why the client itself finds or stores records.
+#[derive(Clone, Debug)]
+pub(super) enum Purpose {
+    /// A subscription waits for the verdict on a publisher.
+    Source(AskId),
+}
+
+impl ClientConfig {
+    /// Sets the key that signs a realm's records.
+    ///
+    /// The client then resolves [`Sources::Members`](crate::Sources::Members) and
+    /// [`Sources::Org`](crate::Sources::Org) in that realm at its stations, without asking the driver.
+    #[must_use]
+    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
+        self.realm_keys.insert(realm, realm_key);
+        self
+    }
+}
+
+impl Client {
+    /// The key that this client trusts for a realm.
+    pub fn realm_key(&self, realm: RealmId) -> Option<KeyId> {
+        self.records.realm_key(realm)
+    }
+
+    /// Asks up to three stations for records, without using a cache.
+    ///
+    /// [`poll_found`](Self::poll_found) has the result within `lookup_timeout_ms`.
+    ///
+    /// # Errors
+    /// `NoStation`, or `Busy` if 4096 requests are open or uncollected.
+    pub fn find_records(&mut self, now: Now, query: Query) -> Result<RecordRequest, RecordError> {
+        let now = self.advance_clock(now);
+        let request = self.records.find(now, None, query)?;
+        self.flush_records(now);
+        Ok(request)
+    }
+
+    /// Submits a record to every connected station.
+    ///
+    /// [`poll_stored`](Self::poll_stored) has the result within 10 s.
+    ///
+    /// # Errors
+    /// `NoStation`, or `Busy` if 4096 requests are open or uncollected.
+    pub fn put_record(&mut self, now: Now, record: &Record) -> Result<RecordRequest, RecordError> {
+        let now = self.advance_clock(now);
+        let request = self.records.put(now, None, record)?;
+        self.flush_records(now);
+        Ok(request)
+    }
+
+    /// Returns the result of a lookup once. No action announces it, so poll after each input.
+    pub fn poll_found(&mut self, request: RecordRequest) -> Option<Found> {
+        self.records.take_found(request)
+    }
+
+    /// Returns the result of a submission once. No action announces it, so poll after each input.
+    pub fn poll_stored(&mut self, request: RecordRequest) -> Option<Stored> {
+        self.records.take_stored(request)
+    }
+
+    /// Discards the result of a request. The stations may still store a submitted record.
+    pub fn cancel_record_request(&mut self, request: RecordRequest) {
+        self.records.cancel(request);
+    }
+
+    /// Starts to answer a question from records. Returns false if the realm has no trusted key.
+    pub(super) fn resolve_source(
+        &mut self,
+        now: Now,
+        ask: AskId,
+        question: &SourceQuestion,
+    ) -> bool {
+        let (realm, publisher) = (question.realm, question.publisher);
+        if self.realm_key(realm).is_none() {
+            return false;
+        }
+        let query = match &question.source {
+            Source::Members => Query::Member(realm, publisher),
+            Source::Org(org) => Query::Delegate(realm, org.clone(), publisher),
+        };
+        if let Err(error) = self.records.find(now, Purpose::Source(ask), query) {
+            self.records
+                .report_found(now, Purpose::Source(ask), Err(error));
+        }
+        true
+    }
+
+    pub(super) fn records_link_up(&mut self, link: LinkId) {
+        let connections = &self.links.connections;
+        if connections.supports(link, capability::RECORDS)
+            && let Some(connection) = connections.get(link)
+            && let Some(peer) = connection.peer()
+        {
+            self.records.add_link(RecordLink {
+                link,
+                station: connection.state.station,
+                max_len: (peer.max_frame as usize).saturating_sub(MAX_HEAD),
+            });
+        }
+    }
+
+    pub(super) fn handle_records(&mut self, now: Now, link: LinkId, frame: &wire::Records<'_>) {
+        self.records.handle_records(now, link, frame);
+        self.flush_records(now);
+    }
+
+    pub(super) fn handle_record_stored(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        frame: &wire::RecordStored,
+    ) {
+        self.records.handle_stored(now, link, frame);
+        self.flush_records(now);
+    }
+
+    pub(super) fn records_timeout(&mut self, now: Now) {
+        self.records.handle_timeout(now);
+        self.flush_records(now);
+    }
+
+    fn flush_records(&mut self, now: Now) {
+        while let Some(output) = self.records.poll_output() {
+            match output {
+                Output::Find(link, find) => self.send_record_frame(link, &Frame::FindRecords(find)),
+                Output::Put(link, id, record) => {
+                    let record = record.as_bytes();
+                    self.send_record_frame(link, &Frame::PutRecord(PutRecord { id, record }));
+                }
+                Output::Found(Purpose::Source(ask), found) => {
+                    // The question may have timed out, which was reported then.
+                    self.answer(now, ask, Answer::Source(source_answer(&found)))
+                        .ok();
+                }
+                Output::Stored(Purpose::Source(_), _stored) => {}
+            }
+        }
+    }
+
+    fn send_record_frame(&mut self, link: LinkId, frame: &Frame<'_>) {
+        if self
+            .links
+            .connections
+            .get(link)
+            .is_some_and(|connection| connection.is_live())
+        {
+            self.links.send_frame(link, frame, &mut self.actions);
+        }
+    }
+}
+
+/// Turns a lookup into a verdict, which ends with the first record that expires.
+pub(super) fn source_answer(found: &Found) -> SourceAnswer {
+    match found {
+        Ok(records) => match records.iter().map(Record::expires_at).min() {
+            Some(until) => SourceAnswer::Admit { until },
+            None => SourceAnswer::Unknown,
+        },
+        Err(RecordError::Denied(reason)) => SourceAnswer::Refuse(*reason),
+        Err(_) => SourceAnswer::Unknown,
+    }
+}

@@ -1,0 +1,423 @@
+//! Finds and stores records at the stations.
+//!
+//! An *exchange* sends one frame to several stations and collects their answers. A submission is one
+//! exchange. A lookup needs one for each key on the way from the realm key to its answer.
+
+mod chain;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use self::chain::{Chain, Evidence, Halt};
+use super::config::ClientConfig;
+use crate::code::RecordRefusal;
+use crate::crypto::Profile;
+use crate::deadlines::Deadlines;
+use crate::limits::MemoryReport;
+use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
+use crate::time::{Instant, Now, soonest};
+use crate::{KeyId, LinkId, RealmId, StationRef, wire};
+
+const MAX_STATIONS_ASKED: usize = 3;
+/// How long a lookup waits for the other stations after the first answer.
+const GRACE_MS: u64 = 1000;
+const STORE_TIMEOUT_MS: u64 = 10_000;
+/// The limit on open requests and uncollected results.
+const MAX_REQUESTS: usize = 4096;
+/// The estimated memory for a request, in bytes.
+const REQUEST_BYTES: usize = 2048;
+
+/// A link to a station that supports records.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RecordLink {
+    pub(super) link: LinkId,
+    pub(super) station: StationRef,
+    /// The longest record that fits into a frame for this station.
+    pub(super) max_len: usize,
+}
+
+/// Work for the client. `P` tells it what a request was for.
+#[derive(Debug)]
+pub(super) enum Output<P> {
+    Find(LinkId, wire::FindRecords),
+    Put(LinkId, u64, Record),
+    Found(P, Found),
+    Stored(P, Stored),
+}
+
+#[derive(Debug)]
+struct Lookup {
+    query: Query,
+    deadline: Instant,
+    fetched: BTreeMap<RecordKey, Evidence>,
+    open_exchanges: usize,
+}
+
+#[derive(Debug)]
+struct Exchange {
+    request: RecordRequest,
+    unanswered: Vec<RecordLink>,
+    deadline: Option<Instant>,
+    answers: Answers,
+}
+
+#[derive(Debug)]
+enum Answers {
+    Find(RecordKey, Evidence),
+    Put(Stored),
+}
+
+impl Exchange {
+    fn take_link(&mut self, link: LinkId) -> Option<StationRef> {
+        let position = self
+            .unanswered
+            .iter()
+            .position(|asked| asked.link == link)?;
+        Some(self.unanswered.remove(position).station)
+    }
+}
+
+impl Answers {
+    fn add_failure(&mut self, station: StationRef) {
+        match self {
+            Self::Find(_, evidence) => evidence.incomplete = true,
+            Self::Put(stored) => stored.push((station, Err(RecordError::Unanswered))),
+        }
+    }
+}
+
+/// The state of a request. A request without a purpose keeps its result for the application.
+#[derive(Debug)]
+enum Request<P> {
+    Finding(Option<P>, Lookup),
+    Storing(Option<P>),
+    Found(Found),
+    Stored(Stored),
+}
+
+#[derive(Debug)]
+pub(super) struct Records<P> {
+    profile: Profile,
+    realm_keys: BTreeMap<RealmId, KeyId>,
+    lookup_timeout_ms: u64,
+    /// Lookups use the first links. A link that fails one moves to the end.
+    links: Vec<RecordLink>,
+    requests: BTreeMap<RecordRequest, Request<P>>,
+    /// The open exchanges, by the id of their frames.
+    exchanges: BTreeMap<u64, Exchange>,
+    deadlines: Deadlines<u64>,
+    last_id: u64,
+    /// Outputs with the time at which they arose. They keep the timer due until they are polled.
+    outputs: VecDeque<(Instant, Output<P>)>,
+}
+
+impl<P> Records<P> {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        Self {
+            profile: config.signer.0.profile(),
+            realm_keys: config.realm_keys.clone(),
+            lookup_timeout_ms: config.limits.sources.lookup_timeout_ms,
+            links: Vec::new(),
+            requests: BTreeMap::new(),
+            exchanges: BTreeMap::new(),
+            deadlines: Deadlines::default(),
+            last_id: 0,
+            outputs: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn realm_key(&self, realm: RealmId) -> Option<KeyId> {
+        self.realm_keys.get(&realm).copied()
+    }
+
+    pub(super) fn add_link(&mut self, link: RecordLink) {
+        self.links.push(link);
+    }
+
+    pub(super) fn remove_link(&mut self, now: Now, link: LinkId) {
+        self.links.retain(|known| known.link != link);
+        let mut affected = Vec::new();
+        for (id, exchange) in &mut self.exchanges {
+            if let Some(station) = exchange.take_link(link) {
+                exchange.answers.add_failure(station);
+                affected.push(*id);
+            }
+        }
+        for id in affected {
+            self.finish_if_answered(now, id);
+        }
+    }
+
+    /// Starts a lookup. With a purpose, its result is an [`Output`].
+    pub(super) fn find(
+        &mut self,
+        now: Now,
+        purpose: impl Into<Option<P>>,
+        query: Query,
+    ) -> Result<RecordRequest, RecordError> {
+        let request = self.next_request()?;
+        let lookup = Lookup {
+            query,
+            deadline: now.mono.saturating_add_millis(self.lookup_timeout_ms),
+            fetched: BTreeMap::new(),
+            open_exchanges: 0,
+        };
+        self.advance(now, request, purpose.into(), lookup);
+        Ok(request)
+    }
+
+    /// Submits a record to every station. With a purpose, the result is an [`Output`].
+    pub(super) fn put(
+        &mut self,
+        now: Now,
+        purpose: impl Into<Option<P>>,
+        record: &Record,
+    ) -> Result<RecordRequest, RecordError> {
+        let request = self.next_request()?;
+        self.requests
+            .insert(request, Request::Storing(purpose.into()));
+        let id = self.next_id();
+        let (mut asked, mut stored) = (Vec::new(), Stored::new());
+        for &to in &self.links {
+            if record.as_bytes().len() <= to.max_len {
+                self.outputs
+                    .push_back((now.mono, Output::Put(to.link, id, record.clone())));
+                asked.push(to);
+            } else {
+                stored.push((
+                    to.station,
+                    Err(RecordError::Refused(RecordRefusal::TooLarge)),
+                ));
+            }
+        }
+        let deadline = now.mono.saturating_add_millis(STORE_TIMEOUT_MS);
+        self.open_exchange(id, request, asked, deadline, Answers::Put(stored));
+        self.finish_if_answered(now, id);
+        Ok(request)
+    }
+
+    fn next_request(&mut self) -> Result<RecordRequest, RecordError> {
+        if self.links.is_empty() {
+            return Err(RecordError::NoStation);
+        }
+        if self.requests.len().max(self.exchanges.len()) >= MAX_REQUESTS {
+            return Err(RecordError::Busy);
+        }
+        Ok(RecordRequest(self.next_id()))
+    }
+
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Fetches the keys that a lookup needs next, or ends it.
+    fn advance(
+        &mut self,
+        now: Now,
+        request: RecordRequest,
+        purpose: Option<P>,
+        mut lookup: Lookup,
+    ) {
+        let chain = Chain {
+            now: now.wall,
+            realm_keys: &self.realm_keys,
+            fetched: &lookup.fetched,
+        };
+        let found = match chain.answer(&lookup.query) {
+            Ok(records) => Ok(records),
+            Err(Halt::Failed(error)) => Err(error),
+            Err(Halt::Fetch(_)) if self.links.is_empty() || lookup.deadline <= now.mono => {
+                Err(RecordError::Unanswered)
+            }
+            Err(Halt::Fetch(keys)) => {
+                lookup.open_exchanges = keys.len();
+                for key in keys {
+                    self.fetch(now.mono, request, key, lookup.deadline);
+                }
+                self.requests
+                    .insert(request, Request::Finding(purpose, lookup));
+                return;
+            }
+        };
+        if let Some(purpose) = purpose {
+            self.report_found(now, purpose, found);
+        } else {
+            self.requests.insert(request, Request::Found(found));
+        }
+    }
+
+    /// Queues the result of a lookup.
+    pub(super) fn report_found(&mut self, now: Now, purpose: P, found: Found) {
+        self.outputs
+            .push_back((now.mono, Output::Found(purpose, found)));
+    }
+
+    fn fetch(&mut self, now: Instant, request: RecordRequest, key: RecordKey, deadline: Instant) {
+        let id = self.next_id();
+        let asked: Vec<_> = self
+            .links
+            .iter()
+            .take(MAX_STATIONS_ASKED)
+            .copied()
+            .collect();
+        for to in &asked {
+            self.outputs
+                .push_back((now, Output::Find(to.link, wire::FindRecords { id, key })));
+        }
+        self.open_exchange(
+            id,
+            request,
+            asked,
+            deadline,
+            Answers::Find(key, Evidence::default()),
+        );
+    }
+
+    fn open_exchange(
+        &mut self,
+        id: u64,
+        request: RecordRequest,
+        unanswered: Vec<RecordLink>,
+        deadline: Instant,
+        answers: Answers,
+    ) {
+        self.deadlines.insert(deadline, id);
+        self.exchanges.insert(
+            id,
+            Exchange {
+                request,
+                unanswered,
+                deadline: Some(deadline),
+                answers,
+            },
+        );
+    }
+
+    pub(super) fn handle_records(&mut self, now: Now, link: LinkId, frame: &wire::Records<'_>) {
+        if let Some(exchange) = self.exchanges.get_mut(&frame.id)
+            && let Some(station) = exchange.take_link(link)
+        {
+            if let (Answers::Find(key, evidence), None) = (&mut exchange.answers, frame.reason)
+                && evidence.merge(self.profile, key, frame.records).is_some()
+            {
+                let grace = now.mono.saturating_add_millis(GRACE_MS);
+                self.deadlines
+                    .advance(frame.id, &mut exchange.deadline, Some(grace));
+            } else {
+                exchange.answers.add_failure(station);
+                self.demote(link);
+            }
+            self.finish_if_answered(now, frame.id);
+        }
+    }
+
+    pub(super) fn handle_stored(&mut self, now: Now, link: LinkId, frame: &wire::RecordStored) {
+        if let Some(exchange) = self.exchanges.get_mut(&frame.id)
+            && let Some(station) = exchange.take_link(link)
+        {
+            let result = frame.reason.map(RecordError::Refused).map_or(Ok(()), Err);
+            match &mut exchange.answers {
+                Answers::Put(stored) => stored.push((station, result)),
+                lookup => lookup.add_failure(station),
+            }
+            self.finish_if_answered(now, frame.id);
+        }
+    }
+
+    fn demote(&mut self, link: LinkId) {
+        if let Some(position) = self.links.iter().position(|known| known.link == link) {
+            self.links[position..].rotate_left(1);
+        }
+    }
+
+    fn finish_if_answered(&mut self, now: Now, id: u64) {
+        if self
+            .exchanges
+            .get(&id)
+            .is_some_and(|exchange| exchange.unanswered.is_empty())
+        {
+            self.finish_exchange(now, id);
+        }
+    }
+
+    fn finish_exchange(&mut self, now: Now, id: u64) {
+        let Some(mut exchange) = self.exchanges.remove(&id) else {
+            return;
+        };
+        self.deadlines.cancel(exchange.deadline, id);
+        for silent in exchange.unanswered {
+            exchange.answers.add_failure(silent.station);
+            self.demote(silent.link);
+        }
+        let request = exchange.request;
+        match (self.requests.remove(&request), exchange.answers) {
+            (Some(Request::Finding(purpose, mut lookup)), Answers::Find(key, evidence)) => {
+                lookup.fetched.insert(key, evidence);
+                lookup.open_exchanges -= 1;
+                if lookup.open_exchanges == 0 {
+                    self.advance(now, request, purpose, lookup);
+                } else {
+                    self.requests
+                        .insert(request, Request::Finding(purpose, lookup));
+                }
+            }
+            (Some(Request::Storing(purpose)), Answers::Put(mut stored)) => {
+                stored.sort_unstable_by_key(|(station, _)| *station);
+                if let Some(purpose) = purpose {
+                    self.outputs
+                        .push_back((now.mono, Output::Stored(purpose, stored)));
+                } else {
+                    self.requests.insert(request, Request::Stored(stored));
+                }
+            }
+            // The request was cancelled.
+            _ => {}
+        }
+    }
+
+    pub(super) fn take_found(&mut self, request: RecordRequest) -> Option<Found> {
+        let Request::Found(found) = self.requests.get(&request)? else {
+            return None;
+        };
+        let found = found.clone();
+        self.cancel(request);
+        Some(found)
+    }
+
+    pub(super) fn take_stored(&mut self, request: RecordRequest) -> Option<Stored> {
+        let Request::Stored(stored) = self.requests.get_mut(&request)? else {
+            return None;
+        };
+        let stored = core::mem::take(stored);
+        self.cancel(request);
+        Some(stored)
+    }
+
+    pub(super) fn cancel(&mut self, request: RecordRequest) {
+        self.requests.remove(&request);
+    }
+
+    pub(super) fn poll_output(&mut self) -> Option<Output<P>> {
+        self.outputs.pop_front().map(|(_, output)| output)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(
+            self.outputs.front().map(|(at, _)| *at),
+            self.deadlines.next(),
+        )
+    }
+
+    /// Ends one exchange whose time is up. The caller must then poll the outputs.
+    pub(super) fn handle_timeout(&mut self, now: Now) {
+        if let Some(id) = self.deadlines.pop_due(now.mono) {
+            self.finish_exchange(now, id);
+        }
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        let open = self.requests.len();
+        report.add("record_requests", open, MAX_REQUESTS, open * REQUEST_BYTES);
+    }
+}

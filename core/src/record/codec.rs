@@ -1,0 +1,179 @@
+//! The encoding of a record's `tbs`.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::statement::TOMBSTONE_LIFE_MS;
+use super::{Record, RecordDraft, Statement, Subject};
+use crate::code::RecordRefusal;
+use crate::crypto::Profile;
+use crate::wire::NUMBER_LIMIT;
+use crate::wire::cbor::{Fields, Strict, Writer};
+use crate::{KeyId, NodeId, RealmId, WallMs, topic};
+
+const MAX_ORG: usize = 255;
+const TOMBSTONE: &str = "tombstone";
+const PUBLISHER: &str = "publisher";
+const DISTRIBUTOR: &str = "distributor";
+
+pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
+    enum Field<'a> {
+        Text(&'a str),
+        Bytes(&'a [u8]),
+        Number(u64),
+    }
+    use Field::{Bytes, Number, Text};
+
+    let subject = draft.statement.subject();
+    let (node, type_name) = (subject.node(), Text(subject.type_name()));
+    let mut fields = Vec::from([
+        ("alg", Text(profile.alg())),
+        ("realm", Bytes(draft.realm.as_bytes())),
+        ("version", Number(draft.version)),
+        ("issued_at", Number(draft.issued_at.as_millis())),
+    ]);
+    fields.extend(subject.org().map(|org| ("org", Text(org))));
+    fields.extend(node.as_ref().map(|node| ("node", Bytes(node.as_bytes()))));
+    fields.extend(match draft.statement {
+        Statement::Tombstone(_) => [("type", Text(TOMBSTONE)), ("withdraws", type_name)],
+        _ => [
+            ("type", type_name),
+            ("expires_at", Number(draft.expires_at.as_millis())),
+        ],
+    });
+    match &draft.statement {
+        Statement::Member { .. } | Statement::Tombstone(_) => {}
+        Statement::Directory { org_key, .. } => fields.push(("org_key", Bytes(org_key.as_bytes()))),
+        Statement::Delegation { distributor, .. } => {
+            let role = if *distributor { DISTRIBUTOR } else { PUBLISHER };
+            fields.push(("role", Text(role)));
+        }
+        Statement::Advertisement {
+            directory,
+            delegation,
+            ..
+        } => {
+            fields.push(("directory", Bytes(directory.as_bytes())));
+            fields.push(("delegation", Bytes(delegation.as_bytes())));
+        }
+    }
+    fields.sort_unstable_by_key(|(name, _)| (name.len(), *name));
+
+    let mut tbs = Vec::new();
+    let writer = &mut Writer::new(&mut tbs);
+    writer.map(fields.len());
+    for (name, field) in fields {
+        writer.text(name);
+        match field {
+            Text(text) => writer.text(text),
+            Bytes(bytes) => writer.bytes(bytes),
+            Number(number) => writer.unsigned(number),
+        };
+    }
+    tbs
+}
+
+/// Decodes `tbs` and checks its life. `open_carried` verifies the records in an advertisement.
+pub(super) fn decode(
+    tbs: &[u8],
+    open_carried: &dyn Fn(&[u8]) -> Option<Record>,
+) -> Result<RecordDraft, RecordRefusal> {
+    let parsed = parse(tbs, open_carried).ok_or(RecordRefusal::Malformed)?;
+    match parsed.expires_at.saturating_sub(parsed.issued_at) {
+        0 => Err(RecordRefusal::WindowReversed),
+        life if life > parsed.max_life_ms => Err(RecordRefusal::WindowTooLong),
+        _ => Ok(RecordDraft {
+            realm: parsed.realm,
+            statement: parsed.statement.ok_or(RecordRefusal::UntrustedSigner)?,
+            version: parsed.version,
+            issued_at: WallMs::new(parsed.issued_at),
+            expires_at: WallMs::new(parsed.expires_at),
+        }),
+    }
+}
+
+struct Parsed {
+    realm: RealmId,
+    /// `None` for an advertisement that carries an invalid record.
+    statement: Option<Statement>,
+    version: u64,
+    issued_at: u64,
+    expires_at: u64,
+    max_life_ms: u64,
+}
+
+fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<Parsed> {
+    let number = |value: &mut Strict<'_>| value.uint().filter(|number| *number < NUMBER_LIMIT);
+    let id = |value: &mut Strict<'_>| value.array::<32>().copied();
+    let mut fields = Fields::new(tbs)?;
+    fields.required("alg", Strict::text)?;
+    let org = fields.optional("org", Strict::text)?;
+    let node = fields.optional("node", id)?.map(NodeId::new);
+    let mut role = fields.optional("role", Strict::text)?;
+    let type_name = fields.required("type", Strict::text)?;
+    let realm = RealmId::new(fields.required("realm", id)?);
+    let mut org_key = fields.optional("org_key", id)?.map(KeyId::new);
+    let version = fields.required("version", number)?;
+    let mut directory = fields.optional("directory", Strict::bytes)?;
+    let issued_at = fields.required("issued_at", number)?;
+    let withdraws = fields.optional("withdraws", Strict::text)?;
+    let mut delegation = fields.optional("delegation", Strict::bytes)?;
+    let expires_at = fields.optional("expires_at", number)?;
+    fields.finish()?;
+
+    let subject = parse_subject(withdraws.unwrap_or(type_name), org, node)?;
+    let (expires_at, max_life_ms) = match (type_name, withdraws, expires_at) {
+        (TOMBSTONE, Some(_), None) => (issued_at + TOMBSTONE_LIFE_MS, TOMBSTONE_LIFE_MS),
+        (_, None, Some(expires_at)) => (expires_at, subject.max_life_ms()),
+        _ => return None,
+    };
+    let statement = match subject {
+        Subject::Advertisement(_) if type_name == TOMBSTONE => return None,
+        subject if type_name == TOMBSTONE => Some(Statement::Tombstone(subject)),
+        Subject::Member(node) => Some(Statement::Member { node }),
+        Subject::Directory(org) => Some(Statement::Directory {
+            org,
+            org_key: org_key.take()?,
+        }),
+        Subject::Delegation(org, node) => {
+            let role = role
+                .take()
+                .filter(|role| [PUBLISHER, DISTRIBUTOR].contains(role))?;
+            Some(Statement::Delegation {
+                org,
+                node,
+                distributor: role == DISTRIBUTOR,
+            })
+        }
+        Subject::Advertisement(org) => open_carried(directory.take()?)
+            .zip(open_carried(delegation.take()?))
+            .map(|(directory, delegation)| Statement::Advertisement {
+                org,
+                directory,
+                delegation,
+            }),
+    };
+    // A field that remains belongs to another type.
+    let exact = (role, org_key, directory, delegation) == (None, None, None, None);
+    exact.then_some(Parsed {
+        realm,
+        statement,
+        version,
+        issued_at,
+        expires_at,
+        max_life_ms,
+    })
+}
+
+fn parse_subject(type_name: &str, org: Option<&str>, node: Option<NodeId>) -> Option<Subject> {
+    if org.is_some_and(|org| org.len() > MAX_ORG || !topic::is_topic_segment(org)) {
+        return None;
+    }
+    match (type_name, org.map(String::from), node) {
+        ("member", None, Some(node)) => Some(Subject::Member(node)),
+        ("directory", Some(org), None) => Some(Subject::Directory(org)),
+        ("delegation", Some(org), Some(node)) => Some(Subject::Delegation(org, node)),
+        ("advertisement", Some(org), None) => Some(Subject::Advertisement(org)),
+        _ => None,
+    }
+}

@@ -1,0 +1,181 @@
+//! How records reach the store, the peers and the driver, and how a membership ends.
+
+use alloc::collections::BTreeSet;
+
+use super::records::{Admission, RecordWrites, Submission};
+use super::{Station, StationConfig};
+use crate::code::{DiagnosticCode, RecordRefusal, SubscribeRefusal};
+use crate::record::Record;
+use crate::time::Now;
+use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
+use crate::{KeyId, LinkId, RealmId};
+
+impl StationConfig {
+    /// Sets the key that signs a realm's records.
+    ///
+    /// The station then refuses that realm's records from other signers, reserves room for the
+    /// genuine ones, and exempts their issuers from the rate limit.
+    #[must_use]
+    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
+        self.records.realm_keys.insert(realm, realm_key);
+        self
+    }
+
+    /// Sets who may subscribe and publish in a realm. [`Admission::Members`] needs
+    /// [`trust`](Self::trust).
+    #[must_use]
+    pub fn admit(mut self, realm: RealmId, admission: Admission) -> Self {
+        self.records.realms.insert(realm, admission);
+        self
+    }
+
+    /// Sets the admission for all other realms. Default: [`Admission::Open`].
+    ///
+    /// With [`Admission::Members`], a realm without a trusted key admits nobody.
+    #[must_use]
+    pub fn admit_by_default(mut self, admission: Admission) -> Self {
+        self.records.other_realms = admission;
+        self
+    }
+
+    /// Acknowledges a record only after the driver has stored it. Default: false.
+    ///
+    /// The driver must then serve [`Station::poll_record_writes`].
+    #[must_use]
+    pub fn store_records(mut self, store: bool) -> Self {
+        self.records.durable = store;
+        self
+    }
+
+    /// Starts the station with the records that an earlier run stored, even beyond `record_bytes`.
+    #[must_use]
+    pub fn stored_records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
+        self.records.initial.extend(records);
+        self
+    }
+}
+
+impl Station {
+    /// Returns changes to store. No action announces them, so poll after draining the actions.
+    ///
+    /// The next batch is available after [`handle_records_written`](Self::handle_records_written).
+    pub fn poll_record_writes(&mut self) -> Option<RecordWrites> {
+        self.records.poll_writes()
+    }
+
+    /// Reports whether the last batch is now durable.
+    ///
+    /// After a failure, the submitters get `not_stored`, and the changes are offered again in 1 s.
+    pub fn handle_records_written(&mut self, now: Now, stored: bool) {
+        let now = self.advance_clock(now);
+        let refusal = (!stored).then_some(RecordRefusal::NotStored);
+        for submission in self.records.handle_written(now.mono, stored) {
+            self.answer_submission(now, submission, refusal);
+        }
+    }
+
+    /// Merges a record from storage, without writing it back. Order and repeats do not matter.
+    ///
+    /// # Errors
+    /// The record does not verify, or the store is full.
+    pub fn restore_record(&mut self, now: Now, bytes: &[u8]) -> Result<(), RecordRefusal> {
+        let now = self.advance_clock(now);
+        self.records.restore(now, bytes)?;
+        self.apply_records(now);
+        Ok(())
+    }
+
+    /// Sets whether the store has every record that its storage has. Default: true.
+    ///
+    /// While it does not, the station answers `unavailable` and admits no further members.
+    pub fn set_records_available(&mut self, available: bool) {
+        self.records.available = available;
+    }
+
+    pub(super) fn handle_put_record(&mut self, now: Now, link: LinkId, put: &PutRecord<'_>) {
+        let submission = Submission { link, id: put.id };
+        let is_served = |realm: &_| self.realms.serves(realm);
+        if let Some(result) = self.records.put(now, submission, put.record, is_served) {
+            self.answer_submission(now, submission, result.err());
+        }
+        self.apply_records(now);
+    }
+
+    fn answer_submission(&mut self, now: Now, to: Submission, reason: Option<RecordRefusal>) {
+        // Peers routinely offer outdated records while they reconcile.
+        let is_routine = self.links.station(to.link).is_some()
+            && matches!(
+                reason,
+                Some(RecordRefusal::Superseded | RecordRefusal::Expired)
+            );
+        self.report_record(now, reason.filter(|_| !is_routine));
+        let answer = RecordStored { id: to.id, reason };
+        self.links.answer(to.link, &Frame::RecordStored(answer));
+    }
+
+    pub(super) fn handle_find_records(&mut self, link: LinkId, find: &FindRecords) {
+        let found = self.records.find(&find.key, self.links.max_object(link));
+        let answer = Records {
+            id: find.id,
+            reason: found.as_ref().err().copied(),
+            records: found.as_deref().unwrap_or_default(),
+        };
+        self.links.answer(link, &Frame::Records(answer));
+    }
+
+    /// Starts to send all records on a peer's new link.
+    pub(super) fn share_records(&mut self, now: Now, link: LinkId) {
+        if self.links.connections.supports(link, capability::RECORDS) {
+            self.records.sharing.add_link(link);
+            self.send_records(now);
+        }
+    }
+
+    pub(super) fn handle_record_stored(&mut self, now: Now, link: LinkId, answer: &RecordStored) {
+        self.finish_share(now, link, answer.id, answer.reason);
+        self.send_records(now);
+    }
+
+    pub(super) fn records_timeout(&mut self, now: Now) {
+        self.records.handle_timeout(now);
+        self.apply_records(now);
+    }
+
+    /// Withdraws the subscriptions of former members, and passes new records on to the peers.
+    fn apply_records(&mut self, now: Now) {
+        let ended = core::iter::from_fn(|| self.records.next_ended_membership(now));
+        let ended: BTreeSet<_> = ended.collect();
+        if !ended.is_empty() {
+            let has_ended = |node, realm| ended.contains(&(realm, node));
+            self.withdraw(now, SubscribeRefusal::NotAllowed, has_ended);
+        }
+        self.send_records(now);
+    }
+
+    fn send_records(&mut self, now: Now) {
+        while let Some((link, id, record)) = self.records.poll_share() {
+            let record = record.as_bytes();
+            if record.len() <= self.links.max_object(link) {
+                self.links
+                    .answer(link, &Frame::PutRecord(PutRecord { id, record }));
+            } else {
+                self.finish_share(now, link, id, Some(RecordRefusal::TooLarge));
+            }
+        }
+    }
+
+    fn finish_share(&mut self, now: Now, link: LinkId, id: u64, reason: Option<RecordRefusal>) {
+        let failure = self
+            .records
+            .sharing
+            .handle_answer(now.mono, link, id, reason);
+        self.report_record(now, failure);
+    }
+
+    fn report_record(&mut self, now: Now, reason: Option<RecordRefusal>) {
+        if let Some(reason) = reason {
+            self.reports
+                .record(now, DiagnosticCode::RecordRefused, reason.text());
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! The station's record store, and the admission of nodes that depends on it.
+//!
+//! An accepted record takes effect at once, so a slow or broken disk cannot delay a revocation.
+//! Only the acknowledgement waits for storage.
+
+mod admission;
+mod config;
+mod sharing;
+mod storage;
+mod table;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use self::admission::ActiveMembers;
+pub use self::config::Admission;
+pub(super) use self::config::RecordsConfig;
+use self::sharing::Sharing;
+pub use self::storage::RecordWrites;
+use self::storage::Storage;
+pub(super) use self::storage::Submission;
+use self::table::{Priority, Table};
+use super::config::StationConfig;
+use crate::code::RecordRefusal;
+use crate::crypto::Profile;
+use crate::limits::MemoryReport;
+use crate::record::{self, Record, RecordKey, RecordSlot, Statement, Subject};
+use crate::time::{Instant, Now};
+use crate::{LinkId, NodeId, RealmId};
+
+/// The number of records that a node's link may submit per window.
+const RATE_LIMIT: u32 = 64;
+const RATE_WINDOW_MS: u64 = 60_000;
+/// The minimum retention of a restored record. A clock that is wrong at boot then deletes nothing.
+const RESTORED_RETENTION_MS: u64 = 3_600_000;
+
+#[derive(Debug, Default)]
+struct Counts {
+    accepted: u64,
+    refused: u64,
+    lookups: u64,
+    not_admitted: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Records {
+    config: RecordsConfig,
+    profile: Profile,
+    table: Table,
+    storage: Storage,
+    pub(super) sharing: Sharing,
+    members: ActiveMembers,
+    /// For each node's link, the end of its window and the number of submissions in it.
+    rates: BTreeMap<LinkId, (Instant, u32)>,
+    /// False while the store may lack records that its storage has.
+    pub(super) available: bool,
+    counts: Counts,
+}
+
+impl Records {
+    pub(super) fn new(now: Now, config: &mut StationConfig) -> Self {
+        let initial = core::mem::take(&mut config.records.initial);
+        let mut records = Self {
+            config: config.records.clone(),
+            profile: config.signer.0.profile(),
+            table: Table::new(config.limits.record_bytes),
+            storage: Storage::new(config.records.durable),
+            sharing: Sharing::default(),
+            members: ActiveMembers::default(),
+            rates: BTreeMap::new(),
+            available: true,
+            counts: Counts::default(),
+        };
+        for record in initial {
+            let merged = records.merge(now, record, Priority::Acknowledged);
+            records.counts.refused += u64::from(merged.is_err());
+        }
+        records
+    }
+
+    /// Handles a submitted record. Returns the answer, or `None` if it waits for storage.
+    ///
+    /// `is_served` tells whether a realm is pinned or has subscribers.
+    pub(super) fn put(
+        &mut self,
+        now: Now,
+        submission: Submission,
+        bytes: &[u8],
+        is_served: impl FnOnce(&RealmId) -> bool,
+    ) -> Option<Result<(), RecordRefusal>> {
+        match self.accept(now, submission.link, bytes, is_served) {
+            Ok(slot) => (!self.storage.wait_for(&slot, submission)).then_some(Ok(())),
+            Err(reason) => {
+                self.counts.refused += 1;
+                Some(Err(reason))
+            }
+        }
+    }
+
+    fn accept(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        bytes: &[u8],
+        is_served: impl FnOnce(&RealmId) -> bool,
+    ) -> Result<RecordSlot, RecordRefusal> {
+        if !self.available || self.storage.is_full() {
+            return Err(RecordRefusal::Unavailable);
+        }
+        let from_peer = self.sharing.has_link(link);
+        let check_time = |record: &Record| match record.check_time(now.wall) {
+            Err(RecordRefusal::Expired) if from_peer && now.wall < record.retain_until() => Ok(()),
+            result => result,
+        };
+        if let Some(held) = self.table.find_copy(bytes) {
+            return check_time(held).map(|()| held.slot());
+        }
+        if !from_peer {
+            self.charge(now.mono, link)?;
+        }
+        let record = Record::verify(self.profile, bytes)?;
+        check_time(&record)?;
+        let slot = record.slot();
+        let priority = match self.trusted_priority(&record) {
+            Ok(Some(priority)) => priority,
+            Ok(None) if is_served(&record.realm()) => Priority::Served,
+            Ok(None) => Priority::Other,
+            // A peer may send a delegation before its directory. An organisation may also withdraw
+            // a delegation while it has no directory.
+            Err(_) if from_peer || self.table.get(&slot).is_some() => Priority::Other,
+            Err(reason) => return Err(reason),
+        };
+        self.insert(now, record, priority, 0)?;
+        self.storage.mark_changed(slot);
+        self.counts.accepted += 1;
+        if priority >= Priority::OrgKey {
+            self.rates.entry(link).and_modify(|(_, used)| *used -= 1);
+        }
+        Ok(slot)
+    }
+
+    fn charge(&mut self, now: Instant, link: LinkId) -> Result<(), RecordRefusal> {
+        let (window_end, used) = self.rates.entry(link).or_insert((now, 0));
+        if *window_end <= now {
+            (*window_end, *used) = (now.saturating_add_millis(RATE_WINDOW_MS), 0);
+        }
+        if *used == RATE_LIMIT {
+            return Err(RecordRefusal::RateLimited);
+        }
+        *used += 1;
+        Ok(())
+    }
+
+    /// Checks that a record descends from its realm's key. `None` if the station has no such key.
+    fn trusted_priority(&self, record: &Record) -> Result<Option<Priority>, RecordRefusal> {
+        let realm = record.realm();
+        let Some(&realm_key) = self.config.realm_keys.get(&realm) else {
+            return Ok(None);
+        };
+        let org_key = |org: &str| {
+            let key = Subject::Directory(org.into()).key(realm, realm_key);
+            self.table.get(&record::slot(&key, realm_key))?.org_key()
+        };
+        let subject = record.statement().subject();
+        let (authority, priority) = match &subject {
+            Subject::Member(_) | Subject::Directory(_) => (Some(realm_key), Priority::RealmKey),
+            Subject::Delegation(org, _) => (org_key(org), Priority::OrgKey),
+            Subject::Advertisement(org) => (org_key(org), Priority::Distributor),
+        };
+        match authority {
+            Some(authority) if subject.key(realm, authority) == record.key() => Ok(Some(priority)),
+            _ => Err(RecordRefusal::UntrustedSigner),
+        }
+    }
+
+    fn insert(
+        &mut self,
+        now: Now,
+        record: Record,
+        priority: Priority,
+        min_retention_ms: u64,
+    ) -> Result<(), RecordRefusal> {
+        let (realm, subject) = (record.realm(), record.statement().subject());
+        self.table.insert(now, record, priority, min_retention_ms)?;
+        if let Subject::Member(node) = subject {
+            self.members.recheck(now.mono, (realm, node));
+        }
+        Ok(())
+    }
+
+    /// Merges a record from storage.
+    pub(super) fn restore(&mut self, now: Now, bytes: &[u8]) -> Result<(), RecordRefusal> {
+        if self.table.find_copy(bytes).is_some() {
+            return Ok(());
+        }
+        self.merge(
+            now,
+            Record::verify(self.profile, bytes)?,
+            Priority::RealmKey,
+        )
+    }
+
+    fn merge(&mut self, now: Now, record: Record, priority: Priority) -> Result<(), RecordRefusal> {
+        // Obsolete advertisements must not use up the few slots under their key.
+        if matches!(record.statement(), Statement::Advertisement { .. })
+            && record.retain_until() <= now.wall
+        {
+            if self.table.get(&record.slot()).is_none() {
+                self.storage.mark_changed(record.slot());
+            }
+            return Ok(());
+        }
+        match self.insert(now, record, priority, RESTORED_RETENTION_MS) {
+            Err(RecordRefusal::Superseded) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Returns the concatenated records under a key, if they fit into `max_len` bytes.
+    pub(super) fn find(
+        &mut self,
+        key: &RecordKey,
+        max_len: usize,
+    ) -> Result<Vec<u8>, RecordRefusal> {
+        self.counts.lookups += 1;
+        if !self.available {
+            return Err(RecordRefusal::Unavailable);
+        }
+        let found: Vec<_> = self.table.under(key).map(Record::as_bytes).collect();
+        let found = found.concat();
+        (found.len() <= max_len)
+            .then_some(found)
+            .ok_or(RecordRefusal::TooLarge)
+    }
+
+    /// Whether a node may subscribe and publish in a realm.
+    #[inline]
+    pub(super) fn admits(&mut self, now: Now, realm: RealmId, node: NodeId) -> bool {
+        let admitted = match self.config.admission(&realm) {
+            Admission::Open => return true,
+            Admission::Nodes(nodes) => nodes.contains(&node),
+            Admission::Members => {
+                self.members.is_current(now, (realm, node))
+                    || (self.available && self.check_membership(now, realm, node))
+            }
+        };
+        self.counts.not_admitted += u64::from(!admitted);
+        admitted
+    }
+
+    /// Looks a member up, and schedules its next check if it is one.
+    fn check_membership(&mut self, now: Now, realm: RealmId, node: NodeId) -> bool {
+        let end = self.config.realm_keys.get(&realm).and_then(|&realm_key| {
+            let key = Subject::Member(node).key(realm, realm_key);
+            self.table.valid_until(now, &record::slot(&key, realm_key))
+        });
+        if let Some(end) = end {
+            self.members.insert(now.mono, (realm, node), end);
+        }
+        end.is_some()
+    }
+
+    /// Returns a node that was admitted to a realm and is no longer a member.
+    pub(super) fn next_ended_membership(&mut self, now: Now) -> Option<(RealmId, NodeId)> {
+        loop {
+            let (realm, node) = self.members.pop_due(now.mono)?;
+            if !self.check_membership(now, realm, node) {
+                return Some((realm, node));
+            }
+        }
+    }
+
+    /// Returns the next record to send to a peer, with the link and the id of its frame.
+    pub(super) fn poll_share(&mut self) -> Option<(LinkId, u64, Record)> {
+        let (link, serial, record) = self.sharing.poll(|serial| self.table.at_or_after(serial))?;
+        Some((link, serial, record.clone()))
+    }
+
+    pub(super) fn poll_writes(&mut self) -> Option<RecordWrites> {
+        self.storage.poll(|slot| self.table.get(slot).cloned())
+    }
+
+    /// Ends the current write, and returns the submissions that waited for it.
+    pub(super) fn handle_written(&mut self, now: Instant, stored: bool) -> Vec<Submission> {
+        self.storage.handle_written(now, stored)
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.rates.remove(&link);
+        self.sharing.remove_link(link);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let timers = [
+            self.table.poll_timeout(),
+            self.storage.poll_timeout(),
+            self.sharing.poll_timeout(),
+            self.members.poll_timeout(),
+        ];
+        timers.into_iter().flatten().min()
+    }
+
+    /// Handles due timers. The caller must then collect the ended memberships.
+    pub(super) fn handle_timeout(&mut self, now: Now) {
+        if let Some(removed) = self.table.handle_timeout(now) {
+            self.storage.mark_changed(removed);
+        }
+        self.storage.handle_timeout(now.mono);
+        self.sharing.handle_timeout(now.mono);
+    }
+
+    pub(super) fn counters(&self) -> [(&'static str, u64); 4] {
+        [
+            ("not_admitted", self.counts.not_admitted),
+            ("record_lookups", self.counts.lookups),
+            ("records_accepted", self.counts.accepted),
+            ("records_refused", self.counts.refused),
+        ]
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        self.table.report_memory(report);
+    }
+}

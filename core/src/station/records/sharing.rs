@@ -1,0 +1,108 @@
+//! Tracks which records each peer has received.
+//!
+//! Each link has a cursor over the records' serial numbers. A new link starts at the beginning,
+//! which reconciles two stores after a partition or a restart.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::LinkId;
+use crate::code::RecordRefusal;
+use crate::record::Record;
+use crate::time::Instant;
+
+/// The maximum number of unanswered records per peer.
+const WINDOW: usize = 16;
+const RETRY_INTERVAL_MS: u64 = 30_000;
+
+#[derive(Debug, Default)]
+struct Cursor {
+    next: u64,
+    unanswered: BTreeSet<u64>,
+    /// Records that the peer could not take. They move to `due` at `retry_at`.
+    refused: BTreeSet<u64>,
+    due: BTreeSet<u64>,
+    retry_at: Option<Instant>,
+}
+
+impl Cursor {
+    /// Returns the next new record, or else one to retry.
+    fn advance<'a>(
+        &mut self,
+        at_or_after: impl Fn(u64) -> Option<(u64, &'a Record)>,
+    ) -> Option<(u64, &'a Record)> {
+        if let Some((serial, record)) = at_or_after(self.next) {
+            self.next = serial + 1;
+            return Some((serial, record));
+        }
+        core::iter::from_fn(|| self.due.pop_first())
+            .find_map(|due| at_or_after(due).filter(|(serial, _)| *serial == due))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::station) struct Sharing {
+    cursors: BTreeMap<LinkId, Cursor>,
+}
+
+impl Sharing {
+    pub(in crate::station) fn add_link(&mut self, link: LinkId) {
+        self.cursors.entry(link).or_default();
+    }
+
+    pub(super) fn has_link(&self, link: LinkId) -> bool {
+        self.cursors.contains_key(&link)
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.cursors.remove(&link);
+    }
+
+    /// Returns the next record to send. `at_or_after` finds the first record from a serial onwards.
+    pub(super) fn poll<'a>(
+        &mut self,
+        at_or_after: impl Fn(u64) -> Option<(u64, &'a Record)>,
+    ) -> Option<(LinkId, u64, &'a Record)> {
+        self.cursors
+            .iter_mut()
+            .filter(|(_, cursor)| cursor.unanswered.len() < WINDOW)
+            .find_map(|(link, cursor)| {
+                let (serial, record) = cursor.advance(&at_or_after)?;
+                cursor.unanswered.insert(serial);
+                Some((*link, serial, record))
+            })
+    }
+
+    /// Handles a peer's answer. Returns the refusal if the peer still lacks a record that it needs.
+    pub(in crate::station) fn handle_answer(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        serial: u64,
+        refusal: Option<RecordRefusal>,
+    ) -> Option<RecordRefusal> {
+        use RecordRefusal::{Expired, NotStored, NotYetValid, StoreFull, Superseded, Unavailable};
+        let cursor = self.cursors.get_mut(&link)?;
+        cursor.unanswered.take(&serial)?;
+        if let Some(StoreFull | NotStored | Unavailable | NotYetValid) = refusal {
+            cursor.refused.insert(serial);
+            let at = now.saturating_add_millis(RETRY_INTERVAL_MS);
+            cursor.retry_at.get_or_insert(at);
+        }
+        refusal.filter(|reason| !matches!(reason, Superseded | Expired))
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.cursors
+            .values()
+            .filter_map(|cursor| cursor.retry_at)
+            .min()
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        for cursor in self.cursors.values_mut() {
+            if cursor.retry_at.take_if(|at| *at <= now).is_some() {
+                cursor.due.append(&mut cursor.refused);
+            }
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! The records that a station holds, one per slot.
+
+use alloc::collections::BTreeMap;
+
+use crate::KeyId;
+use crate::code::RecordRefusal;
+use crate::deadlines::Deadlines;
+use crate::limits::MemoryReport;
+use crate::record::{self, MAX_PER_KEY, Record, RecordKey, RecordSlot, Subject};
+use crate::time::{Instant, Now, WallMs};
+
+/// The estimated memory for a record with its index entries, in bytes.
+const RECORD_COST: usize = 1280;
+
+/// A record's claim on the store. The value is how many sixteenths of it may be in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Priority {
+    Other = 4,
+    /// The record's realm is pinned or has subscribers.
+    Served = 8,
+    /// A distributor of a trusted realm signed the record.
+    Distributor = 13,
+    /// An organisation of a trusted realm signed the record.
+    OrgKey = 14,
+    /// A trusted realm key signed the record.
+    RealmKey = 16,
+    /// An earlier run acknowledged the record, so it is kept even if the limit is now lower.
+    Acknowledged,
+}
+
+/// The end of an encoded record, which is part of its signature.
+type Fingerprint = [u8; 16];
+
+#[derive(Debug)]
+struct Entry {
+    record: Record,
+    /// The record's expiry on the monotonic clock.
+    expires: Instant,
+    removal: Option<Instant>,
+}
+
+/// Each inserted record gets the next *serial* number, starting at 1.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    entries: BTreeMap<u64, Entry>,
+    slots: BTreeMap<RecordSlot, u64>,
+    fingerprints: BTreeMap<Fingerprint, u64>,
+    removals: Deadlines<u64>,
+    last_serial: u64,
+    bytes: usize,
+    max_bytes: usize,
+}
+
+impl Table {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self {
+            max_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Inserts a record, or replaces the one that it supersedes. A replacement always has room.
+    pub(super) fn insert(
+        &mut self,
+        now: Now,
+        record: Record,
+        priority: Priority,
+        min_retention_ms: u64,
+    ) -> Result<(), RecordRefusal> {
+        let slot = record.slot();
+        match self.get(&slot) {
+            Some(held) if !record.supersedes(held) => return Err(RecordRefusal::Superseded),
+            None if !self.has_room(&record, priority) => return Err(RecordRefusal::StoreFull),
+            _ => self.remove(&slot),
+        }
+        self.last_serial += 1;
+        let serial = self.last_serial;
+        let earliest = now.mono.saturating_add_millis(min_retention_ms);
+        let removal = instant_of(now, record.retain_until()).max(earliest);
+        self.bytes += cost(&record);
+        self.slots.insert(slot, serial);
+        self.fingerprints
+            .insert(fingerprint(record.as_bytes()), serial);
+        self.removals.insert(removal, serial);
+        let expires = instant_of(now, record.expires_at());
+        self.entries.insert(
+            serial,
+            Entry {
+                record,
+                expires,
+                removal: Some(removal),
+            },
+        );
+        Ok(())
+    }
+
+    fn has_room(&self, record: &Record, priority: Priority) -> bool {
+        let limit = match priority {
+            Priority::Acknowledged => usize::MAX,
+            _ => self.max_bytes / 16 * priority as usize,
+        };
+        self.bytes + cost(record) <= limit && self.under(&record.key()).count() < MAX_PER_KEY
+    }
+
+    fn remove(&mut self, slot: &RecordSlot) {
+        if let Some(serial) = self.slots.remove(slot)
+            && let Some(entry) = self.entries.remove(&serial)
+        {
+            self.bytes -= cost(&entry.record);
+            self.fingerprints
+                .remove(&fingerprint(entry.record.as_bytes()));
+            self.removals.cancel(entry.removal, serial);
+        }
+    }
+
+    fn record(&self, serial: &u64) -> Option<&Record> {
+        Some(&self.entries.get(serial)?.record)
+    }
+
+    pub(super) fn get(&self, slot: &RecordSlot) -> Option<&Record> {
+        self.record(self.slots.get(slot)?)
+    }
+
+    /// Returns the held record with exactly these bytes, which then need no verification.
+    pub(super) fn find_copy(&self, bytes: &[u8]) -> Option<&Record> {
+        let held = self.record(self.fingerprints.get(&fingerprint(bytes))?);
+        held.filter(|held| held.as_bytes() == bytes)
+    }
+
+    pub(super) fn under(&self, key: &RecordKey) -> impl Iterator<Item = &Record> {
+        let [first, last] = [0, 0xff].map(|byte| record::slot(key, KeyId::new([byte; 32])));
+        self.slots
+            .range(first..=last)
+            .filter_map(|(_, serial)| self.record(serial))
+    }
+
+    /// Returns the first record whose serial is at least `serial`.
+    pub(super) fn at_or_after(&self, serial: u64) -> Option<(u64, &Record)> {
+        let (serial, entry) = self.entries.range(serial..).next()?;
+        Some((*serial, &entry.record))
+    }
+
+    /// Returns the expiry of the statement in a slot, if both clocks say that it holds now.
+    pub(super) fn valid_until(&self, now: Now, slot: &RecordSlot) -> Option<Now> {
+        let Entry {
+            record, expires, ..
+        } = self.entries.get(self.slots.get(slot)?)?;
+        let holds = !record.is_tombstone() && record.check_time(now.wall).is_ok();
+        let end = instant_of(now, record.expires_at()).min(*expires);
+        (holds && now.mono < end).then(|| Now::new(end, record.expires_at()))
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.removals.next()
+    }
+
+    /// Removes one record if both clocks say that its retention has ended. Returns its slot.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<RecordSlot> {
+        let serial = self.removals.pop_due(now.mono)?;
+        let entry = self.entries.get_mut(&serial)?;
+        let (slot, removal) = (
+            entry.record.slot(),
+            instant_of(now, entry.record.retain_until()),
+        );
+        if removal > now.mono {
+            self.removals.set(serial, &mut entry.removal, Some(removal));
+            return None;
+        }
+        self.remove(&slot);
+        Some(slot)
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        let capacity = self.max_bytes / RECORD_COST;
+        report.add("records", self.entries.len(), capacity, self.bytes);
+    }
+}
+
+/// The bytes charged for a record. All records of a slot cost the same.
+fn cost(record: &Record) -> usize {
+    let subject = record.statement().subject();
+    let one = RECORD_COST + 2 * subject.org().map_or(0, str::len);
+    match subject {
+        Subject::Advertisement(_) => 3 * one,
+        _ => one,
+    }
+}
+
+fn fingerprint(bytes: &[u8]) -> Fingerprint {
+    bytes.last_chunk().copied().unwrap_or_default()
+}
+
+/// Converts a wall time to the monotonic clock. A past time becomes `now`.
+fn instant_of(now: Now, wall: WallMs) -> Instant {
+    let remaining = wall.as_millis().saturating_sub(now.wall.as_millis());
+    now.mono.saturating_add_millis(remaining)
+}
