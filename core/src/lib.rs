@@ -194,6 +194,8 @@ extern crate std;
 #[cfg(feature = "alloc")]
 mod action;
 #[cfg(feature = "alloc")]
+pub mod backbone;
+#[cfg(feature = "alloc")]
 mod client;
 pub mod code;
 pub mod collections;

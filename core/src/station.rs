@@ -12,6 +12,7 @@
 //! | [`Fallback`] | the filters whose readers need single signatures |
 //! | [`Backpressure`] | publishers that wait for slow subscribers |
 //! | [`Mesh`] | peers, their claims and the publications retained for them |
+//! | [`Backbone`] | the external logs, which replace the rings and the mesh |
 //! | [`PendingAnswers`] | subscriptions that wait for the peers |
 //! | [`Rotation`] | the anycast pointers in a mesh |
 //! | [`DeadLetters`] | input that reached nobody |
@@ -20,7 +21,9 @@
 //! `input` dispatches frames to `subscribe`, `publish` and `peering`, which call the parts.
 
 mod anycast;
+mod backbone;
 mod backpressure;
+mod bridging;
 mod config;
 mod dead_letters;
 mod duplicates;
@@ -48,6 +51,7 @@ mod types;
 
 use alloc::vec::Vec;
 
+use self::backbone::Backbone;
 use self::backpressure::Backpressure;
 pub use self::config::{StationConfig, ValidStationConfig};
 use self::dead_letters::DeadLetters;
@@ -130,6 +134,7 @@ pub struct Station {
     backpressure: Backpressure,
     fallback: Fallback,
     mesh: Mesh,
+    backbone: Backbone,
     pending: PendingAnswers,
     rotation: Rotation,
     dead_letters: DeadLetters,
@@ -161,6 +166,7 @@ impl Station {
             backpressure: Backpressure::new(limits.ring_items),
             fallback: Fallback::new(limits),
             mesh: Mesh::new(now, &config, seed),
+            backbone: Backbone::new(now.mono, config.backbone.as_ref(), limits, &mut entropy),
             pending: PendingAnswers::default(),
             rotation: Rotation::default(),
             dead_letters: DeadLetters::new(limits.dead_letters),
@@ -317,7 +323,8 @@ impl Station {
     }
 
     fn close_if_flushed(&mut self, now: Now, link: LinkId) {
-        if self.links.is_flushed(link, |id| self.logs.has_output(id)) {
+        let has_output = |id| self.backbone.is_enabled() || self.logs.has_output(id);
+        if self.links.is_flushed(link, has_output) {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
     }
@@ -358,6 +365,12 @@ impl Station {
     /// appends several events if `out` has spare capacity.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         self.links.poll_transmit(link, out, |state, out| {
+            if self.backbone.is_enabled() {
+                let counts = self.logs.output_counts();
+                let out = backbone::Output::new(self.now.wall, state.max_object, out, counts);
+                self.backbone.write(&mut state.turns, out);
+                return None;
+            }
             let mut on_read = |queue| {
                 if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
                     state.queues_read.push(queue);

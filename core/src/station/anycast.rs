@@ -22,7 +22,9 @@ impl Station {
             let mut local = self
                 .realms
                 .anycast_candidates(&publication.realm, publication.topic);
-            local.retain(|cursor| !self.pending.contains(*cursor));
+            local.retain(|cursor| {
+                !self.pending.contains(*cursor) && !self.backbone.is_pending(*cursor)
+            });
             match local.is_empty() {
                 true => Ok(Destination::Nowhere),
                 false => self.choose_local(&local, publication),

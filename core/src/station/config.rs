@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use sha2::{Digest, Sha256};
 
+use super::backbone::BackboneConfig;
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
@@ -33,6 +34,7 @@ pub struct StationConfig {
     pub(crate) limits: StationLimits,
     pub(crate) peers: Vec<NodeId>,
     mesh_name: Option<String>,
+    pub(super) backbone: Option<BackboneConfig>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
 }
@@ -50,6 +52,7 @@ impl StationConfig {
             limits: StationLimits::default(),
             peers: Vec::new(),
             mesh_name: None,
+            backbone: None,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
         }
@@ -113,6 +116,24 @@ impl StationConfig {
         self
     }
 
+    /// Keeps the publications of `realms` in external logs, and refuses all other realms. The driver
+    /// must serve the station's requests to the [backbone](crate::backbone).
+    ///
+    /// `name` replaces the mesh's name, and the station can have no peers. `max_entry` is the longest
+    /// entry that the logs accept, at least 1024 bytes. It lowers `max_frame` and
+    /// `limits.publication_bytes` if necessary. Queues and caches use half of `limits.ring_bytes`.
+    #[must_use]
+    pub fn backbone(
+        mut self,
+        name: &str,
+        realms: impl IntoIterator<Item = RealmId>,
+        max_entry: usize,
+    ) -> Self {
+        let realms = realms.into_iter().collect();
+        self.backbone = Some(BackboneConfig { realms, max_entry });
+        self.mesh_name(name)
+    }
+
     /// How long changed subscriptions are gathered for the peers: up to 500 ms. Default 50 ms.
     #[must_use]
     pub fn interest_interval(mut self, interval: Duration) -> Self {
@@ -132,11 +153,9 @@ impl StationConfig {
 
     /// The capability bits that depend on the settings.
     pub(super) fn capabilities(&self) -> u64 {
-        if self.batch_signatures {
-            capability::BATCH
-        } else {
-            0
-        }
+        let bit = |is_set, bit| if is_set { bit } else { 0 };
+        bit(self.batch_signatures, capability::BATCH)
+            | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
     }
 
     pub(super) fn id(&self) -> NodeId {
@@ -144,7 +163,10 @@ impl StationConfig {
     }
 
     pub(super) fn mesh_id(&self) -> Option<[u8; 32]> {
-        let hash = Sha256::new_with_prefix(b"TIDINGS-MESH-ID-V1\0");
+        let hash = Sha256::new_with_prefix(match self.backbone {
+            Some(_) => "TIDINGS-BACKBONE-ID-V1\0",
+            None => "TIDINGS-MESH-ID-V1\0",
+        });
         Some(
             hash.chain_update(self.mesh_name.as_ref()?)
                 .finalize()
@@ -157,6 +179,9 @@ impl StationConfig {
         let refuse = |setting, must| Err(ConfigError { setting, must });
         if !(count..=1000).contains(&self.limits.peers) {
             return Err(PEER_LIMIT);
+        }
+        if count > 0 && self.backbone.is_some() {
+            return refuse("peers", "empty on a backbone");
         }
         if count > 0 && self.max_frame < MIN_PEER_FRAME {
             return refuse("max_frame", "at least 4096 bytes in a mesh");
@@ -243,7 +268,20 @@ impl StationConfig {
             return refuse("interest_interval", "at most 500 ms");
         }
         self.check_peers(self.peers.len())?;
-        Ok(ValidStationConfig(self))
+        self.fit_to_backbone().map(ValidStationConfig)
+    }
+
+    /// Lowers the size limits, so that nodes refuse what a log could not store.
+    fn fit_to_backbone(mut self) -> Result<Self, ConfigError> {
+        if let Some(backbone) = &self.backbone {
+            let max_object = backbone.max_object()?;
+            if max_object < self.limits.publication_bytes {
+                self.limits.publication_bytes = max_object;
+                self.max_frame = (max_object + MAX_HEAD) as u32;
+            }
+            self.pinned.extend(&backbone.realms);
+        }
+        Ok(self)
     }
 }
 

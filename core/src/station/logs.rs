@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 
 use self::batch::{BatchCache, Output};
 use self::cursor::Cursor;
-use self::output::{FrameWriter, OutputCounts};
+use self::output::FrameWriter;
+pub(super) use self::output::OutputCounts;
 use self::topic_log::{Evictions, LogEntry, TopicLog};
 use super::shares::Shares;
 use super::types::{CursorId, Hole, RingWarning, SubscriberLag, TopicId};
@@ -26,7 +27,7 @@ use crate::wire::{Publication, ResumeOutcome, Subscribe, Subscribed, Via};
 use crate::{LinkId, NodeId, RealmId};
 
 /// The longest interval between two `progress` frames of a subscription.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of ring warnings that the status lists.
 const MAX_WARNINGS: usize = 16;
 /// The most logs examined to find one that can give way to a new topic.
@@ -416,6 +417,10 @@ impl TopicLogs {
 
     pub(super) fn counts(&self) -> LogCounts {
         self.counts
+    }
+
+    pub(super) fn output_counts(&mut self) -> &mut OutputCounts {
+        &mut self.counts.output
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = &RingWarning> {

@@ -15,6 +15,9 @@ impl Station {
     /// The options `one` and `by` apply only to clients and are ignored. Over its lifetime, a
     /// station publishes on at most `limits.topics` different topics.
     ///
+    /// On a backbone, the call returns before the publication is stored, so an outage can lose it.
+    /// An unavailable log is `WouldBlock`, and a realm without a log is `NoStation`.
+    ///
     /// # Errors
     /// As for [`crate::Client::publish`]. [`Refusal::WouldBlock`] means that the station has
     /// reached its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
@@ -62,11 +65,15 @@ impl Station {
         draft
             .sign(signer, &mut object)
             .map_err(|_| Refusal::Signer)?;
-        let parsed = Publication::parse(&object, signer.profile()).ok();
-        let input = parsed.map(|publication| self.direct(self.id, publication));
-        let admitted = input.and_then(|input| self.admit(now, &input).ok());
-        let admitted = admitted.ok_or(Refusal::WouldBlock)?;
+        let publication =
+            Publication::parse(&object, signer.profile()).or(Err(Refusal::WouldBlock))?;
+        let subscribers = if self.backbone.is_enabled() {
+            self.append_own(now, &publication)?
+        } else {
+            let admitted = self.admit(now, &self.direct(self.id, publication));
+            admitted.or(Err(Refusal::WouldBlock))?.subscribers
+        };
         self.sequences.commit(realm, topic, false, number);
-        Ok(admitted.subscribers)
+        Ok(subscribers)
     }
 }

@@ -78,12 +78,20 @@ impl Station {
             if self.turn_back(link, id, input) {
                 return Intake::Open;
             }
-            if self.defer(now, link, input) {
+            if self.defer(now, link, input) || self.backbone.is_full(&input.publication) {
                 return Intake::Later;
             }
         }
         self.backpressure.end_deferral(link);
         self.links.begin_publish(link);
+        if let Ok(input) = &checked
+            && self.backbone.is_enabled()
+        {
+            if let Err(rejection) = self.publish_on_backbone(now, (link, id), input) {
+                self.refuse_publish(now, link, id, rejection);
+            }
+            return Intake::Open;
+        }
         match checked.and_then(|input| Ok((self.admit(now, &input)?, input))) {
             Ok((Admitted { subscribers, topic }, input)) => {
                 let answer = Answer {
@@ -99,17 +107,25 @@ impl Station {
                     self.links.answer_publish(link, id, Ok(subscribers));
                 }
             }
-            Err(rejection) => {
-                self.counts.publications_refused += 1;
-                if rejection.limit.is_some() || rejection.reason == PublishRefusal::QueueFull {
-                    let reason = rejection.reason.text();
-                    self.reports
-                        .record(now, DiagnosticCode::FactsDropped, reason);
-                }
-                self.links.answer_publish(link, id, Err(rejection));
-            }
+            Err(rejection) => self.refuse_publish(now, link, id, rejection),
         }
         Intake::Open
+    }
+
+    pub(super) fn refuse_publish(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        id: u64,
+        rejection: Rejection<PublishRefusal>,
+    ) {
+        self.counts.publications_refused += 1;
+        if rejection.limit.is_some() || rejection.reason == PublishRefusal::QueueFull {
+            let reason = rejection.reason.text();
+            self.reports
+                .record(now, DiagnosticCode::FactsDropped, reason);
+        }
+        self.links.answer_publish(link, id, Err(rejection));
     }
 
     /// Asks the publisher for a single signature if necessary, and returns whether it did.
@@ -202,7 +218,7 @@ impl Station {
             .map_err(|fault| self.count_fault(fault).into())
     }
 
-    fn count_fault(&mut self, fault: ObjectFault) -> PublishRefusal {
+    pub(super) fn count_fault(&mut self, fault: ObjectFault) -> PublishRefusal {
         self.faults.add(fault);
         PublishRefusal::from_text(fault.text()).unwrap_or(PublishRefusal::Malformed)
     }

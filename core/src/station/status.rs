@@ -103,7 +103,7 @@ impl Station {
             });
         StationStatus {
             id: self.id,
-            accepting: !self.draining,
+            accepting: !self.draining && self.backbone.is_available(),
             links: links.collect(),
             peers: self.mesh.status(),
             realms: self.realms.len(),
@@ -158,6 +158,7 @@ impl Station {
             ("unknown_frames", connections.unknown_frames),
         ];
         counters.extend(self.dead_letters.counters());
+        counters.extend(self.backbone.counters());
         counters.sort_unstable();
         counters
     }
@@ -198,6 +199,7 @@ impl Station {
         let timers = links.timers() + realms.timers() + logs.cursors() + self.backpressure.timers();
         report.add("timers", timers, usize::MAX, timers * 48);
         self.dead_letters.report_memory(&mut report);
+        self.backbone.report_memory(&mut report);
         self.mesh.report_memory(limits, capacity, &mut report);
         report
     }

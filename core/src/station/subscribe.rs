@@ -18,6 +18,9 @@ impl Station {
     ) {
         let id = request.id;
         match self.subscribe(now, link, node, request) {
+            Ok((cursor, _)) if self.backbone.is_enabled() => {
+                self.subscribe_on_backbone(now, link, cursor, request)
+            }
             Ok((cursor, answer)) if self.mesh.is_empty() => self.answer(now, cursor, answer),
             Ok((cursor, answer)) => {
                 let key = (request.realm, request.filter.into());
@@ -98,6 +101,9 @@ impl Station {
             return Err(SubscribeRefusal::Draining.into());
         }
         topic::check_filter(request.filter).map_err(|_| SubscribeRefusal::BadFilter)?;
+        if self.backbone.is_enabled() {
+            self.check_backbone_subscribe(link, &request.realm)?;
+        }
         let wildcard = topic::has_wildcard(request.filter);
         self.links.check_subscribe(link, wildcard)?;
         self.realms.check_subscribe(node, request)?;
@@ -119,7 +125,8 @@ impl Station {
         let recording = self
             .realms
             .subscribe(node, request, cursor, &mut self.entropy);
-        let resume = self.position_cursor(now, cursor, &recording, request.resume);
+        let from = request.resume.filter(|_| !self.backbone.is_enabled());
+        let resume = self.position_cursor(now, cursor, &recording, from);
         let answer = Subscribed {
             id: request.id,
             position: recording.position,
@@ -165,6 +172,7 @@ impl Station {
             && let Some(cursor) = self.logs.remove_cursor(id)
         {
             self.pending.remove(id);
+            self.backbone.unsubscribe(id);
             if cursor.needs_single
                 && let key = (cursor.realm, cursor.filter.as_str().into())
                 && let Some(ended) = self.fallback.remove_reader(now.mono, key)

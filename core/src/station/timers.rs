@@ -41,6 +41,7 @@ impl Station {
             (self.realms.poll_timeout(), Self::realms_timeout),
             (self.fallback.poll_timeout(), Self::fallback_timeout),
             (self.mesh.poll_timeout(), Self::mesh_timeout),
+            (self.backbone.poll_timeout(), Self::backbone_timeout),
             (self.pending.poll_timeout(), Self::pending_timeout),
             (self.logs.poll_timeout(), Self::logs_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),

@@ -1,0 +1,120 @@
+//! The interface between a [`Station`] and an external log.
+//!
+//! Stations on a *backbone* share one log per realm. A log is a sequence of opaque entries with
+//! consecutive numbers. The crate `tidings-nats` keeps these logs in NATS JetStream.
+//!
+//! A driver for another store enables [`StationConfig::backbone`], carries out each [`Request`] of
+//! [`Station::poll_backbone`], and passes the results to [`Station::handle_backbone`]. It also
+//! *follows* each log, which means that it passes on every new entry in order.
+//!
+//! The station verifies all that it reads. It detects outages, missing entries and reused numbers
+//! itself, so the driver only has to retry.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::code::PublishRefusal;
+use crate::{RealmId, WallMs};
+#[cfg(doc)]
+use crate::{Station, StationConfig};
+
+/// One stored entry of a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The number of the entry, below 2^43.
+    pub sequence: u64,
+    /// When the log stored the entry. Every reader must see the same value.
+    pub stored_at: WallMs,
+    /// The bytes that were appended.
+    pub bytes: Bytes,
+}
+
+/// Work for the driver. It must start the requests in the order in which it polls them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Request {
+    /// Try once to append an entry, and answer with [`Event::Appended`]. A realm has at most one
+    /// unanswered append.
+    Append {
+        /// The realm of the log.
+        realm: RealmId,
+        /// The entry.
+        bytes: Bytes,
+    },
+    /// Read earlier entries, and answer with [`Event::Read`]. Retry until the log responds. A realm
+    /// has at most one unanswered read.
+    Read {
+        /// The realm of the log.
+        realm: RealmId,
+        /// The lowest number to read.
+        from: u64,
+    },
+    /// Start or stop passing matching anycast publications to [`Station::accept_anycast`].
+    Interest {
+        /// The realm of the filter.
+        realm: RealmId,
+        /// A valid filter.
+        filter: String,
+        /// Whether the filter has a subscription at this station.
+        active: bool,
+    },
+    /// Pass an anycast publication to one interested station, which may be this one. Answer with
+    /// [`Event::Forwarded`].
+    Forward {
+        /// Identifies the request.
+        id: u64,
+        /// The realm of the publication.
+        realm: RealmId,
+        /// Its topic.
+        topic: String,
+        /// The signed publication.
+        bytes: Bytes,
+    },
+}
+
+/// Input from the driver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// The driver has begun to follow a log, at its last entry or earlier.
+    ///
+    /// After an interruption, the driver begins with the last entry that it has already passed on.
+    /// The station then knows that the log is unchanged. After any other entry, it withdraws its
+    /// subscriptions so that their positions are checked again.
+    Following {
+        /// The realm of the log.
+        realm: RealmId,
+    },
+    /// The next entry of a followed log.
+    Next {
+        /// The realm of the log.
+        realm: RealmId,
+        /// The entry.
+        entry: Entry,
+    },
+    /// The result of [`Request::Append`].
+    Appended {
+        /// The realm of the log.
+        realm: RealmId,
+        /// Whether the log confirmed the entry. If not, the station repeats the request at once, so
+        /// the driver should pause before it reports a failure.
+        stored: bool,
+    },
+    /// The result of [`Request::Read`].
+    Read {
+        /// The realm of the log.
+        realm: RealmId,
+        /// The entries in order: about 1 MiB of them, but at least two if the log has two.
+        entries: Vec<Entry>,
+    },
+    /// The result of [`Request::Forward`].
+    Forwarded {
+        /// The id of the request.
+        id: u64,
+        /// The result of [`Station::accept_anycast`], or `Ok(false)` if no station is interested.
+        /// `None` means that no answer came.
+        result: Option<Result<bool, PublishRefusal>>,
+    },
+}

@@ -1,0 +1,90 @@
+//! Anycast publications on their way to another station, and the filters that attract them here.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+
+use super::appends::Origin;
+use crate::backbone::Request;
+use crate::station::types::FilterKey;
+use crate::wire::Publication;
+
+/// The most anycast publications without an answer.
+const MAX_UNANSWERED: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(super) struct Anycasts {
+    /// The number of subscriptions to each filter.
+    filters: BTreeMap<FilterKey, usize>,
+    /// The filters whose state differs from what the driver knows.
+    changed: BTreeSet<FilterKey>,
+    requests: VecDeque<Request>,
+    unanswered: BTreeMap<u64, (Origin, Bytes)>,
+    last_id: u64,
+    bytes: usize,
+}
+
+impl Anycasts {
+    pub(super) fn add_filter(&mut self, key: FilterKey) {
+        let count = self.filters.entry(key.clone()).or_default();
+        *count += 1;
+        if *count == 1 {
+            self.toggle(key);
+        }
+    }
+
+    pub(super) fn remove_filter(&mut self, key: FilterKey) {
+        match self.filters.get_mut(&key) {
+            Some(count @ 2..) => *count -= 1,
+            _ => {
+                self.filters.remove(&key);
+                self.toggle(key);
+            }
+        }
+    }
+
+    fn toggle(&mut self, key: FilterKey) {
+        if !self.changed.remove(&key) {
+            self.changed.insert(key);
+        }
+    }
+
+    pub(super) fn is_full(&self, max_bytes: usize) -> bool {
+        self.unanswered.len() >= MAX_UNANSWERED || self.bytes > max_bytes
+    }
+
+    pub(super) fn forward(&mut self, origin: Origin, publication: &Publication<'_>) {
+        let bytes = Bytes::copy_from_slice(publication.bytes);
+        self.last_id += 1;
+        self.bytes += bytes.len();
+        self.unanswered
+            .insert(self.last_id, (origin, bytes.clone()));
+        self.requests.push_back(Request::Forward {
+            id: self.last_id,
+            realm: publication.realm,
+            topic: publication.topic.into(),
+            bytes,
+        });
+    }
+
+    pub(super) fn settle(&mut self, id: u64) -> Option<(Origin, Bytes)> {
+        self.unanswered
+            .remove(&id)
+            .inspect(|(_, bytes)| self.bytes -= bytes.len())
+    }
+
+    pub(super) fn poll_request(&mut self) -> Option<Request> {
+        let Some(key) = self.changed.pop_first() else {
+            return self.requests.pop_front();
+        };
+        Some(Request::Interest {
+            realm: key.0,
+            filter: (*key.1).into(),
+            active: self.filters.contains_key(&key),
+        })
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + (self.filters.len() + self.unanswered.len()) * 128
+    }
+}

@@ -1,0 +1,134 @@
+//! The entries that a station has yet to read back from one log.
+//!
+//! Only one append is in flight, so a retry cannot fall behind a later entry. Publications that
+//! arrive meanwhile share the next entry. That entry leaves without waiting for the read-back.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::entry::{self, LENGTH_BYTES, MAX_PUBLICATIONS};
+use crate::{LinkId, RunId};
+
+/// An entry exceeds this length only if it has a single publication.
+const TARGET_BYTES: usize = 256 * 1024;
+
+/// The link and the id of a `publish`.
+pub(super) type Origin = (LinkId, u64);
+
+#[derive(Debug)]
+pub(super) struct Unconfirmed {
+    pub(super) number: u64,
+    /// One element per publication. The station's own publications have no origin.
+    pub(super) origins: Vec<Option<Origin>>,
+    bytes: Bytes,
+    is_sent: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Appends {
+    writer: RunId,
+    max_entry: usize,
+    /// The entry that is being filled. It is empty if none has begun.
+    open: Vec<u8>,
+    open_number: u64,
+    open_origins: Vec<Option<Origin>>,
+    closed: VecDeque<Unconfirmed>,
+    closed_bytes: usize,
+    in_flight: Option<u64>,
+}
+
+impl Appends {
+    pub(super) fn new(writer: RunId, max_entry: usize) -> Self {
+        Self {
+            writer,
+            max_entry: max_entry.min(TARGET_BYTES),
+            open: Vec::new(),
+            open_number: 0,
+            open_origins: Vec::new(),
+            closed: VecDeque::new(),
+            closed_bytes: 0,
+            in_flight: None,
+        }
+    }
+
+    /// Makes sure that another entry is appended, even an empty one. Returns its number.
+    pub(super) fn begin(&mut self) -> u64 {
+        if self.open.is_empty() {
+            self.open_number += 1;
+            self.open = entry::begin(self.writer, self.open_number);
+        }
+        self.open_number
+    }
+
+    pub(super) fn push(&mut self, origin: Option<Origin>, object: &[u8]) {
+        if self.open_origins.len() == MAX_PUBLICATIONS
+            || self.open.len() + LENGTH_BYTES + object.len() > self.max_entry
+        {
+            self.close();
+        }
+        self.begin();
+        entry::push(&mut self.open, object);
+        self.open_origins.push(origin);
+    }
+
+    fn close(&mut self) {
+        if !self.open.is_empty() {
+            self.closed_bytes += self.open.len();
+            self.closed.push_back(Unconfirmed {
+                number: self.open_number,
+                origins: core::mem::take(&mut self.open_origins),
+                bytes: core::mem::take(&mut self.open).into(),
+                is_sent: false,
+            });
+        }
+    }
+
+    /// The next entry to append.
+    pub(super) fn poll(&mut self) -> Option<Bytes> {
+        if self.in_flight.is_some() {
+            return None;
+        }
+        if self.closed.iter().all(|entry| entry.is_sent) {
+            self.close();
+        }
+        let next = self.closed.iter_mut().find(|entry| !entry.is_sent)?;
+        (next.is_sent, self.in_flight) = (true, Some(next.number));
+        Some(next.bytes.clone())
+    }
+
+    pub(super) fn handle_appended(&mut self, stored: bool) {
+        if let Some(number) = self.in_flight.take().filter(|_| !stored) {
+            self.resend(|other| other == number);
+        }
+    }
+
+    /// Sends the entries with the selected numbers again.
+    pub(super) fn resend(&mut self, select: impl Fn(u64) -> bool) {
+        for entry in &mut self.closed {
+            entry.is_sent &= !select(entry.number);
+        }
+    }
+
+    /// Removes the entry with these bytes. The log has lost any that were sent before it.
+    pub(super) fn confirm(&mut self, bytes: &[u8]) -> Option<Unconfirmed> {
+        let index = self.closed.iter().position(|entry| entry.bytes == bytes)?;
+        let confirmed = self.closed.remove(index)?;
+        self.closed_bytes -= bytes.len();
+        self.resend(|number| number < confirmed.number);
+        Some(confirmed)
+    }
+
+    /// Gives up all entries, and returns the links that wait for them.
+    pub(super) fn abandon(&mut self) -> impl Iterator<Item = LinkId> {
+        self.close();
+        self.closed_bytes = 0;
+        let origins = self.closed.drain(..).flat_map(|entry| entry.origins);
+        origins.flatten().map(|(link, _)| link)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.closed_bytes + self.open.len()
+    }
+}

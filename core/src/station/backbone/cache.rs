@@ -1,0 +1,189 @@
+//! The parts of one log that a station holds in memory.
+//!
+//! The *tail* has the latest entries and ends at the *head*. A *page* has earlier entries that were
+//! read on request. A reader enters a page or the tail only at an entry that it already knows, so
+//! it cannot cross unnoticed into a log that was rewritten.
+
+use alloc::collections::VecDeque;
+
+use super::entry::{Item, OFFSETS, VerifiedEntry};
+use crate::{RunId, WallMs, topic};
+
+const MAX_PAGES: usize = 64;
+
+/// A point between two publications of a log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Place {
+    pub(super) sequence: u64,
+    /// The number of the entry's publications that lie before this point.
+    pub(super) index: usize,
+    /// The hash of the entry. `None` accepts any entry with this number.
+    pub(super) check: Option<RunId>,
+    pub(super) stored_at: WallMs,
+}
+
+impl Place {
+    pub(super) fn new(entry: &VerifiedEntry, index: usize) -> Self {
+        Self {
+            sequence: entry.sequence,
+            index,
+            check: Some(entry.check),
+            stored_at: entry.stored_at,
+        }
+    }
+
+    pub(super) fn at_offset(offset: u64, check: Option<RunId>) -> Self {
+        Self {
+            sequence: offset / OFFSETS,
+            index: (offset % OFFSETS) as usize,
+            check,
+            stored_at: WallMs::new(0),
+        }
+    }
+
+    pub(super) fn offset(&self) -> u64 {
+        self.sequence * OFFSETS + self.index as u64
+    }
+}
+
+/// What a reader finds next.
+pub(super) enum Step<'a> {
+    Item(&'a Item),
+    /// Something that was stored after this time is missing or invalid.
+    Loss(WallMs),
+    /// The place is at the end of the log.
+    End,
+    /// The place's entry must be read from the log.
+    Uncached,
+    /// The log has another entry under the place's number.
+    Changed,
+}
+
+#[derive(Debug, Default)]
+struct Segment {
+    entries: VecDeque<VerifiedEntry>,
+    memory: usize,
+}
+
+impl Segment {
+    fn push(&mut self, entry: VerifiedEntry) {
+        self.memory += entry.memory;
+        self.entries.push_back(entry);
+    }
+
+    /// An entry and its successor.
+    fn find(&self, sequence: u64) -> Option<(&VerifiedEntry, Option<&VerifiedEntry>)> {
+        let found = self
+            .entries
+            .binary_search_by_key(&sequence, |entry| entry.sequence);
+        found
+            .ok()
+            .map(|index| (&self.entries[index], self.entries.get(index + 1)))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Cache {
+    tail: Segment,
+    /// The most recently read page comes first.
+    pages: VecDeque<Segment>,
+    /// The tail may use this many bytes, and the pages as many again.
+    budget: usize,
+}
+
+impl Cache {
+    pub(super) fn new(budget: usize) -> Self {
+        Self {
+            tail: Segment::default(),
+            pages: VecDeque::new(),
+            budget,
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Self::new(self.budget);
+    }
+
+    /// The place after the last publication.
+    pub(super) fn end(&self) -> Option<Place> {
+        let head = self.tail.entries.back()?;
+        Some(Place::new(head, head.items.len()))
+    }
+
+    /// The start of the first cached entry after `sequence`.
+    pub(super) fn first_after(&self, sequence: u64) -> Option<Place> {
+        let segments = self.pages.iter().chain([&self.tail]);
+        let firsts = segments.filter_map(|segment| segment.entries.front());
+        let later = firsts.filter(|entry| entry.sequence > sequence);
+        Some(Place::new(later.min_by_key(|entry| entry.sequence)?, 0))
+    }
+
+    pub(super) fn push(&mut self, entry: VerifiedEntry) {
+        while self.tail.memory + entry.memory > self.budget
+            && let Some(oldest) = self.tail.entries.pop_front()
+        {
+            self.tail.memory -= oldest.memory;
+        }
+        self.tail.push(entry);
+    }
+
+    pub(super) fn add_page(&mut self, entries: impl Iterator<Item = VerifiedEntry>) {
+        let mut page = Segment::default();
+        entries.for_each(|entry| page.push(entry));
+        self.pages.truncate(MAX_PAGES - 1);
+        while !self.pages.is_empty() && self.page_memory() + page.memory > self.budget {
+            self.pages.pop_back();
+        }
+        self.pages.push_front(page);
+    }
+
+    /// An entry and its successor. Only the head is returned without one.
+    fn find(&self, sequence: u64) -> Option<(&VerifiedEntry, Option<&VerifiedEntry>)> {
+        let mut in_pages = self.pages.iter().filter_map(|page| page.find(sequence));
+        self.tail
+            .find(sequence)
+            .or_else(|| in_pages.find(|(_, next)| next.is_some()))
+    }
+
+    /// Whether the log has this place. `None` if its entry is not cached.
+    pub(super) fn confirms(&self, place: &Place) -> Option<bool> {
+        self.find(place.sequence)
+            .map(|(entry, _)| holds(entry, place))
+    }
+
+    /// Moves `place` past the next loss, or past the next publication that matches `filter`.
+    pub(super) fn advance(&self, place: &mut Place, filter: &str) -> Step<'_> {
+        loop {
+            let Some((entry, next)) = self.find(place.sequence) else {
+                return Step::Uncached;
+            };
+            if !holds(entry, place) {
+                return Step::Changed;
+            }
+            *place = Place::new(entry, place.index);
+            for item in &entry.items[place.index..] {
+                place.index += 1;
+                if topic::matches(filter, &item.topic) {
+                    return Step::Item(item);
+                }
+            }
+            let Some(next) = next else { return Step::End };
+            *place = Place::new(next, 0);
+            if next.damaged || next.sequence != entry.sequence + 1 {
+                return Step::Loss(entry.stored_at);
+            }
+        }
+    }
+
+    fn page_memory(&self) -> usize {
+        self.pages.iter().map(|page| page.memory).sum()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.tail.memory + self.page_memory()
+    }
+}
+
+fn holds(entry: &VerifiedEntry, place: &Place) -> bool {
+    place.index <= entry.items.len() && place.check.is_none_or(|check| check == entry.check)
+}

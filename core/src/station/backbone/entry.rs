@@ -1,0 +1,182 @@
+//! The layout of a log entry, and its verified form.
+//!
+//! ```text
+//! "TIDINGS" ‖ 01 ‖ writer (8) ‖ number (8) ‖ { length (4) ‖ publication }
+//! ```
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+
+use crate::backbone::Entry;
+use crate::code::ObjectFault;
+use crate::crypto::Profile;
+use crate::diagnostic::FaultCounts;
+use crate::verifier::Verifier;
+use crate::wire::Publication;
+use crate::{RealmId, RunId, WallMs};
+
+const MAGIC: &[u8; 8] = b"TIDINGS\x01";
+const HEADER_BYTES: usize = 24;
+pub(super) const LENGTH_BYTES: usize = 4;
+/// The bytes that an entry adds to a single publication.
+pub(super) const OVERHEAD: usize = HEADER_BYTES + LENGTH_BYTES;
+/// The offsets per entry. The first one stands for the place before its publications.
+pub(super) const OFFSETS: u64 = 1024;
+pub(super) const MAX_PUBLICATIONS: usize = OFFSETS as usize - 1;
+/// The fewest publications that [`Recent`] remembers.
+const RECENT: usize = 4096;
+
+/// Starts an entry. `writer` and `number` make it unique.
+pub(super) fn begin(writer: RunId, number: u64) -> Vec<u8> {
+    [*MAGIC, *writer.as_bytes(), number.to_be_bytes()].concat()
+}
+
+pub(super) fn push(entry: &mut Vec<u8>, object: &[u8]) {
+    entry.extend_from_slice(&(object.len() as u32).to_be_bytes());
+    entry.extend_from_slice(object);
+}
+
+fn split(entry: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut rest = entry.get(HEADER_BYTES..)?;
+    let mut objects = Vec::new();
+    while !rest.is_empty() && objects.len() < MAX_PUBLICATIONS {
+        let (length, tail) = rest.split_first_chunk()?;
+        let (object, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        objects.push(object);
+        rest = tail;
+    }
+    (entry.starts_with(MAGIC) && rest.is_empty()).then_some(objects)
+}
+
+/// The hash in a checked position. The header is unique, so it stands for the whole entry.
+pub(super) fn check(entry: &Entry) -> RunId {
+    let digest = Sha256::new_with_prefix(entry.stored_at.as_millis().to_be_bytes())
+        .chain_update(entry.bytes.get(..HEADER_BYTES).unwrap_or(&entry.bytes))
+        .finalize();
+    RunId::new(core::array::from_fn(|index| digest[index]))
+}
+
+/// A verified publication.
+#[derive(Debug)]
+pub(super) struct Item {
+    pub(super) object: Bytes,
+    pub(super) topic: Arc<str>,
+    pub(super) expires_at: WallMs,
+    /// A hash of the whole object, including its signature.
+    pub(super) digest: u128,
+    /// Whether the same object is known to stand earlier in the log.
+    pub(super) is_copy: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct VerifiedEntry {
+    pub(super) sequence: u64,
+    pub(super) check: RunId,
+    pub(super) stored_at: WallMs,
+    pub(super) items: Vec<Item>,
+    /// Whether the entry held anything but valid publications.
+    pub(super) damaged: bool,
+    pub(super) memory: usize,
+}
+
+/// Verifies entries.
+pub(in crate::station) struct Decoder<'a> {
+    pub(in crate::station) profile: Profile,
+    pub(in crate::station) batch_signatures: bool,
+    pub(in crate::station) wall: WallMs,
+    pub(in crate::station) verifier: &'a mut Verifier,
+    pub(in crate::station) faults: &'a mut FaultCounts,
+}
+
+impl Decoder<'_> {
+    /// `is_own` means that this station has verified exactly these bytes before it appended them.
+    pub(super) fn decode(
+        &mut self,
+        realm: RealmId,
+        entry: &Entry,
+        is_own: bool,
+        recent: &mut Recent,
+    ) -> VerifiedEntry {
+        // An entry with another layout counts as one malformed publication.
+        let objects = split(&entry.bytes).unwrap_or_else(|| alloc::vec![&[][..]]);
+        let mut items: Vec<Item> = Vec::with_capacity(objects.len());
+        let mut memory =
+            size_of::<VerifiedEntry>() + entry.bytes.len() + objects.len() * size_of::<Item>();
+        for object in &objects {
+            let digest = Sha256::digest(object);
+            let digest = u128::from_be_bytes(core::array::from_fn(|index| digest[index]));
+            let verified = self.verify(realm, object, is_own || recent.contains(digest));
+            let Ok(publication) = verified.inspect_err(|fault| self.faults.add(*fault)) else {
+                continue;
+            };
+            let topic = match items.last() {
+                Some(last) if *last.topic == *publication.topic => Arc::clone(&last.topic),
+                _ => {
+                    memory += publication.topic.len();
+                    publication.topic.into()
+                }
+            };
+            items.push(Item {
+                object: entry.bytes.slice_ref(object),
+                topic,
+                expires_at: publication.expires_at(),
+                digest,
+                is_copy: !recent.insert(digest),
+            });
+        }
+        VerifiedEntry {
+            sequence: entry.sequence,
+            check: check(entry),
+            stored_at: entry.stored_at.min(self.wall),
+            damaged: items.len() < objects.len(),
+            items,
+            memory,
+        }
+    }
+
+    fn verify<'a>(
+        &mut self,
+        realm: RealmId,
+        object: &'a [u8],
+        is_known: bool,
+    ) -> Result<Publication<'a>, ObjectFault> {
+        let publication = Publication::parse(object, self.profile)?;
+        let wrong_form = publication.batch.is_some() && !self.batch_signatures;
+        if publication.realm != realm || publication.one || wrong_form {
+            return Err(ObjectFault::Malformed);
+        }
+        if !is_known {
+            self.verifier.verify(&publication)?;
+        }
+        Ok(publication)
+    }
+}
+
+/// The digests of the latest publications. Subscribers drop the copies that are further apart.
+#[derive(Debug, Default)]
+pub(super) struct Recent {
+    newer: BTreeSet<u128>,
+    older: BTreeSet<u128>,
+}
+
+impl Recent {
+    fn contains(&self, digest: u128) -> bool {
+        self.newer.contains(&digest) || self.older.contains(&digest)
+    }
+
+    /// Returns whether the digest is new.
+    pub(super) fn insert(&mut self, digest: u128) -> bool {
+        if self.newer.len() == RECENT {
+            self.older = core::mem::take(&mut self.newer);
+        }
+        !self.older.contains(&digest) && self.newer.insert(digest)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        (self.newer.len() + self.older.len()) * 2 * size_of::<u128>()
+    }
+}

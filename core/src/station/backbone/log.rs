@@ -1,0 +1,319 @@
+//! A station's view of the log of one realm: whether it is continuous, and whether it responds.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::appends::{Appends, Origin};
+use super::cache::{Cache, Place};
+use super::entry::{self, Decoder, OFFSETS, Recent, VerifiedEntry};
+use super::subscriptions::Subscriptions;
+use super::types::{Effect, Output, Subscriber};
+use crate::RealmId;
+use crate::backbone::{Entry, Request};
+use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::rng::Entropy;
+use crate::station::logs::PROGRESS_INTERVAL;
+use crate::station::types::{CursorId, new_run};
+use crate::time::{Duration, Instant};
+use crate::wire::{NUMBER_LIMIT, Position};
+
+/// A log is unavailable if it returns none of the station's entries for this long. This leaves a
+/// cluster enough time to elect a leader.
+const OUTAGE: Duration = Duration::from_secs(15);
+/// A station appends an empty entry to a log that has been silent for this long. That reveals an
+/// outage, and keeps the positions of idle subscribers from ageing out of the log.
+const HEARTBEAT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Follower {
+    NotStarted,
+    /// The next entry must repeat the head.
+    Restarted,
+    /// The next entry must follow the head.
+    Running,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Read {
+    Idle,
+    From(u64),
+    /// The log has changed since the request, so the answer is useless.
+    Outdated,
+}
+
+#[derive(Debug)]
+pub(in crate::station) struct Log {
+    realm: RealmId,
+    appends: Appends,
+    cache: Cache,
+    recent: Recent,
+    pub(super) subscriptions: Subscriptions,
+    follower: Follower,
+    read: Read,
+    is_available: bool,
+    budget: usize,
+    /// Differs between stations, so that one heartbeat usually serves them all.
+    heartbeat: Duration,
+    /// The start of an outage while entries are unconfirmed, and otherwise the next heartbeat.
+    deadline: Instant,
+    progress_at: Instant,
+    pub(super) invalid_entries: u64,
+    pub(super) outages: u64,
+    pub(super) resets: u64,
+}
+
+impl Log {
+    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes.
+    pub(super) fn new(
+        now: Instant,
+        realm: RealmId,
+        max_entry: usize,
+        budget: usize,
+        entropy: &mut Entropy,
+    ) -> Self {
+        Self {
+            realm,
+            appends: Appends::new(new_run(entropy), max_entry),
+            cache: Cache::new(budget),
+            recent: Recent::default(),
+            subscriptions: Subscriptions::new(new_run(entropy)),
+            follower: Follower::NotStarted,
+            read: Read::Idle,
+            is_available: true,
+            budget,
+            heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
+            deadline: now,
+            progress_at: now.saturating_add(PROGRESS_INTERVAL),
+            invalid_entries: 0,
+            outages: 0,
+            resets: 0,
+        }
+    }
+
+    pub(in crate::station) fn is_available(&self) -> bool {
+        self.is_available
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_available && self.appends.bytes() > self.budget
+    }
+
+    /// Prepares for an append, which the log must answer in time.
+    fn timed_appends(&mut self, now: Instant) -> &mut Appends {
+        if self.appends.bytes() == 0 {
+            self.deadline = now.saturating_add(OUTAGE);
+        }
+        &mut self.appends
+    }
+
+    pub(super) fn append(&mut self, now: Instant, origin: Option<Origin>, object: &[u8]) {
+        self.timed_appends(now).push(origin, object);
+    }
+
+    pub(super) fn subscribe(
+        &mut self,
+        now: Instant,
+        cursor: CursorId,
+        to: Subscriber,
+        resume: Option<Position>,
+    ) {
+        let sync = self.timed_appends(now).begin();
+        self.subscriptions.insert(cursor, to, resume, sync);
+    }
+
+    pub(super) fn poll_request(&mut self) -> Option<Request> {
+        let realm = self.realm;
+        if self.follower == Follower::NotStarted {
+            return None;
+        }
+        if matches!(self.read, Read::Idle)
+            && let Some(from) = self.subscriptions.poll_read()
+        {
+            self.read = Read::From(from);
+            return Some(Request::Read { realm, from });
+        }
+        let bytes = self.appends.poll()?;
+        Some(Request::Append { realm, bytes })
+    }
+
+    pub(in crate::station) fn handle_appended(&mut self, stored: bool) {
+        self.appends.handle_appended(stored);
+    }
+
+    pub(in crate::station) fn handle_following(&mut self, now: Instant) {
+        self.follower = Follower::Restarted;
+        // The log may have lost entries that it confirmed.
+        self.appends.resend(|_| true);
+        self.timed_appends(now).begin();
+    }
+
+    /// Handles the next entry. `subscribers` returns the subscriptions that match a topic.
+    pub(in crate::station) fn handle_next(
+        &mut self,
+        now: Instant,
+        entry: &Entry,
+        mut decoder: Decoder<'_>,
+        entropy: &mut Entropy,
+        subscribers: impl Fn(&str) -> Vec<CursorId>,
+    ) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        if entry.sequence >= NUMBER_LIMIT / OFFSETS
+            || !self.check_continuity(entry, entropy, &mut effects)
+        {
+            return effects;
+        }
+        let own = self.appends.confirm(&entry.bytes);
+        let verified = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
+        let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
+        self.announce(&verified, origins, subscribers, &mut effects);
+        self.cache.push(verified);
+        if let Some(own) = own {
+            self.deadline = now.saturating_add(OUTAGE);
+            self.subscriptions
+                .handle_synced(now, own.number, &self.cache, &mut effects);
+            if !core::mem::replace(&mut self.is_available, true) {
+                effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
+            }
+        }
+        if self.appends.bytes() == 0 {
+            self.deadline = now.saturating_add(self.heartbeat);
+        }
+        effects
+    }
+
+    /// Starts afresh unless `entry` continues the cached log. Returns whether the entry is new.
+    fn check_continuity(
+        &mut self,
+        entry: &Entry,
+        entropy: &mut Entropy,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let follower = core::mem::replace(&mut self.follower, Follower::Running);
+        let Some(head) = self.cache.end() else {
+            return true;
+        };
+        if entry.sequence == head.sequence && Some(entry::check(entry)) == head.check {
+            return false;
+        }
+        if follower != Follower::Running || entry.sequence != head.sequence + 1 {
+            // A position from before a rollback may still match, but its successors are lost.
+            let floor = (entry.sequence <= head.sequence).then_some(entry.sequence + 1);
+            self.subscriptions.restart(new_run(entropy), floor);
+            effects.push(Effect::Withdraw(self.realm));
+            self.cache.clear();
+            self.recent = Recent::default();
+            self.appends.resend(|_| true);
+            if let Read::From(_) = self.read {
+                self.read = Read::Outdated;
+            }
+            self.resets += 1;
+            effects.push(Effect::Report(DeliveryGap, "backbone_log_changed"));
+        }
+        true
+    }
+
+    /// Wakes the subscribers of a new entry, and answers its publishers.
+    fn announce(
+        &mut self,
+        entry: &VerifiedEntry,
+        origins: &[Option<Origin>],
+        subscribers: impl Fn(&str) -> Vec<CursorId>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if entry.damaged {
+            self.report_invalid(effects);
+            if let Some(end) = self.cache.end() {
+                self.subscriptions
+                    .wake_all(effects, |reader| reader.add_unread(end, u64::MAX));
+            }
+        }
+        let mut place = Place::new(entry, 0);
+        let mut origins = origins.iter();
+        for run in entry.items.chunk_by(|a, b| a.topic == b.topic) {
+            let cursors = subscribers(&run[0].topic);
+            let until = place.offset() + run.len() as u64;
+            for cursor in &cursors {
+                self.subscriptions
+                    .wake(*cursor, effects, |reader| reader.add_unread(place, until));
+            }
+            // Other stations may have subscribers.
+            let subscribers = cursors.len().max(1) as u64;
+            let waiting = origins.by_ref().take(run.len()).flatten();
+            effects.extend(waiting.map(|&(link, id)| Effect::Stored {
+                link,
+                id,
+                subscribers,
+            }));
+            place.index += run.len();
+        }
+    }
+
+    fn report_invalid(&mut self, effects: &mut Vec<Effect>) {
+        self.invalid_entries += 1;
+        effects.push(Effect::Report(DeliveryGap, "backbone_entry_invalid"));
+    }
+
+    pub(in crate::station) fn handle_read(
+        &mut self,
+        now: Instant,
+        entries: &[Entry],
+        mut decoder: Decoder<'_>,
+    ) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        if let Read::From(from) = core::mem::replace(&mut self.read, Read::Idle)
+            && let Some(head) = self.cache.end()
+        {
+            let (mut page, mut next, mut recent) = (Vec::new(), from, Recent::default());
+            for entry in entries {
+                if (next..=head.sequence).contains(&entry.sequence) {
+                    next = entry.sequence + 1;
+                    page.push(decoder.decode(self.realm, entry, false, &mut recent));
+                }
+            }
+            for _ in page.iter().filter(|entry| entry.damaged) {
+                self.report_invalid(&mut effects);
+            }
+            self.cache.add_page(page.into_iter());
+            self.subscriptions
+                .handle_read(now, from, &self.cache, &mut effects);
+        }
+        effects
+    }
+
+    /// Writes the frames of one subscription. Returns whether it needs another turn.
+    pub(super) fn write(&mut self, cursor: CursorId, out: &mut Output<'_>) -> bool {
+        self.subscriptions.write(cursor, &self.cache, out)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        self.deadline.min(self.progress_at)
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.progress_at <= now {
+            self.progress_at = now.saturating_add(PROGRESS_INTERVAL);
+            self.subscriptions
+                .wake_all(effects, |reader| reader.progress_due = true);
+        }
+        if self.deadline > now {
+            return;
+        }
+        if self.appends.bytes() > 0 {
+            effects.push(Effect::Withdraw(self.realm));
+            let links: BTreeSet<_> = self.appends.abandon().collect();
+            effects.extend(links.into_iter().map(Effect::Undecided));
+            if core::mem::take(&mut self.is_available) {
+                self.outages += 1;
+                effects.push(Effect::Report(DeliveryInterrupted, "backbone_unavailable"));
+            }
+        }
+        self.timed_appends(now).begin();
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.appends.bytes()
+            + self.cache.memory()
+            + self.recent.memory()
+            + self.subscriptions.memory()
+    }
+}

@@ -1,0 +1,236 @@
+//! The place of one accepted subscription in the log, and the frames that it sends.
+
+use alloc::vec::Vec;
+
+use super::cache::{Cache, Place, Step};
+use super::entry::{Item, Recent};
+use super::resume::Replay;
+use super::types::{Output, Subscriber};
+use crate::code::SkipReason;
+use crate::wire::{Checkpoint, Frame, Position, Progress, Skipped, Via, event_head};
+use crate::{RunId, WallMs};
+
+/// Ages are this much too long, in ms, because the log stamps its entries with another clock.
+const CLOCK_MARGIN_MS: u64 = 1000;
+
+/// Publications that the subscriber does not get.
+#[derive(Clone, Copy, Debug)]
+struct Loss {
+    since: WallMs,
+    /// 0 if the number is unknown.
+    count: u64,
+    reason: SkipReason,
+}
+
+/// Why a reader has stopped writing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    OutputFull,
+    CaughtUp,
+    /// The entry with this number must be read first.
+    Needs(u64),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Reader {
+    /// `None` while the log has nothing unsent for this subscription.
+    place: Option<Place>,
+    /// The log has nothing for this subscription after this offset.
+    last_wanted: u64,
+    /// The hash in the subscriber's position.
+    announced: Option<RunId>,
+    /// A replay drops exactly the copies that its count has left out.
+    replayed: Option<Recent>,
+    /// The end of a replay after which the subscriber is still behind.
+    progress_at: Option<u64>,
+    pub(super) progress_due: bool,
+    loss: Option<Loss>,
+}
+
+impl Reader {
+    pub(super) fn new(from: Place) -> Self {
+        Self {
+            place: Some(from),
+            last_wanted: u64::MAX,
+            announced: from.check,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn replaying(replay: &Replay) -> Self {
+        Self {
+            replayed: Some(Recent::default()),
+            progress_at: (!replay.is_complete).then_some(replay.until),
+            ..Self::new(replay.from)
+        }
+    }
+
+    /// Records new output between a place and an offset.
+    pub(super) fn add_unread(&mut self, from: Place, until: u64) {
+        self.place.get_or_insert(from);
+        self.last_wanted = self.last_wanted.max(until);
+    }
+
+    /// Moves on after a read, if the log no longer has the reader's entry.
+    pub(super) fn skip_if_gone(&mut self, cache: &Cache, read: u64) {
+        if let Some(place) = self.place
+            && place.sequence == read
+            && cache.confirms(&place).is_none()
+        {
+            self.place = cache.first_after(read);
+            self.loss = Some(unknown_loss(
+                self.loss.map_or(place.stored_at, |loss| loss.since),
+            ));
+        }
+    }
+
+    pub(super) fn write(&mut self, to: &Subscriber, cache: &Cache, out: &mut Output<'_>) -> Stop {
+        let stop = self.write_events(to, cache, out);
+        // A loss may continue on the next page.
+        if stop == Stop::CaughtUp || self.progress_due {
+            self.write_loss(to, out);
+        }
+        if core::mem::take(&mut self.progress_due)
+            && let Some(place) = self.place.or_else(|| cache.end())
+        {
+            self.write_progress(to, place, out);
+        }
+        stop
+    }
+
+    fn write_events(&mut self, to: &Subscriber, cache: &Cache, out: &mut Output<'_>) -> Stop {
+        while let Some(mut place) = self.place.filter(|place| place.offset() < self.last_wanted) {
+            if self
+                .progress_at
+                .take_if(|end| place.offset() >= *end)
+                .is_some()
+            {
+                self.write_progress(to, place, out);
+            }
+            if out.is_full() {
+                return Stop::OutputFull;
+            }
+            let step = cache.advance(&mut place, &to.filter);
+            self.place = Some(place);
+            match step {
+                Step::Item(item) => self.write_item(to, place, item, out),
+                Step::Loss(since) => self.add_loss(to, unknown_loss(since), out),
+                Step::Uncached => return Stop::Needs(place.sequence),
+                Step::Changed => {
+                    self.add_loss(to, unknown_loss(place.stored_at), out);
+                    break;
+                }
+                Step::End => break,
+            }
+        }
+        (self.place, self.last_wanted, self.replayed) = (None, 0, None);
+        Stop::CaughtUp
+    }
+
+    fn write_item(&mut self, to: &Subscriber, place: Place, item: &Item, out: &mut Output<'_>) {
+        let replayed = self.replayed.as_mut();
+        if replayed.map_or(item.is_copy, |recent| !recent.insert(item.digest)) {
+            return;
+        }
+        let loss = |reason| Loss {
+            since: place.stored_at,
+            count: 1,
+            reason,
+        };
+        if item.expires_at < out.wall {
+            self.add_loss(to, loss(SkipReason::Expired), out);
+        } else if item.object.len() > out.max_object {
+            self.add_loss(to, loss(SkipReason::TooLarge), out);
+        } else {
+            self.write_loss(to, out);
+            let index = place.index - 1;
+            self.write_checkpoint(to, Place { index, ..place }, out.bytes);
+            event_head(
+                out.bytes,
+                to.id,
+                Via::Mesh,
+                place.offset(),
+                item.object.len(),
+            );
+            out.bytes.extend_from_slice(&item.object);
+            out.counts.events += 1;
+        }
+    }
+
+    fn add_loss(&mut self, to: &Subscriber, loss: Loss, out: &mut Output<'_>) {
+        match &mut self.loss {
+            Some(earlier) if earlier.reason == loss.reason => earlier.count += loss.count,
+            _ => {
+                self.write_loss(to, out);
+                self.loss = Some(loss);
+            }
+        }
+    }
+
+    fn write_loss(&mut self, to: &Subscriber, out: &mut Output<'_>) {
+        if let Some(Loss {
+            since,
+            count,
+            reason,
+        }) = self.loss.take()
+        {
+            let (id, from) = (to.id, age_ms(out.wall, since));
+            Frame::Skipped(Skipped {
+                id,
+                from,
+                to: 0,
+                count,
+                reason,
+                peer: None,
+            })
+            .encode_framed(out.bytes);
+            out.counts.skips += 1;
+            out.counts.skipped += count;
+            // The subscriber's position must pass the loss, or a resume would report it again.
+            self.progress_due = true;
+        }
+    }
+
+    fn write_progress(&mut self, to: &Subscriber, place: Place, out: &mut Output<'_>) {
+        self.write_loss(to, out);
+        self.write_checkpoint(to, place, out.bytes);
+        let progress = Progress {
+            id: to.id,
+            offset: place.offset(),
+            behind_ms: age_ms(out.wall, place.stored_at),
+        };
+        Frame::Progress(progress).encode_framed(out.bytes);
+    }
+
+    fn write_checkpoint(&mut self, to: &Subscriber, place: Place, out: &mut Vec<u8>) {
+        if let Some(run) = place.check.filter(|_| to.checked)
+            && self.announced.replace(run) != Some(run)
+        {
+            let position = Position {
+                run,
+                offset: place.offset(),
+            };
+            Frame::Checkpoint(Checkpoint {
+                id: to.id,
+                position,
+            })
+            .encode_framed(out);
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.replayed.as_ref().map_or(0, Recent::memory)
+    }
+}
+
+fn unknown_loss(since: WallMs) -> Loss {
+    Loss {
+        since,
+        count: 0,
+        reason: SkipReason::Overrun,
+    }
+}
+
+fn age_ms(now: WallMs, then: WallMs) -> u64 {
+    now.since(then).max(0).unsigned_abs() + CLOCK_MARGIN_MS
+}

@@ -1,0 +1,282 @@
+//! The subscriptions of one realm, from the request until they read the log.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::cache::{Cache, Place};
+use super::reader::{Reader, Stop};
+use super::resume::{Resume, Verdict};
+use super::types::{Effect, Output, Subscriber};
+use crate::RunId;
+use crate::station::types::CursorId;
+use crate::time::Instant;
+use crate::wire::{Position, ResumeOutcome, Subscribed};
+
+#[derive(Debug)]
+enum State {
+    /// Waits until the station reads back its entry with this number. The station then knows every
+    /// position that another station can have handed out.
+    Syncing(u64, Option<Position>),
+    /// The place is where reading starts if the resume fails.
+    Resuming(Resume, Place),
+    Reading(Reader),
+}
+
+#[derive(Debug)]
+struct Subscription {
+    to: Subscriber,
+    state: State,
+    /// Whether the subscription is waiting for a turn on its link.
+    queued: bool,
+}
+
+impl Subscription {
+    /// Changes the reader of an accepted subscription, and gives it a turn.
+    fn wake(
+        &mut self,
+        cursor: CursorId,
+        effects: &mut Vec<Effect>,
+        change: impl FnOnce(&mut Reader),
+    ) {
+        if let State::Reading(reader) = &mut self.state {
+            change(reader);
+            if !core::mem::replace(&mut self.queued, true) {
+                effects.push(Effect::Wake(cursor));
+            }
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Subscriptions {
+    /// The run of the positions that are not checked.
+    run: RunId,
+    /// No resume may start before the entry with this number.
+    floor: u64,
+    table: BTreeMap<CursorId, Subscription>,
+    syncing: BTreeSet<(u64, CursorId)>,
+    /// The entry for which each blocked subscription waits.
+    blocked: BTreeMap<CursorId, u64>,
+    /// The subscription that was last granted a read.
+    last_read: Option<CursorId>,
+}
+
+impl Subscriptions {
+    pub(super) fn new(run: RunId) -> Self {
+        Self {
+            run,
+            floor: 0,
+            table: BTreeMap::new(),
+            syncing: BTreeSet::new(),
+            blocked: BTreeMap::new(),
+            last_read: None,
+        }
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        cursor: CursorId,
+        to: Subscriber,
+        resume: Option<Position>,
+        sync: u64,
+    ) {
+        let (state, queued) = (State::Syncing(sync, resume), false);
+        self.table
+            .insert(cursor, Subscription { to, state, queued });
+        self.syncing.insert((sync, cursor));
+    }
+
+    pub(super) fn remove(&mut self, cursor: CursorId) -> Option<Subscriber> {
+        let removed = self.table.remove(&cursor)?;
+        if let State::Syncing(sync, _) = removed.state {
+            self.syncing.remove(&(sync, cursor));
+        }
+        self.blocked.remove(&cursor);
+        Some(removed.to)
+    }
+
+    pub(super) fn is_accepted(&self, cursor: CursorId) -> bool {
+        self.table
+            .get(&cursor)
+            .is_some_and(|found| matches!(found.state, State::Reading(_)))
+    }
+
+    /// Starts the subscriptions that waited for the station's entry `number`, which is the head.
+    pub(super) fn handle_synced(
+        &mut self,
+        now: Instant,
+        number: u64,
+        cache: &Cache,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(end) = cache.end() else { return };
+        // The head may hold what the node published right after its `subscribe`.
+        let live = Place { index: 0, ..end };
+        while let Some(&(_, cursor)) = self.syncing.first().filter(|(sync, _)| *sync <= number) {
+            self.syncing.pop_first();
+            let Some(Subscription { to, state, .. }) = self.table.get_mut(&cursor) else {
+                continue;
+            };
+            let State::Syncing(_, Some(position)) = *state else {
+                self.accept(
+                    cursor,
+                    Reader::new(live),
+                    live,
+                    ResumeOutcome::None,
+                    effects,
+                );
+                continue;
+            };
+            let from = Place::at_offset(position.offset, to.checked.then_some(position.run));
+            if (to.checked || position.run == self.run)
+                && (self.floor..=end.sequence).contains(&from.sequence)
+            {
+                *state = State::Resuming(Resume::new(now, from), live);
+                self.resume(now, cursor, cache, None, effects);
+            } else {
+                self.expire(cursor, live, effects);
+            }
+        }
+    }
+
+    fn resume(
+        &mut self,
+        now: Instant,
+        cursor: CursorId,
+        cache: &Cache,
+        read: Option<u64>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(Subscription { to, state, .. }) = self.table.get_mut(&cursor)
+            && let State::Resuming(ref mut resume, live) = *state
+        {
+            match resume.advance(now, cache, &to.filter, read) {
+                Verdict::Covered(replay) => {
+                    let end = Place::at_offset(replay.until, replay.from.check);
+                    let outcome = ResumeOutcome::Resumed {
+                        count: replay.count,
+                    };
+                    self.accept(cursor, Reader::replaying(&replay), end, outcome, effects);
+                }
+                Verdict::Expired => self.expire(cursor, live, effects),
+                Verdict::Needs(sequence) => {
+                    self.blocked.insert(cursor, sequence);
+                }
+            }
+        }
+    }
+
+    fn expire(&mut self, cursor: CursorId, live: Place, effects: &mut Vec<Effect>) {
+        let oldest = live.offset() + 1;
+        self.accept(
+            cursor,
+            Reader::new(live),
+            live,
+            ResumeOutcome::Expired { oldest },
+            effects,
+        );
+    }
+
+    fn accept(
+        &mut self,
+        cursor: CursorId,
+        reader: Reader,
+        live: Place,
+        resume: ResumeOutcome,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(subscription) = self.table.get_mut(&cursor) {
+            let Subscriber {
+                link, id, checked, ..
+            } = subscription.to;
+            let position = Position {
+                run: live.check.filter(|_| checked).unwrap_or(self.run),
+                offset: live.offset(),
+            };
+            effects.push(Effect::Accept(
+                link,
+                Subscribed {
+                    id,
+                    resume,
+                    position,
+                },
+            ));
+            subscription.state = State::Reading(reader);
+            subscription.wake(cursor, effects, |_| ());
+        }
+    }
+
+    /// The number from which to read next. The blocked subscriptions take turns.
+    pub(super) fn poll_read(&mut self) -> Option<u64> {
+        let later = self
+            .blocked
+            .iter()
+            .find(|(cursor, _)| Some(**cursor) > self.last_read);
+        let (cursor, sequence) = later.or_else(|| self.blocked.first_key_value())?;
+        self.last_read = Some(*cursor);
+        Some(*sequence)
+    }
+
+    /// Retries the blocked subscriptions after a read from the number `read`.
+    pub(super) fn handle_read(
+        &mut self,
+        now: Instant,
+        read: u64,
+        cache: &Cache,
+        effects: &mut Vec<Effect>,
+    ) {
+        for cursor in core::mem::take(&mut self.blocked).into_keys() {
+            self.wake(cursor, effects, |reader| reader.skip_if_gone(cache, read));
+            self.resume(now, cursor, cache, Some(read), effects);
+        }
+    }
+
+    pub(super) fn wake(
+        &mut self,
+        cursor: CursorId,
+        effects: &mut Vec<Effect>,
+        change: impl FnOnce(&mut Reader),
+    ) {
+        if let Some(subscription) = self.table.get_mut(&cursor) {
+            subscription.wake(cursor, effects, change);
+        }
+    }
+
+    pub(super) fn wake_all(&mut self, effects: &mut Vec<Effect>, change: impl Fn(&mut Reader)) {
+        for (cursor, subscription) in &mut self.table {
+            subscription.wake(*cursor, effects, &change);
+        }
+    }
+
+    /// Writes the frames of one subscription. Returns whether it needs another turn.
+    pub(super) fn write(&mut self, cursor: CursorId, cache: &Cache, out: &mut Output<'_>) -> bool {
+        let Some(Subscription {
+            to,
+            state: State::Reading(reader),
+            queued,
+        }) = self.table.get_mut(&cursor)
+        else {
+            return false;
+        };
+        let stop = reader.write(to, cache, out);
+        if let Stop::Needs(sequence) = stop {
+            self.blocked.insert(cursor, sequence);
+        }
+        *queued = stop == Stop::OutputFull;
+        *queued
+    }
+
+    /// Invalidates the unchecked positions, and with a `floor` all that lie before that entry.
+    pub(super) fn restart(&mut self, run: RunId, floor: Option<u64>) {
+        (self.run, self.floor) = (run, floor.unwrap_or(self.floor));
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let states = self.table.values().map(|each| match &each.state {
+            State::Syncing(..) => 0,
+            State::Resuming(resume, _) => resume.memory(),
+            State::Reading(reader) => reader.memory(),
+        });
+        states.sum::<usize>() + self.table.len() * size_of::<Subscription>()
+    }
+}
