@@ -196,6 +196,9 @@ mod action;
 #[cfg(feature = "alloc")]
 pub mod backbone;
 #[cfg(feature = "alloc")]
+#[allow(unused, reason = "unwired")]
+pub mod call;
+#[cfg(feature = "alloc")]
 mod client;
 pub mod code;
 pub mod collections;
@@ -207,8 +210,13 @@ mod delivery;
 mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
+#[cfg(feature = "alloc")]
+#[allow(unused, reason = "unwired")]
+pub mod distributor;
 pub mod embedded;
 mod error;
+#[cfg(feature = "alloc")]
+pub mod grant;
 #[cfg(feature = "alloc")]
 pub mod hub;
 mod id;

@@ -1,0 +1,237 @@
+//! Encrypted requests and replies between nodes (WIRE.md section 13).
+//!
+//! A target offers a procedure with [`Client::serve`](crate::Client::serve). A caller needs only
+//! the target's id for [`Client::call`](crate::Client::call). Stations see who calls which
+//! procedure, but cannot read or alter the request or the reply.
+//!
+//! [`Message`], [`CallKey`], [`CallContext`] and [`ReplyKey`] implement the wire format.
+//! Applications do not need them.
+
+mod message;
+mod seal;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use bytes::Bytes;
+
+pub use self::message::Message;
+pub(crate) use self::message::{MessageId, Response};
+pub use self::seal::{CallContext, CallKey, ReplyKey, Suite};
+pub(crate) use self::seal::{draw, key_id, seal_request};
+use crate::code::{PublishRefusal, SubscribeRefusal};
+use crate::collections::arena::arena_handle;
+use crate::time::{Duration, Instant};
+use crate::{NodeId, RealmId, topic};
+
+/// The maximum length of a request or a reply, in bytes.
+pub const MAX_BODY: usize = 64 * 1024;
+/// The longest timeout of a call.
+pub const MAX_TIMEOUT: Duration = Duration::from_secs(300);
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
+/// The first segment of the topics that carry calls.
+const ROOT: &str = "_call";
+
+macro_rules! handles {
+    ($($(#[$doc:meta])* $name:ident,)+) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name {
+            index: u32,
+            generation: u32,
+        }
+        arena_handle!($name);
+    )+};
+}
+
+handles! {
+    /// An outgoing call whose result has not been taken.
+    CallId,
+    /// A procedure that this node serves.
+    ServiceId,
+    /// An incoming request that awaits its reply.
+    RequestId,
+}
+
+/// A request to call a procedure of another node.
+#[derive(Clone)]
+pub struct Call {
+    pub(crate) realm: RealmId,
+    pub(crate) target: NodeId,
+    pub(crate) procedure: String,
+    pub(crate) body: Bytes,
+    pub(crate) timeout: Duration,
+    pub(crate) suite: Suite,
+}
+
+impl Call {
+    /// Sends `body` to a procedure of `target`. A procedure's name has the syntax of a topic.
+    pub fn new(
+        realm: RealmId,
+        target: NodeId,
+        procedure: impl Into<String>,
+        body: impl Into<Bytes>,
+    ) -> Self {
+        Self {
+            realm,
+            target,
+            procedure: procedure.into(),
+            body: body.into(),
+            timeout: DEFAULT_TIMEOUT,
+            suite: Suite::default(),
+        }
+    }
+
+    /// Sets how long to wait for the reply, from 1 ms to [`MAX_TIMEOUT`]. Default: 15 s.
+    #[must_use]
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Sets the key exchange. Default: [`Suite::XWing`].
+    #[must_use]
+    pub fn suite(mut self, suite: Suite) -> Self {
+        self.suite = suite;
+        self
+    }
+
+    pub(crate) fn check(&self) -> Result<(), CallError> {
+        topic::check_topic(&self.procedure).or(Err(CallError::BadProcedure))?;
+        if !(Duration::from_millis(1)..=MAX_TIMEOUT).contains(&self.timeout) {
+            return Err(CallError::BadTimeout);
+        }
+        match self.body.len() <= MAX_BODY {
+            true => Ok(()),
+            false => Err(CallError::TooLarge),
+        }
+    }
+}
+
+impl fmt::Debug for Call {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call")
+            .field("target", &self.target)
+            .field("procedure", &self.procedure)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A decrypted request. `Debug` does not show its body.
+#[non_exhaustive]
+pub struct Request {
+    /// The id to pass to [`Client::reply`](crate::Client::reply).
+    pub id: RequestId,
+    /// The node that signed the request. The procedure decides whether that node may call it.
+    pub caller: NodeId,
+    /// The caller's bytes.
+    pub body: Vec<u8>,
+    /// The time after which the caller no longer waits.
+    pub deadline: Instant,
+}
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("id", &self.id)
+            .field("caller", &self.caller)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Why calling, serving or replying failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CallError {
+    /// This node already serves the procedure.
+    AlreadyServed,
+    /// The procedure's name is not a valid topic.
+    BadProcedure,
+    /// The target sent an invalid answer, or kept changing its key.
+    BadReply,
+    /// The timeout is not between 1 ms and [`MAX_TIMEOUT`].
+    BadTimeout,
+    /// This node or the target has too many open calls or services.
+    Busy,
+    /// This node has closed, or the handle is no longer valid.
+    Closed,
+    /// The procedure ran and returned this error. The text comes from the target.
+    Failed(String),
+    /// The target is not connected, or does not serve the procedure.
+    NoResponder,
+    /// No connected station supports calls.
+    NoStation,
+    /// A station refused to forward the request.
+    PublishRefused(PublishRefusal),
+    /// This node's signer failed.
+    Signer,
+    /// A station refused to pass call messages to this node.
+    SubscribeRefused(SubscribeRefusal),
+    /// The deadline passed. The procedure may have run.
+    TimedOut,
+    /// The body exceeds [`MAX_BODY`], or the message exceeds a station's `max_frame`.
+    TooLarge,
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut refused =
+            |code: crate::code::CodeInfo| write!(f, "{}; {}", code.means, code.advice);
+        let text = match self {
+            Self::AlreadyServed => "this node already serves the procedure; use that service",
+            Self::BadProcedure => "the procedure's name is invalid; write it like a topic",
+            Self::BadReply => {
+                "the target's answer is invalid; check that only one process serves under its key"
+            }
+            Self::BadTimeout => "the timeout is out of range; choose 1 ms to 5 minutes",
+            Self::Busy => "too many calls or services are open; retry later",
+            Self::Closed => "the node, the call or the service has ended",
+            Self::Failed(text) => return write!(f, "the procedure failed: {text:?}"),
+            Self::NoResponder => {
+                "no responder; check that the target is connected and serves the procedure"
+            }
+            Self::NoStation => {
+                "no connected station supports calls; wait for a link, or upgrade the station"
+            }
+            Self::PublishRefused(reason) => return refused(reason.explain()),
+            Self::Signer => "the signer could not sign; check the device that holds the key",
+            Self::SubscribeRefused(reason) => return refused(reason.explain()),
+            Self::TimedOut => "the call timed out; the procedure may have run",
+            Self::TooLarge => "the body exceeds 64 KiB or a station's `max_frame`; send less",
+        };
+        f.write_str(text)
+    }
+}
+
+impl core::error::Error for CallError {}
+
+/// The topic on which a node receives requests.
+pub(crate) fn request_topic(target: NodeId) -> String {
+    format!("{ROOT}/{target}")
+}
+
+/// The topic on which one run of a node receives answers.
+pub(crate) fn answer_topic(caller: NodeId, inbox: &[u8]) -> String {
+    format!("{ROOT}/{caller}/{:x}", base16ct::HexDisplay(inbox))
+}
+
+#[allow(dead_code, reason = "unwired")]
+pub(crate) fn is_call_topic(name: &str) -> bool {
+    is_under(name, ROOT)
+}
+
+/// Whether a filter leaves the calls of all other nodes alone.
+#[allow(dead_code, reason = "unwired")]
+pub(crate) fn may_subscribe(node: NodeId, filter: &str) -> bool {
+    !is_call_topic(filter)
+        || (is_under(filter, &request_topic(node)) && !topic::has_wildcard(filter))
+}
+
+/// Whether a topic equals `prefix`, or continues it with further segments.
+pub(crate) fn is_under(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}

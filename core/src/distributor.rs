@@ -1,0 +1,243 @@
+//! Hands out the keys of an organisation's sealed groups.
+//!
+//! The distributor runs inside a [`Client`](crate::Client), so every driver can host one. See
+//! [`Client::start_distributor`](crate::Client::start_distributor). It checks a member's grant and
+//! looks up its membership on every pull. Any failure refuses the pull.
+
+mod authority;
+mod config;
+mod keys;
+mod pull;
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use zeroize::Zeroizing;
+
+use self::authority::Authority;
+pub use self::config::{DistributorConfig, Restriction};
+use self::keys::GroupKeys;
+pub use self::pull::Pull;
+pub(crate) use self::pull::{org_of, procedure};
+use crate::call::CallError;
+use crate::code::{SealPolicy, UnopenedReason};
+use crate::crypto::Profile;
+use crate::grant::{Capability, Grant, split_token};
+use crate::keyring::{KeySelector, write_answer};
+use crate::record::{Query, RecordError};
+use crate::{ConfigError, Entropy, KeyId, NodeId, Now};
+
+/// The refusal of a pull that is malformed or names another organisation.
+const UNKNOWN_GROUP: &str = "unknown_group";
+/// Holds any answer. A growing buffer would leave copies of the keys behind.
+const ANSWER_CAPACITY: usize = 1024;
+
+/// A snapshot of a distributor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DistributorStatus {
+    /// Whether members can find and call the distributor.
+    pub ready: Result<(), NotReady>,
+    /// The number of groups.
+    pub groups: usize,
+    /// The number of keys in memory.
+    pub keys: usize,
+    /// The number of removed nodes.
+    pub removed: usize,
+    /// All pulls by outcome: `admitted`, `would_refuse` or the reason for the refusal.
+    pub pulls: BTreeMap<&'static str, u64>,
+    /// The same counts for each restricted prefix.
+    pub restricted: BTreeMap<String, BTreeMap<&'static str, u64>>,
+}
+
+/// Why members may not reach a distributor. It keeps trying by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NotReady {
+    /// The distributor waits for the first answers of its stations.
+    Starting,
+    /// The lookup of its delegation failed, or the node is not delegated as a distributor.
+    Delegation(RecordError),
+    /// No station stored its advertisement.
+    Advertisement(RecordError),
+    /// No station passes calls to it.
+    Calls(CallError),
+}
+
+impl fmt::Display for NotReady {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Starting => f.write_str("waiting for the stations"),
+            Self::Delegation(error) => write!(f, "no delegation as a distributor: {error}"),
+            Self::Advertisement(error) => write!(f, "the advertisement was not stored: {error}"),
+            Self::Calls(error) => write!(f, "cannot receive calls: {error}"),
+        }
+    }
+}
+
+impl core::error::Error for NotReady {}
+
+/// A pull with a sufficient grant. It waits for the lookup of the caller's membership.
+#[derive(Clone, Debug)]
+pub(crate) struct AuthorizedPull {
+    caller: NodeId,
+    which: KeySelector,
+    prefix: String,
+    /// The outcome to count if the pull succeeds.
+    outcome: &'static str,
+}
+
+#[derive(Debug)]
+pub(crate) struct Distributor {
+    pub(crate) config: DistributorConfig,
+    pub(crate) authority: Authority,
+    profile: Profile,
+    realm_key: KeyId,
+    keys: GroupKeys,
+    pulls: BTreeMap<&'static str, u64>,
+    restricted_pulls: BTreeMap<String, BTreeMap<&'static str, u64>>,
+}
+
+impl Distributor {
+    pub(crate) fn new(
+        now: Now,
+        config: DistributorConfig,
+        profile: Profile,
+        realm_key: KeyId,
+    ) -> Result<Self, ConfigError> {
+        config.check()?;
+        let restricted = config.restricted.keys();
+        Ok(Self {
+            authority: Authority::new(now.mono),
+            profile,
+            realm_key,
+            keys: GroupKeys::new(config.rotation.as_millis() as u64, config.max_groups),
+            pulls: BTreeMap::new(),
+            restricted_pulls: restricted
+                .map(|prefix| (prefix.clone(), BTreeMap::new()))
+                .collect(),
+            config,
+        })
+    }
+
+    /// Runs the checks that need no lookup. Returns the lookup to make, or the text of the refusal.
+    pub(crate) fn handle_pull(
+        &mut self,
+        now: Now,
+        caller: NodeId,
+        body: &[u8],
+    ) -> Result<(Query, AuthorizedPull), &'static str> {
+        let Some(pull) = Pull::decode(body).filter(|pull| self.config.owns(pull.prefix)) else {
+            return Err(self.count("", UNKNOWN_GROUP));
+        };
+        let outcome = self
+            .check_access(now, caller, &pull)
+            .map_err(|reason| self.count(pull.prefix, reason.text()))?;
+        let (which, prefix) = (pull.which, pull.prefix.into());
+        let pull = AuthorizedPull {
+            caller,
+            which,
+            prefix,
+            outcome,
+        };
+        Ok((Query::Member(self.config.realm, caller), pull))
+    }
+
+    fn check_access(
+        &self,
+        now: Now,
+        caller: NodeId,
+        pull: &Pull<'_>,
+    ) -> Result<&'static str, UnopenedReason> {
+        let org_key = self
+            .authority
+            .org_key(now)
+            .ok_or(UnopenedReason::NoDistributor)?;
+        let holds = |root, needed| {
+            let verify = |bytes| Grant::verify(bytes, self.profile, now.wall).ok();
+            split_token(pull.token).filter_map(verify).any(|chain| {
+                chain.root == root
+                    && chain.grant.permits(self.config.realm, caller, needed)
+                    && !chain
+                        .delegators
+                        .iter()
+                        .any(|node| self.config.removed.contains(node))
+            })
+        };
+        let (org, prefix) = (&*self.config.org, pull.prefix);
+        let has_org_grant = || holds(org_key, Capability::GroupKeys { org });
+        match self.config.restriction(prefix) {
+            None if has_org_grant() => Ok("admitted"),
+            Some(_) if holds(self.realm_key, Capability::Subscribe { prefix }) => Ok("admitted"),
+            Some((_, Restriction::Counting)) if has_org_grant() => Ok("would_refuse"),
+            _ => Err(UnopenedReason::NotAuthorized),
+        }
+    }
+
+    /// Completes a pull. Returns the encoded answer, or the text of the refusal.
+    pub(crate) fn handle_membership(
+        &mut self,
+        now: Now,
+        pull: &AuthorizedPull,
+        membership: Result<(), RecordError>,
+        entropy: &mut Entropy,
+    ) -> Result<Zeroizing<Vec<u8>>, &'static str> {
+        use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
+        let prefix = &pull.prefix;
+        let periods = match (membership, pull.which) {
+            // Checked this late so that a removal also stops the pulls in progress.
+            _ if self.config.removed.contains(&pull.caller) => Err(NotAMember),
+            (Err(RecordError::Denied(_)), _) => Err(NotAMember),
+            (Err(_), _) => Err(MembershipUnknown),
+            (Ok(()), KeySelector::Current) => self
+                .keys
+                .current(now, prefix, pull.caller, entropy)
+                .ok_or(NoDistributor),
+            (Ok(()), KeySelector::One(id)) => {
+                self.keys.by_id(now, prefix, id).map(|key| [key].into())
+            }
+        };
+        let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
+        self.count(prefix, pull.outcome);
+        let restriction = self.config.restriction(prefix);
+        let policy = restriction.map_or(self.config.policy, |_| SealPolicy::Required);
+        let mut answer = Zeroizing::new(Vec::with_capacity(ANSWER_CAPACITY));
+        write_answer(policy, prefix, &periods, &mut *answer);
+        Ok(answer)
+    }
+
+    /// Counts an outcome and returns it.
+    fn count(&mut self, prefix: &str, outcome: &'static str) -> &'static str {
+        *self.pulls.entry(outcome).or_default() += 1;
+        if let Some((restricted, _)) = self.config.restriction(prefix)
+            && let Some(counts) = self.restricted_pulls.get_mut(restricted)
+        {
+            *counts.entry(outcome).or_default() += 1;
+        }
+        outcome
+    }
+
+    /// If a renewal is due, wipes expired keys and returns the lookup of this node's delegation.
+    pub(crate) fn handle_timeout(&mut self, now: Now, node: NodeId) -> Option<Query> {
+        self.authority.renew_at.take_if(|at| *at <= now.mono)?;
+        self.keys.sweep(now);
+        Some(Query::Delegate(
+            self.config.realm,
+            self.config.org.clone(),
+            node,
+        ))
+    }
+
+    pub(crate) fn status(&self) -> DistributorStatus {
+        DistributorStatus {
+            ready: self.authority.ready.clone(),
+            groups: self.keys.len(),
+            keys: self.keys.keys(),
+            removed: self.config.removed.len(),
+            pulls: self.pulls.clone(),
+            restricted: self.restricted_pulls.clone(),
+        }
+    }
+}

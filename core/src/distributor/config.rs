@@ -1,0 +1,115 @@
+//! The settings of a distributor.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+
+use super::pull::org_of;
+use crate::call::is_under;
+use crate::code::SealPolicy;
+use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
+use crate::{ConfigError, Duration, NodeId, RealmId, topic};
+
+/// How a restricted group treats a member that has only the organisation's grant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Restriction {
+    /// The member gets the keys, and its pull counts as `would_refuse`.
+    Counting,
+    /// The member is refused as `not_authorized`.
+    Refusing,
+}
+
+/// The settings for [`Client::start_distributor`](crate::Client::start_distributor).
+#[derive(Clone, Debug)]
+pub struct DistributorConfig {
+    pub(crate) realm: RealmId,
+    pub(crate) org: String,
+    pub(super) rotation: Duration,
+    pub(super) policy: SealPolicy,
+    pub(super) max_groups: usize,
+    pub(super) restricted: BTreeMap<String, Restriction>,
+    pub(crate) removed: BTreeSet<NodeId>,
+}
+
+impl DistributorConfig {
+    /// Serves the groups of `realm` whose prefix has `org` as its second segment.
+    pub fn new(realm: RealmId, org: impl Into<String>) -> Self {
+        Self {
+            realm,
+            org: org.into(),
+            rotation: Duration::from_secs(15 * 60),
+            policy: SealPolicy::Required,
+            max_groups: 1024,
+            restricted: BTreeMap::new(),
+            removed: BTreeSet::new(),
+        }
+    }
+
+    /// Sets the length of a key period, from 1 minute to 24 hours. Default: 15 minutes.
+    #[must_use]
+    pub fn rotation(mut self, rotation: Duration) -> Self {
+        self.rotation = rotation;
+        self
+    }
+
+    /// Sets the seal policy of unrestricted groups. Default: `Required`, which restricted groups
+    /// always have.
+    #[must_use]
+    pub fn policy(mut self, policy: SealPolicy) -> Self {
+        self.policy = policy;
+        self
+    }
+
+    /// Sets the maximum number of groups, from 1 to 65,536. Default: 1024.
+    ///
+    /// The first pull for a prefix creates its group. One member may create a quarter of them.
+    #[must_use]
+    pub fn max_groups(mut self, groups: usize) -> Self {
+        self.max_groups = groups;
+        self
+    }
+
+    /// Requires the realm's grant for the groups under `prefix`. The longest prefix decides.
+    #[must_use]
+    pub fn restrict(mut self, prefix: impl Into<String>, restriction: Restriction) -> Self {
+        self.restricted.insert(prefix.into(), restriction);
+        self
+    }
+
+    /// Adds nodes that get no keys, whatever their grants and their membership.
+    #[must_use]
+    pub fn removed(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+        self.removed.extend(nodes);
+        self
+    }
+
+    /// The longest restricted prefix that covers a group.
+    pub(super) fn restriction(&self, group: &str) -> Option<(&String, &Restriction)> {
+        self.restricted
+            .iter()
+            .rfind(|(prefix, _)| is_under(group, prefix))
+    }
+
+    pub(super) fn owns(&self, prefix: &str) -> bool {
+        org_of(prefix) == Some(&self.org)
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let rotations = u128::from(MIN_ROTATION_MS)..=u128::from(MAX_ROTATION_MS);
+        let (setting, must) = if !topic::is_topic_segment(&self.org) || self.org.len() > 255 {
+            ("org", "one topic segment of at most 255 bytes")
+        } else if !rotations.contains(&self.rotation.as_millis()) {
+            ("rotation", "1 minute to 24 hours")
+        } else if !(1..=1 << 16).contains(&self.max_groups) {
+            ("max_groups", "1 to 65536")
+        } else if !self.restricted.keys().all(|prefix| self.owns(prefix)) {
+            (
+                "restrict",
+                "a topic prefix whose second segment is the organisation",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(ConfigError { setting, must })
+    }
+}

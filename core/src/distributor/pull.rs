@@ -1,0 +1,56 @@
+//! The body of a member's call to a distributor (WIRE.md section 13.4).
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::keyring::{KeySelector, read_question, write_question};
+use crate::topic;
+use crate::wire::cbor::{Fields, Strict, Writer};
+
+/// A request for a group's keys, as it travels inside a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pull<'a> {
+    /// The requested key period.
+    pub which: KeySelector,
+    /// The group's prefix.
+    pub prefix: &'a str,
+    /// The member's grants, concatenated.
+    pub token: &'a [u8],
+}
+
+impl<'a> Pull<'a> {
+    /// Decodes the body of a request.
+    pub fn decode(body: &'a [u8]) -> Option<Self> {
+        let mut fields = Fields::new(body)?;
+        let token = fields.required("token", Strict::bytes)?;
+        let question = fields.required("question", |value| Some(value.remainder()))?;
+        let (which, prefix) = read_question(question).ok()?;
+        fields.finish()?;
+        Some(Self {
+            which,
+            prefix,
+            token,
+        })
+    }
+
+    /// Encodes the body of a request.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut body = Vec::new();
+        let w = &mut Writer::new(&mut body);
+        w.map(2).text("token").bytes(self.token).text("question");
+        write_question(self.which, self.prefix, &mut body);
+        body
+    }
+}
+
+/// The organisation that a valid group prefix names.
+pub(crate) fn org_of(prefix: &str) -> Option<&str> {
+    topic::check_topic(prefix).ok()?;
+    prefix.split('/').nth(1)
+}
+
+/// The procedure that hands out an organisation's keys.
+pub(crate) fn procedure(org: &str) -> String {
+    format!("{org}/group_keys_v1")
+}
