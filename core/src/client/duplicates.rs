@@ -69,8 +69,8 @@ impl Duplicates {
         now: Now,
         object: &Object<'_>,
     ) -> Result<Probe, ObjectFault> {
-        let (key, signature) = object.key_and_signature()?;
-        let signature = self.dedup.signature_key(key, signature);
+        let (key, signature) = object.key_and_signature_id()?;
+        let signature = self.dedup.signature_key(key, &signature);
         let (mut found, mut hash) = (self.dedup.expiry_by_signature(signature), None);
         if found.is_none() && self.hash_first {
             found = self
