@@ -55,8 +55,9 @@ pub(crate) async fn run(TopArgs { address, once }: TopArgs) -> Result<Exit, Fail
         }
     });
     let shown = ratatui::try_init().and_then(|terminal| show(terminal, view, snapshots));
+    let restored = ratatui::try_restore();
     shown
-        .and(ratatui::try_restore())
+        .and(restored)
         .map_err(|error| Failure::usage(format!("cannot use the terminal: {error}. try --once")))?;
     Ok(Exit::Done)
 }
