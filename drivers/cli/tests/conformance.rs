@@ -118,7 +118,7 @@ fn our_subscriber_passes() {
     let (code, report) = test_sub(&[], "");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 9),
+        (Some(0), 10),
         "{report}"
     );
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use tidings::code::DiagnosticCode;
+use tidings::code::{CloseReason, DiagnosticCode};
 use tidings::diagnostic::Diagnostic;
 
 type Callback = dyn Fn(Diagnostic) + Send + Sync;
@@ -28,7 +28,7 @@ impl Reporter {
             ..
         } = diagnostic;
         let station = diagnostic.station.map(|station| station.0);
-        if code == DiagnosticCode::DeliveryResumed {
+        if code == DiagnosticCode::DeliveryResumed || reason == CloseReason::Normal.text() {
             tracing::info!(target: "tidings::report", count, station, reason, "{}", code.text());
         } else {
             tracing::warn!(target: "tidings::report", count, station, reason, "{}", code.text());

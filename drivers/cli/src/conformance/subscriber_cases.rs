@@ -31,6 +31,7 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("reordered", reordered),
     ("duplicates", duplicates),
     ("forgeries", forgeries),
+    ("out_of_date", out_of_date),
     ("split_frames", split_frames),
     ("missing", missing),
     ("outage", outage),
@@ -60,20 +61,19 @@ fn duplicates(rig: &mut Rig) -> Checked {
 fn forgeries(rig: &mut Rig) -> Checked {
     use Flaw::*;
     let mut link = rig.begin()?;
-    let flaws = [
-        Altered,
-        WrongKey,
-        Expired,
-        NotYetValid,
-        OtherTopic,
-        OtherRealm,
-    ];
-    for (seq, flaw) in (2..).zip(flaws) {
+    for (seq, flaw) in (2..).zip([Altered, WrongKey, OtherTopic, OtherRealm]) {
         link.queue_event(&rig.facts.flawed(seq, flaw)?);
         rig.send(&mut link, [seq])?;
         rig.expect_facts(&mut link, [seq])?;
     }
     Ok(())
+}
+
+fn out_of_date(rig: &mut Rig) -> Checked {
+    let mut link = rig.begin()?;
+    link.queue_event(&rig.facts.flawed(2, Flaw::Expired)?);
+    link.queue_event(&rig.facts.flawed(3, Flaw::NotYetValid)?);
+    rig.expect(&mut link, &json!({ "notice": "dropped" }))
 }
 
 fn split_frames(rig: &mut Rig) -> Checked {
