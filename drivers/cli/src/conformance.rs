@@ -51,6 +51,8 @@ pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
         (Some(address), _) => run_cases(&args, station_cases::ALL, || {
             station_cases::Rig::new(address, args.timeout)
         }),
+        // A program needs an argument for the address, so a single word is a folder.
+        (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), args.json),
         (None, Some((program, words))) => run_cases(&args, subscriber_cases::ALL, || {
             subscriber_cases::Rig::new(program, words, args.timeout)
         }),

@@ -171,10 +171,14 @@ fn a_station_that_cannot_replay_fails() {
 
 #[test]
 fn mistakes_in_the_command_line_are_named() {
-    refused(&["conformance", "--", "program"], "{address}");
+    refused(&["conformance", "--", "-folder"], "vectors in -folder");
+    refused(&["conformance", "--", "program", "x"], "{address}");
     refused(
         &["conformance", "--", "./missing", "{port}"],
         "cannot start",
     );
-    refused(&["conformance", "--case", "x", "--", "program"], "in_order");
+    refused(
+        &["conformance", "--case", "x", "--", "program", "x"],
+        "in_order",
+    );
 }
