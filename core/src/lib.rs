@@ -288,7 +288,7 @@ pub use request::{Group, Publish, Sources, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
-    DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo, RingWarning, Station,
-    StationConfig, StationLink, StationStatus, TopicInfo, ValidStationConfig,
+    Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo, RecordWrites,
+    RingWarning, Station, StationConfig, StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };
 pub use time::{Duration, Instant, Now, WallMs, soonest};

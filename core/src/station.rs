@@ -14,11 +14,13 @@
 //! | [`Mesh`] | peers, their claims and the publications retained for them |
 //! | [`Backbone`] | the external logs, which replace the rings and the mesh |
 //! | [`PendingAnswers`] | subscriptions that wait for the peers |
+//! | [`Records`] | signed records, and who is admitted to each realm |
 //! | [`Rotation`] | the anycast pointers in a mesh |
 //! | [`DeadLetters`] | input that reached nobody |
 //! | [`Reports`] | diagnostics for the operator |
 //!
-//! `input` dispatches frames to `subscribe`, `publish` and `peering`, which call the parts.
+//! `input` dispatches frames to `subscribe`, `publish`, `peering` and `membership`, which call the
+//! parts. `timers` dispatches their deadlines.
 
 mod anycast;
 mod backbone;
@@ -32,12 +34,14 @@ mod input;
 mod link_verifier;
 mod links;
 mod logs;
+mod membership;
 mod mesh;
 mod own;
 mod peering;
 mod pending;
 mod publish;
 mod realms;
+mod records;
 mod registry;
 mod reports;
 mod rotation;
@@ -64,6 +68,8 @@ use self::logs::TopicLogs;
 use self::mesh::Mesh;
 use self::pending::PendingAnswers;
 use self::realms::Realms;
+use self::records::Records;
+pub use self::records::{Admission, RecordWrites};
 pub use self::registry::{RealmInfo, TopicInfo};
 use self::reports::Reports;
 use self::rotation::Rotation;
@@ -136,6 +142,7 @@ pub struct Station {
     mesh: Mesh,
     backbone: Backbone,
     pending: PendingAnswers,
+    records: Records,
     rotation: Rotation,
     dead_letters: DeadLetters,
     reports: Reports,
@@ -152,7 +159,8 @@ pub struct Station {
 impl Station {
     /// Creates a station. `entropy` supplies nonces and run ids, and `seed` keys the hash tables.
     pub fn new(config: ValidStationConfig, seed: Seed, mut entropy: Entropy, now: Now) -> Self {
-        let config = config.0;
+        let mut config = config.0;
+        let records = Records::new(now, &mut config);
         let (signer, limits) = (&config.signer.0, &config.limits);
         entropy.top_up(b"station");
         let mut rng = seed.fork("station");
@@ -168,6 +176,7 @@ impl Station {
             mesh: Mesh::new(now, &config, seed),
             backbone: Backbone::new(now.mono, config.backbone.as_ref(), limits, &mut entropy),
             pending: PendingAnswers::default(),
+            records,
             rotation: Rotation::default(),
             dead_letters: DeadLetters::new(limits.dead_letters),
             reports: Reports::default(),
@@ -287,6 +296,7 @@ impl Station {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
         self.fallback.remove_link(link);
+        self.records.remove_link(link);
         let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {
             return false;

@@ -73,6 +73,8 @@ pub struct StationLimits {
     /// Unread dead letters. Default 256. A further one replaces the oldest. With 0, dead letters
     /// are only counted.
     pub dead_letters: usize,
+    /// Memory for stored records, in bytes. Default 64 MiB. A record that does not fit is refused.
+    pub record_bytes: usize,
 }
 
 impl Default for StationLimits {
@@ -98,6 +100,7 @@ impl Default for StationLimits {
             peer_ring_items: 100_000,
             peer_ring_bytes: 64 << 20,
             dead_letters: 256,
+            record_bytes: 64 << 20,
         }
     }
 }
@@ -162,6 +165,7 @@ impl StationLimits {
             (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
             (1, self.read_bytes),
+            (1, self.record_bytes),
             (self.links, 128),
             // Cached batches of frames.
             (4, 20 * 1024),

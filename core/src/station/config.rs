@@ -8,6 +8,7 @@ use core::time::Duration;
 use sha2::{Digest, Sha256};
 
 use super::backbone::BackboneConfig;
+use super::records::RecordsConfig;
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
@@ -37,6 +38,7 @@ pub struct StationConfig {
     pub(super) backbone: Option<BackboneConfig>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
+    pub(super) records: RecordsConfig,
 }
 
 impl StationConfig {
@@ -55,6 +57,7 @@ impl StationConfig {
             backbone: None,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
+            records: RecordsConfig::default(),
         }
     }
 
@@ -151,7 +154,7 @@ impl StationConfig {
         self
     }
 
-    /// The capability bits that depend on the settings.
+    /// The capability bits that the station announces, apart from those of its links and its mesh.
     pub(super) fn capabilities(&self) -> u64 {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
         bit(self.batch_signatures, capability::BATCH)
@@ -246,6 +249,7 @@ impl StationConfig {
         }
         let bytes = [
             ("limits.ring_bytes", limits.ring_bytes),
+            ("limits.record_bytes", limits.record_bytes),
             ("limits.read_bytes", limits.read_bytes),
             ("limits.peer_ring_bytes", limits.peer_ring_bytes),
         ];
@@ -267,6 +271,7 @@ impl StationConfig {
         if self.interest_interval > Duration::from_millis(500) {
             return refuse("interest_interval", "at most 500 ms");
         }
+        self.records.check()?;
         self.check_peers(self.peers.len())?;
         self.fit_to_backbone().map(ValidStationConfig)
     }

@@ -25,8 +25,6 @@ const TRIM_INTERVAL: u64 = EVICTION_SCAN as u64 / 2;
 /// The distance from the highest number at which a publication lies far behind. A client with
 /// default limits has fewer publications in flight.
 const FAR_BEHIND: u64 = 8192;
-/// The entries that may be examined in repeated steps for each successful insertion.
-const SCAN_CREDIT: usize = 8;
 /// The most entries examined in one sweep.
 const SWEEP_SCAN: usize = 1 << 16;
 /// An entry's mark holds the sequence number below `NUMBER_LIMIT` and the subscriber count above.
@@ -94,8 +92,6 @@ pub(super) struct Duplicates {
     entries: HeapDedup,
     ranges: Interner<SequenceKey, AdmittedRange>,
     inserted: u64,
-    /// The entries that a full table may examine beyond its first step.
-    scan_credit: usize,
 }
 
 impl Duplicates {
@@ -104,7 +100,6 @@ impl Duplicates {
             entries: HeapDedup::with_capacity(capacity, SHARES, rng),
             ranges: Interner::new(MAX_SEQUENCES, rng),
             inserted: 0,
-            scan_credit: 0,
         }
     }
 
@@ -175,52 +170,16 @@ impl Duplicates {
         if self.inserted.is_multiple_of(TRIM_INTERVAL)
             && self.entries.len() > self.entries.capacity() / 4
         {
-            self.evict(
-                now,
-                DedupFull::Table,
-                entry.signature,
-                AdmittedRange::is_far_behind,
-            );
+            let evict = evictor(&mut self.ranges, AdmittedRange::is_far_behind);
+            self.entries
+                .make_room(now, DedupFull::Table, entry.signature, EVICTION_SCAN, evict);
         }
-        self.commit(now, entry)?;
+        let evict = evictor(&mut self.ranges, AdmittedRange::covers);
+        self.entries.commit_evicting(now, entry, evict)?;
         if let Some(range) = self.ranges.value_mut(entry.tag) {
             range.add(publication.seq);
         }
         Ok(())
-    }
-
-    /// Adds an entry, and makes room if necessary.
-    ///
-    /// A publisher's own entries can lie behind millions of others. The search continues while
-    /// earlier insertions pay for it, so refused publications stay cheap.
-    fn commit(&mut self, now: Now, entry: NewEntry<'_>) -> Result<(), DedupFull> {
-        if let Err(full) = self.entries.commit_new(now, entry) {
-            while self.evict(now, full, entry.signature, AdmittedRange::covers) == 0
-                && let Some(left) = self.scan_credit.checked_sub(EVICTION_SCAN)
-            {
-                self.scan_credit = left;
-            }
-            self.entries.commit_new(now, entry)?;
-        }
-        self.scan_credit = self.entries.capacity().min(self.scan_credit + SCAN_CREDIT);
-        Ok(())
-    }
-
-    /// Runs one step of eviction, and returns the number of evicted entries.
-    fn evict(
-        &mut self,
-        now: Now,
-        full: DedupFull,
-        signature: SignatureKey,
-        may_evict: impl Fn(&AdmittedRange, u64) -> bool,
-    ) -> usize {
-        let evict = |tag, mark| {
-            let seq = mark % NUMBER_LIMIT;
-            self.ranges
-                .try_evict(tag, seq, |_, range| may_evict(range, seq))
-        };
-        self.entries
-            .make_room(now, full, signature, EVICTION_SCAN, evict)
     }
 
     /// Records that a node has submitted a publication that first came from a peer.
@@ -255,6 +214,17 @@ impl Duplicates {
             ranges.capacity(),
             ranges.memory(),
         );
+    }
+}
+
+/// Returns a function that decides on the eviction of an entry by `rule`, and records it.
+fn evictor(
+    ranges: &mut Interner<SequenceKey, AdmittedRange>,
+    rule: impl Fn(&AdmittedRange, u64) -> bool,
+) -> impl FnMut(u32, u64) -> bool {
+    move |tag, mark| {
+        let seq = mark % NUMBER_LIMIT;
+        ranges.try_evict(tag, seq, |_, range| rule(range, seq))
     }
 }
 

@@ -141,6 +141,8 @@ impl Station {
             }
             (Frame::Ping(_) | Frame::Pong(_), _) => self.links.handle_other_frame(now, link, frame),
             (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),
+            (Frame::PutRecord(put), _) => self.handle_put_record(now, link, put),
+            (Frame::RecordStored(answer), Some(_)) => self.handle_record_stored(now, link, answer),
             (_, Some(station)) => intake = self.handle_peer_frame(now, link, station, frame)?,
             (Frame::Publish(publish), None) => {
                 let verified = verifier
@@ -170,10 +172,13 @@ impl Station {
         match frame {
             Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, node, subscribe),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
+            Frame::FindRecords(find) => self.handle_find_records(link, find),
             // These frames answer a request, and a station sends no requests to a node.
             Frame::Event(_)
             | Frame::Progress(_)
             | Frame::Published(_)
+            | Frame::RecordStored(_)
+            | Frame::Records(_)
             | Frame::Refused(_)
             | Frame::SignSingly(_)
             | Frame::Skipped(_)

@@ -271,14 +271,14 @@ impl Links {
         id: u64,
         result: Result<u64, Rejection<PublishRefusal>>,
     ) {
-        use PublishRefusal::{DedupFull, QueueFull, TopicsFull};
         if let Some(state) = self.state(link) {
             state.unanswered -= 1;
         }
         // A peer closes its link on a code that it does not know.
-        let reason = result.err().map(|rejection| match rejection.reason {
-            TopicsFull | QueueFull if !self.connections.has_flow_control(link) => DedupFull,
-            reason => reason,
+        let reason = result.err().map(|rejection| {
+            rejection
+                .reason
+                .for_peer(self.connections.capabilities(link))
         });
         let published = Published {
             id,

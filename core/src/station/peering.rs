@@ -12,9 +12,10 @@ use super::types::{
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
 use crate::error::{ConfigError, LinkError, Misuse};
-use crate::link::connection::{Ending, MESH};
+use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
 use crate::time::Now;
+use crate::wire::capability::MESH;
 use crate::wire::{Frame, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
 
@@ -140,6 +141,9 @@ impl Station {
             .attach(now, station, link, preferred, &mut self.links)
         {
             self.end_link(now, spare, Ending::Local(CloseReason::Replaced));
+        }
+        if self.links.station(link).is_some() {
+            self.share_records(now, link);
         }
         Some(())
     }

@@ -72,7 +72,7 @@ impl Station {
         verified: bool,
     ) -> Intake {
         let id = frame.id;
-        let mut checked = self.check_publish(link, sender, frame);
+        let mut checked = self.check_publish(now, link, sender, frame);
         if let Ok(input) = &mut checked {
             input.verified = verified;
             if self.turn_back(link, id, input) {
@@ -158,6 +158,7 @@ impl Station {
     /// Runs the checks that need no signature verification.
     fn check_publish<'a>(
         &mut self,
+        now: Now,
         link: LinkId,
         sender: NodeId,
         frame: &wire::Publish<'a>,
@@ -182,6 +183,11 @@ impl Station {
         }
         if (frame.route == Route::One) != publication.one {
             return Err(PublishRefusal::RouteMismatch.into());
+        }
+        // A gateway cannot lend its admission to another publisher.
+        let mut admits = |node| self.records.admits(now, publication.realm, node);
+        if !admits(sender) || sender != publication.publisher && !admits(publication.publisher) {
+            return Err(PublishRefusal::NotAllowed.into());
         }
         Ok(self.direct(sender, publication))
     }

@@ -159,6 +159,7 @@ impl Station {
         ];
         counters.extend(self.dead_letters.counters());
         counters.extend(self.backbone.counters());
+        counters.extend(self.records.counters());
         counters.sort_unstable();
         counters
     }
@@ -201,6 +202,7 @@ impl Station {
         self.dead_letters.report_memory(&mut report);
         self.backbone.report_memory(&mut report);
         self.mesh.report_memory(limits, capacity, &mut report);
+        self.records.report_memory(&mut report);
         report
     }
 }

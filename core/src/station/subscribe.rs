@@ -104,6 +104,9 @@ impl Station {
         if self.backbone.is_enabled() {
             self.check_backbone_subscribe(link, &request.realm)?;
         }
+        if !self.records.admits(now, request.realm, node) {
+            return Err(SubscribeRefusal::NotAllowed.into());
+        }
         let wildcard = topic::has_wildcard(request.filter);
         self.links.check_subscribe(link, wildcard)?;
         self.realms.check_subscribe(node, request)?;
