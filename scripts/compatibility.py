@@ -9,6 +9,7 @@ Both checks read the release from the git history.
 
 import argparse
 import itertools
+import json
 import os
 import re
 import shutil
@@ -17,7 +18,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+import urllib.request
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -93,7 +95,9 @@ def start(binary: Path, folder: Path, arguments: str) -> Iterator[Process]:
     logs = Path(tempfile.mkdtemp(dir=folder))
     stdout, stderr = logs / "stdout", logs / "stderr"
     with stdout.open("wb") as out, stderr.open("wb") as err:
-        child = subprocess.Popen([binary, *arguments.split()], cwd=folder, stdout=out, stderr=err)
+        child = subprocess.Popen(
+            [binary, *arguments.split()], cwd=folder, stdin=subprocess.PIPE, stdout=out, stderr=err
+        )
     try:
         yield Process(child, stdout, stderr)
     finally:
@@ -144,42 +148,119 @@ def check_topic_limit(node: Path, station: Path) -> None:
                     pub.expect(code)
 
 
+class Scene(ExitStack):
+    """Processes that share a temporary folder and end together."""
+
+    def __init__(self, station: Path, scheme: str = "tcp") -> None:
+        super().__init__()
+        self.binary, self.scheme = station, scheme
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
+
+    def run(self, binary: Path, arguments: str) -> Process:
+        return self.enter_context(start(binary, self.folder, arguments))
+
+    def station(self, flags: str = "") -> Process:
+        ports = f"--listen {self.scheme}://127.0.0.1:0 --metrics 127.0.0.1:0"
+        return self.run(self.binary, f"station {ports} {flags}")
+
+    def member(self, key: str, peer: str) -> Process:
+        return self.station(f"--key {key} --mesh-name demo --peer {peer}")
+
+    def mesh(self, keygen: Path) -> list[Process]:
+        """Starts two connected stations with the keys `a` and `b`."""
+        ids = {key: self.run(keygen, f"keygen {key}").wait_for("[0-9a-f]{64}")[0] for key in "ab"}
+        # B has no port yet, so A gets one that refuses connections. B's dial makes the link.
+        unused = self.enter_context(socket.socket())
+        unused.bind(("127.0.0.1", 0))
+        a = self.member("a", f"{self.scheme}://{ids['b']}@127.0.0.1:{unused.getsockname()[1]}")
+        b = self.member("b", address_of(a))
+        a.wait_for("connected to 1 of 1 peers")
+        return [a, b]
+
+
+def address_of(station: Process) -> str:
+    return station.wait_for(r"--station (\S+)\n")[1]
+
+
+def counter_of(station: Process, name: str) -> int:
+    url = station.wait_for(r"(http://\S+)/metrics")[1]
+    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with without_proxy.open(f"{url}/status", timeout=TIMEOUT) as response:
+        return int(json.load(response)["counters"][name])
+
+
 def check_mesh(node: Path, station: Path, scheme: str) -> None:
     """Sends facts between nodes at two stations. A restart of one station must cause a gap."""
-    with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-
-        def run(binary: Path, arguments: str) -> Process:
-            return stack.enter_context(start(binary, folder, arguments))
-
-        def run_station(key: str, peer: str) -> tuple[Process, str]:
-            flags = f"--listen {scheme}://127.0.0.1:0 --key {key} --mesh-name demo --peer {peer}"
-            process = run(station, f"station {flags}")
-            return process, process.wait_for(r"--station (\S+)\n")[1]
-
-        ids = {key: run(node, f"keygen {key}").wait_for("[0-9a-f]{64}")[0] for key in "ab"}
-        # B has no port yet, so A gets one that refuses connections. B's dial makes the link.
-        unused = stack.enter_context(socket.socket())
-        unused.bind(("127.0.0.1", 0))
-        a, at_a = run_station("a", f"{scheme}://{ids['b']}@127.0.0.1:{unused.getsockname()[1]}")
-        b, at_b = run_station("b", at_a)
-        a.wait_for("connected to 1 of 1 peers")
-
+    with Scene(station, scheme) as scene:
+        a, b = scene.mesh(node)
+        at_a, at_b = address_of(a), address_of(b)
         lines = "".join(f"line {number}\n" for number in range(200))
-        (folder / "input").write_text(lines)
+        (scene.folder / "input").write_text(lines)
         for source, destination in [(at_a, at_b), (at_b, at_a)]:
-            sub = run(node, f"sub demo/** --from open --count 200 --station {destination}")
+            sub = scene.run(node, f"sub demo/** --from open --count 200 --station {destination}")
             sub.wait_for("carried by 1 of")
-            run(node, f"pub demo/lines input --station {source}").expect()
+            scene.run(node, f"pub demo/lines input --station {source}").expect()
             sub.expect(stdout=lines)
 
-        sub = run(node, f"sub demo/lines --from open --json --station {at_a}")
+        sub = scene.run(node, f"sub demo/lines --from open --json --station {at_a}")
         sub.wait_for("carried by 1 of")
         b.child.kill()
-        _, at_b = run_station("b", at_a)
+        at_b = address_of(scene.member("b", at_a))
         sub.wait_for('"gap".*"peer_interrupted"')
-        run(node, f"pub demo/lines input --station {at_b}").expect()
+        scene.run(node, f"pub demo/lines input --station {at_b}").expect()
         sub.wait_for("line 199")
+
+
+def feed(publisher: Process, is_enough: Callable[[int], bool]) -> int:
+    """Writes lines as fast as the publisher reads them, and returns their number."""
+    assert publisher.child.stdin
+    count, deadline = 0, time.monotonic() + TIMEOUT
+    while not is_enough(count):
+        if time.monotonic() > deadline:
+            sys.exit(f"the stream had no effect after {count} lines:\n{publisher.log()}")
+        publisher.child.stdin.write(500 * (255 * b"x" + b"\n"))
+        count += 500
+    return count
+
+
+def check_join(released: Path, current: Path, layout: str) -> None:
+    """A released subscriber joins a stream at full speed, and must get all the rest of it."""
+    with Scene(current) as scene:
+        if layout == "mesh":
+            sources, sinks = ([station] for station in scene.mesh(current))
+        else:
+            sources = sinks = [scene.station() for _ in range(1 if layout == "one station" else 2)]
+        pub_at, sub_at = (
+            " ".join(f"--station {address_of(station)}" for station in stations)
+            for stations in (sources, sinks)
+        )
+        sub = f"sub demo/lines --from open --json {sub_at}"
+        new = scene.run(current, sub)
+        new.wait_for("carried by")
+        pub = scene.run(current, f"pub demo/lines {pub_at}")
+        total = feed(pub, lambda _: all(counter_of(sink, "batch_signed") > 1000 for sink in sinks))
+        old = scene.run(released, sub)
+        total += feed(pub, lambda _: "carried by" in old.stderr.read_text())
+        admitted = max(counter_of(source, "admitted") for source in sources)
+        total += feed(pub, lambda count: count >= 1000)
+        pub.child.communicate(timeout=TIMEOUT)
+        pub.expect()
+        expect_rest(new, 1, total)
+        expect_rest(old, admitted + 1, total)
+        if not any(counter_of(source, "turned_back") for source in sources):
+            sys.exit("the publisher was not signing batches when the released subscriber joined")
+
+
+def expect_rest(subscriber: Process, first: int, last: int) -> None:
+    """Expects no notice, and every fact from `first` or earlier up to `last`, once and in order."""
+    subscriber.wait_for(rf'"seq":{last}\b.*\n')
+    items = [json.loads(line) for line in subscriber.stdout.read_text().splitlines()]
+    # A second station may still deliver facts from before the start, marked as late.
+    numbers = [item.get("seq", item) for item in items if not item.get("late")]
+    expected = range(min(first, last + 1 - len(numbers)), last + 1)
+    for got, wanted in zip(reversed([None, *numbers]), reversed(expected), strict=False):
+        if got != wanted:
+            sys.exit(f"{subscriber.child.args!r} printed {got} in place of fact {wanted}")
 
 
 def check_wire() -> None:
@@ -196,6 +277,9 @@ def check_wire() -> None:
     for scheme in ("tcp", "tls"):
         print("released nodes across a current mesh,", scheme, flush=True)
         check_mesh(versions["released"], versions["current"], scheme)
+    for layout in ("one station", "two stations", "mesh"):
+        print("a released subscriber joins a batch-signed stream,", layout, flush=True)
+        check_join(versions["released"], versions["current"], layout)
 
 
 def check_source() -> None:

@@ -14,7 +14,10 @@ use super::{Options, Outcomes};
 
 /// Runs one seed.
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
-    let scenario = scenario::Scenario::draw(seed);
+    let mut scenario = scenario::Scenario::draw(seed);
+    if options.batches {
+        scenario.add_batches();
+    }
     let mut found = Findings::default();
     let (mut history, disruptions) = world::World::new(&scenario, options).run(&mut found);
     let checker = check::Checker {

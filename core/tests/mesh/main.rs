@@ -1,5 +1,6 @@
 //! Stations that act as one: membership, routing, outages and misbehaving peers.
 
+mod batches;
 #[path = "../common/mod.rs"]
 mod common;
 mod membership;

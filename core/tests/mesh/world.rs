@@ -7,9 +7,9 @@ use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::entropy;
 use tidings::{
-    Action, Binding, Client, ClientConfig, Intake, Item, LinkEvent, LinkId, NodeId, Notice, Now,
-    Outcome, Publish, Ready, Seed, Sources, Station, StationConfig, StationLimits, StationRef,
-    Subscribe, SubscriptionId,
+    Action, Batches, Binding, Client, ClientConfig, Intake, Item, LinkEvent, LinkId, NodeId,
+    Notice, Now, Outcome, Publish, Ready, Seed, Sources, Station, StationConfig, StationLimits,
+    StationRef, Subscribe, SubscriptionId,
 };
 
 use crate::common::{TOPIC, at, counter, id_of, items, realm, signer, words};
@@ -52,6 +52,8 @@ pub(crate) struct World {
     pub(crate) stalled: BTreeSet<(usize, usize)>,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) reports: Vec<(usize, &'static str)>,
+    /// The setting of new nodes.
+    pub(crate) batches: Batches,
     starts: u8,
 }
 
@@ -96,7 +98,9 @@ impl World {
 
     pub(crate) fn node(&mut self, stations: &[usize]) -> usize {
         let host = self.hosts();
-        let config = ClientConfig::new(signer(host as u64)).allow_local(true);
+        let config = ClientConfig::new(signer(host as u64))
+            .allow_local(true)
+            .batches(self.batches);
         let config = stations
             .iter()
             .fold(config, |config, n| config.station(Some(id(*n))));

@@ -28,6 +28,15 @@ fn first_seeds_pass_and_contain_every_mesh_fault() {
 }
 
 #[test]
+fn first_seeds_pass_with_batches_and_readers_that_cannot_verify_them() {
+    let mut options = mesh(None);
+    options.batches = true;
+    for seed in 0..40 {
+        assert_eq!(run(seed, &options).broken, [], "seed {seed}");
+    }
+}
+
+#[test]
 fn each_rule_detects_its_bug() {
     for (sabotage, rule) in [
         (Sabotage::DropFact, "ledger"),

@@ -3,7 +3,9 @@
 mod backpressure;
 #[path = "../common/mod.rs"]
 mod common;
+mod dedup;
 mod limits;
+mod link_verifier;
 mod rig;
 mod shares;
 

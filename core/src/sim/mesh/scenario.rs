@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::sim::generate::{Draw, ms, rng};
 use crate::sim::plan::Topics;
 use crate::sim::small_limits::{Chosen, MESH, apply, choose};
-use crate::{Duration, Instant, StationLimits};
+use crate::{Batches, Duration, Instant, StationLimits};
 
 /// Two hosts. Stations have the first indices, and nodes follow.
 pub(super) type Pair = [usize; 2];
@@ -72,6 +72,7 @@ pub(super) struct StationPlan {
     pub(super) interest_interval: Duration,
     /// The offset of the wall clock, in milliseconds.
     pub(super) skew: i64,
+    pub(super) batches: bool,
 }
 
 impl StationPlan {
@@ -96,6 +97,7 @@ impl StationPlan {
 pub(super) struct NodePlan {
     pub(super) stations: Vec<usize>,
     pub(super) replication: usize,
+    pub(super) batches: Batches,
 }
 
 #[derive(Debug)]
@@ -135,6 +137,32 @@ impl Scenario {
         };
         scenario.draw_acts(draw, focus);
         scenario
+    }
+
+    /// Gives most hosts the capability `batch`, and starts each subscription amid batches.
+    pub(super) fn add_batches(&mut self) {
+        let draw = &mut Draw(rng(self.seed, "mesh batches"));
+        for plan in &mut self.stations {
+            plan.batches = !draw.once_in(8);
+        }
+        for plan in &mut self.nodes {
+            plan.batches = draw.of(&[Batches::Off, Batches::Sign]);
+        }
+        let node = draw.below(self.nodes.len());
+        self.nodes[node].batches = Batches::Sign;
+        for (at, op) in self.acts.concat() {
+            let Op::Subscribe { filter, .. } = op else {
+                continue;
+            };
+            let (topic, one) = (filter % self.topics.count(), draw.once_in(8));
+            let every = draw.of(&[10, 30, 150]);
+            let start = (at.as_micros() / 1000).saturating_sub(2 * every);
+            let bursts = (0..8).flat_map(|n| {
+                let at = Instant::from_millis(start + n * every);
+                core::iter::repeat_n((at, Op::Publish { node, topic, one }), 1 + draw.below(3))
+            });
+            self.acts.push(bursts.collect());
+        }
     }
 
     pub(super) fn has_small_limits(&self) -> bool {
@@ -235,6 +263,7 @@ fn station(draw: &mut Draw, small: bool) -> StationPlan {
         small_limits: choose(if small { MESH } else { &[] }, &mut draw.0),
         interest_interval: ms(draw.of(&[0, 50, 50, 500])),
         skew: draw.of(&[0, 0, -20_000, 20_000]),
+        batches: false,
     }
 }
 
@@ -248,6 +277,7 @@ fn node(draw: &mut Draw, index: usize, stations: usize, focus: Focus) -> NodePla
     NodePlan {
         stations: (0..count).map(|n| (index + n) % stations).collect(),
         replication: 1 + draw.below(count),
+        batches: Batches::Off,
     }
 }
 

@@ -69,6 +69,7 @@ impl<'a> World<'a> {
         }
         for (node, plan) in scenario.nodes.iter().enumerate() {
             let config = self.keys.client_config(node).limits(client_limits());
+            let config = config.batches(plan.batches);
             self.net
                 .client(config.replication_factor(plan.replication), &plan.stations);
             self.history
@@ -101,7 +102,9 @@ impl<'a> World<'a> {
         if self.scenario.named {
             config = config.mesh_name("sim");
         }
-        config.interest_interval(plan.interest_interval)
+        config
+            .interest_interval(plan.interest_interval)
+            .batch_signatures(plan.batches)
     }
 
     /// Executes the acts, waits for recovery, and lets every node publish once more.
@@ -111,7 +114,13 @@ impl<'a> World<'a> {
         let mut ops: Vec<_> = acts.flat_map(|(_, act)| act.iter().copied()).collect();
         ops.sort_by_key(|(at, _)| *at);
         for (at, op) in ops {
-            self.run_until(at);
+            // Publications of one instant form a batch only if the network does not run in between.
+            if !(self.options.batches
+                && matches!(op, Op::Publish { .. })
+                && at == self.net.true_time())
+            {
+                self.run_until(at);
+            }
             if matches!(op, Op::Heal(_)) {
                 self.check_memory(false, found);
             }
