@@ -218,13 +218,11 @@ pub(crate) fn answer_topic(caller: NodeId, inbox: &[u8]) -> String {
     format!("{ROOT}/{caller}/{:x}", base16ct::HexDisplay(inbox))
 }
 
-#[allow(dead_code, reason = "unwired")]
 pub(crate) fn is_call_topic(name: &str) -> bool {
     is_under(name, ROOT)
 }
 
 /// Whether a filter leaves the calls of all other nodes alone.
-#[allow(dead_code, reason = "unwired")]
 pub(crate) fn may_subscribe(node: NodeId, filter: &str) -> bool {
     !is_call_topic(filter)
         || (is_under(filter, &request_topic(node)) && !topic::has_wildcard(filter))

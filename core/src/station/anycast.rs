@@ -6,10 +6,10 @@ use super::Station;
 use super::publish::{Checked, Submission};
 use super::routing::Destination;
 use super::types::CursorId;
-use crate::StationRef;
 use crate::code::PublishRefusal;
 use crate::time::Now;
-use crate::wire::{Publication, Via};
+use crate::wire::{Publication, Via, capability};
+use crate::{StationRef, call};
 
 impl Station {
     pub(super) fn route_anycast(
@@ -54,7 +54,11 @@ impl Station {
     fn rotate_in_mesh(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
         let (publication, limit) = (&input.publication, self.config.limits.topics);
         let local = self.answered_subscribers(now, input)?;
-        let peers: Vec<_> = input.active_peers().collect();
+        let mut peers: Vec<_> = input.active_peers().collect();
+        if call::is_call_topic(publication.topic) {
+            // Only the target can subscribe here, whereas a peer's claim proves nothing.
+            peers.retain(|peer| local.is_empty() && self.may_guard_calls(*peer));
+        }
         let count = local.len() + peers.len();
         if count == 0 {
             return Ok(Destination::Nowhere);
@@ -79,6 +83,12 @@ impl Station {
             true => self.choose_local(&local, publication),
             false => Err(PublishRefusal::QueueFull.into()),
         }
+    }
+
+    /// A peer without the capability `calls` lets any node subscribe to another's calls.
+    fn may_guard_calls(&self, peer: StationRef) -> bool {
+        let link = self.mesh.link(peer);
+        link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))
     }
 
     /// The matching subscriptions that have received `subscribed`.

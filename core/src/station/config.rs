@@ -154,10 +154,12 @@ impl StationConfig {
         self
     }
 
-    /// The capability bits that the station announces, apart from those of its links and its mesh.
+    /// The capability bits to announce, apart from `flow_control` and `mesh`.
     pub(super) fn capabilities(&self) -> u64 {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
-        bit(self.batch_signatures, capability::BATCH)
+        capability::RECORDS
+            | capability::CALLS
+            | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
     }
 

@@ -110,6 +110,10 @@ impl Mesh {
         self.peers.iter_mut().find(|peer| peer.station == station)
     }
 
+    pub(super) fn link(&self, station: StationRef) -> Option<LinkId> {
+        self.get(station)?.link
+    }
+
     /// Adds and dials a new peer. Subscribers rely on it from now on for the existing `filters`.
     pub(super) fn add(
         &mut self,

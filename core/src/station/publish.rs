@@ -14,7 +14,7 @@ use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
 use crate::time::Now;
 use crate::wire::{self, Frame, Publication, Route, Via};
-use crate::{LinkId, NodeId, StationRef};
+use crate::{LinkId, NodeId, StationRef, call};
 
 pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
@@ -181,7 +181,9 @@ impl Station {
         if sender != publication.publisher && !self.config.gateways.contains(&sender) {
             return Err(PublishRefusal::NotThePublisher.into());
         }
-        if (frame.route == Route::One) != publication.one {
+        if (frame.route == Route::One) != publication.one
+            || !publication.one && call::is_call_topic(publication.topic)
+        {
             return Err(PublishRefusal::RouteMismatch.into());
         }
         // A gateway cannot lend its admission to another publisher.

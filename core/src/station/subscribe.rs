@@ -6,7 +6,7 @@ use super::types::{CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::time::Now;
 use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
-use crate::{LinkId, NodeId, RealmId, topic};
+use crate::{LinkId, NodeId, RealmId, call, topic};
 
 impl Station {
     pub(super) fn handle_subscribe(
@@ -101,6 +101,9 @@ impl Station {
             return Err(SubscribeRefusal::Draining.into());
         }
         topic::check_filter(request.filter).map_err(|_| SubscribeRefusal::BadFilter)?;
+        if !call::may_subscribe(node, request.filter) {
+            return Err(SubscribeRefusal::BadFilter.into());
+        }
         if self.backbone.is_enabled() {
             self.check_backbone_subscribe(link, &request.realm)?;
         }
