@@ -13,6 +13,7 @@
 //! profile, and all other machines reject it.
 
 mod acts;
+mod batches;
 mod check;
 mod clock;
 mod clock_skew;

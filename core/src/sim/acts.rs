@@ -195,14 +195,15 @@ impl Run {
 
     pub(super) fn publish_next(&mut self, burst: usize, node: usize, left: u16) {
         let wanted = self.bursts[burst];
-        self.publish(burst, node, &wanted);
-        let mut left = left.saturating_sub(1);
-        if wanted.every.is_zero() {
-            while left > 0 {
-                self.publish(burst, node, &wanted);
-                left -= 1;
-            }
-        } else if left > 0 {
+        let count = match wanted.every.is_zero() {
+            true => left,
+            false => left.min(self.publications_per_step(burst)),
+        };
+        for _ in 0..count {
+            self.publish(burst, node, &wanted);
+        }
+        let left = left - count;
+        if left > 0 {
             return self.schedule_in(wanted.every, Job::Publish { burst, node, left });
         }
         self.end_publisher(burst, node);

@@ -104,6 +104,10 @@ impl Run {
         }
         self.tally.runs = 1;
         self.tally
+            .fault(super::Fault::ForgedPath, self.oracle.forged);
+        self.tally
+            .fault(super::Fault::TurnedBack, self.oracle.turned_back);
+        self.tally
             .fault(super::Fault::DuplicateCopies, self.oracle.copies);
         self.tally
             .fault(super::Fault::Reordered, self.oracle.reordered);

@@ -4,7 +4,7 @@ use super::group_keys::plain_of;
 use super::plan::Topics;
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use crate::crypto::Profile;
-use crate::wire::{Body, Frame, Phase, Publication, ResumeOutcome};
+use crate::wire::{Body, Frame, Publication, ResumeOutcome};
 use crate::{Instant, WallMs};
 
 /// The fields of a frame that the checkers need.
@@ -15,6 +15,8 @@ pub(super) enum FrameSummary {
         fact: Fact,
         offset: u64,
     },
+    /// A copy of the next event with a corrupted path.
+    Forged,
     Goodbye(CloseReason),
     Handshake,
     /// A frame of which only the type is recorded.
@@ -41,6 +43,9 @@ pub(super) enum FrameSummary {
     Refused {
         id: u64,
         reason: SubscribeRefusal,
+    },
+    SignSingly {
+        id: u64,
     },
     Skipped {
         id: u64,
@@ -114,7 +119,7 @@ pub(super) fn payload_of(number: u32, size: usize) -> alloc::vec::Vec<u8> {
 
 /// Summarises a frame body.
 pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> FrameSummary {
-    let Ok(frame) = Frame::decode(body, Phase::Established) else {
+    let Ok(frame) = Frame::decode_with(body, u64::MAX) else {
         return FrameSummary::Handshake;
     };
     match frame {
@@ -152,6 +157,7 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
             id: r.id,
             reason: r.reason,
         },
+        Frame::SignSingly(id) => FrameSummary::SignSingly { id },
         Frame::Skipped(s) => FrameSummary::Skipped {
             id: s.id,
             from: s.from,

@@ -123,6 +123,8 @@ pub struct Net {
     failed_input: u64,
     /// A machine whose deadlines make no progress.
     pub(super) stuck: Option<(usize, &'static str)>,
+    /// Whether forged copies precede some batch-signed events.
+    forges: bool,
     pub(super) saboteur: Saboteur,
     pub(super) group_keys: GroupKeys,
     pub(super) lookups: Lookups,
@@ -159,6 +161,7 @@ impl Net {
             trace: Hash::default(),
             failed_input: 0,
             stuck: None,
+            forges: false,
             saboteur: Saboteur::default(),
             group_keys: GroupKeys::default(),
             lookups: Lookups::default(),
@@ -177,6 +180,7 @@ impl Net {
     ) -> Self {
         let mut net = Self::seeded(seed.to_be_bytes());
         net.watch = Some((topics.clone(), profile));
+        net.forges = options.batches && !options.mesh;
         net.saboteur.plant(options.sabotage);
         if let Habit::Small { cut, .. } = options.habit {
             net.cut_reads(cut);

@@ -136,6 +136,8 @@ pub(super) struct Oracle {
     pub(super) broken: Vec<alloc::string::String>,
     pub(super) answers: Vec<StationAnswer>,
     pub(super) refused_at_limit: u64,
+    pub(super) turned_back: u64,
+    pub(super) forged: u64,
     pub(super) copies: u64,
     pub(super) reordered: u64,
     /// When clients left held subscriptions. Later arrivals found no subscriber.
@@ -468,6 +470,13 @@ impl Oracle {
                 self.client_runs[client_run].answered_at.push(now);
                 self.answered(conn, id, outcome, reason);
             }
+            FrameSummary::SignSingly { id } => {
+                self.client_runs[client_run].answered_at.push(now);
+                self.turned_back += 1;
+                let counted = matches!(line.published.get(&id), Some((_, Expected::AtLimit)));
+                self.refused_at_limit -= u64::from(counted);
+            }
+            FrameSummary::Forged => self.forged += 1,
             FrameSummary::Goodbye(reason) => self.ended(now, conn, CLIENT, reason),
             FrameSummary::Subscribed { id, resume, offset } => {
                 if let Some(hold) = hold(id) {

@@ -319,4 +319,6 @@ faults! {
     PeerPartition = "partition between peers",
     PeerPartitionOneWay = "one-way partition between peers",
     PeerRemoved = "peer removed and added again",
+    ForgedPath = "copy with a corrupted path",
+    TurnedBack = "single signature demanded",
 }

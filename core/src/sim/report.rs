@@ -151,7 +151,12 @@ const MESH: &[(&str, &str)] = &[
 ];
 
 /// Events that a range of seeds is not required to produce.
-const OPTIONAL: &[(&str, &str)] = &[("dropped", "conflict_full"), ("dropped", "verify_full")];
+const OPTIONAL: &[(&str, &str)] = &[
+    ("dropped", "conflict_full"),
+    ("dropped", "verify_full"),
+    ("fault", Fault::ForgedPath.text()),
+    ("fault", Fault::TurnedBack.text()),
+];
 
 /// A rule that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]

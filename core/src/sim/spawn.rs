@@ -120,7 +120,11 @@ impl Run {
 
     pub(super) fn station_config(&self, station: usize) -> StationConfig {
         let limits = self.station_limits(station);
-        let config = self.keys.station_config(station).limits(limits);
+        let config = self
+            .keys
+            .station_config(station)
+            .limits(limits)
+            .batch_signatures(self.station_takes_batches(station));
         match self.small_limits {
             Some(_) => config.max_frame(MAX_FRAME),
             None => config,
@@ -163,6 +167,7 @@ impl Run {
         }
         config
             .limits(self.client_limits(node))
+            .batches(self.node_batches(state.plan))
             .order_timeout(plan.order_timeout)
             .replication_factor(plan.replication)
             .last_epoch(self.net.saboteur.last_epoch(state.last_epoch))

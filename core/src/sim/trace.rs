@@ -280,6 +280,8 @@ pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
         FrameSummary::Subscribe { id, filter, resume } => [12, id, filter.into(), resume.into(), 0],
         FrameSummary::Subscribed { id, offset, .. } => [13, id, offset, 0, 0],
         FrameSummary::Unsubscribe { id } => [14, id, 0, 0, 0],
+        FrameSummary::Forged => [15, 0, 0, 0, 0],
+        FrameSummary::SignSingly { id } => [16, id, 0, 0, 0],
     };
     words.iter().for_each(|word| hash.word(*word));
 }

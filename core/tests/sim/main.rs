@@ -7,7 +7,7 @@ mod regressions;
 mod rig;
 mod scripted;
 
-use tidings::sim::{Habit, Options, Outcomes, Sabotage, run, shrink};
+use tidings::sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};
 
 /// An injected bug must be detected within this many seeds.
 const SEEDS: u64 = 200;
@@ -197,6 +197,25 @@ fn first_seeds_pass() {
             "seed {seed}: {:?}",
             outcome.broken
         );
+    }
+}
+
+#[test]
+fn first_seeds_pass_with_batches() {
+    let (mut options, mut tally) = (Options::default(), Tally::default());
+    options.batches = true;
+    for seed in 0..150 {
+        let outcome = run(seed, &options);
+        assert!(
+            outcome.broken.is_empty(),
+            "seed {seed}: {:?}",
+            outcome.broken
+        );
+        tally.add(&outcome.tally);
+    }
+    for fault in [Fault::ForgedPath, Fault::TurnedBack] {
+        let occurred = |&(_, name, count): &_| name == fault.text() && count > 0;
+        assert!(tally.lines().iter().any(occurred), "{fault:?}");
     }
 }
 

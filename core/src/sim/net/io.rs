@@ -6,6 +6,7 @@ use super::{EventKind, Kind, Net, Observation};
 use crate::code::CloseReason;
 use crate::keyring::KeySelector;
 use crate::pump::LinkIo;
+use crate::sim::batches::forged_copy;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
 use crate::sim::frame_log::{FrameSummary, Record, summarize};
 use crate::sim::lookups::LookupSubject;
@@ -359,6 +360,15 @@ impl Net {
                     if matches!(note, FrameSummary::Event { .. }) && self.saboteur.drops_event() {
                         bytes.drain(at..at + taken);
                         continue;
+                    }
+                    if self.forges
+                        && let Some(forged) = forged_copy(body)
+                    {
+                        bytes.splice(at..at, forged.iter().copied());
+                        at += forged.len();
+                        pipe.written += forged.len() as u64;
+                        let (end, written, note) = (pipe.written, self.now, FrameSummary::Forged);
+                        pipe.records.push_back(Record { end, written, note });
                     }
                     at += taken;
                     pipe.written += taken as u64;
