@@ -10,8 +10,10 @@ mod duplicates;
 mod groups;
 mod host;
 mod links;
+mod membership;
 mod outbox;
 mod receive;
+mod records;
 mod reports;
 mod signature_checks;
 mod status;
@@ -28,6 +30,7 @@ use self::duplicates::Duplicates;
 use self::groups::Groups;
 use self::links::Links;
 use self::outbox::Outbox;
+use self::records::Records;
 use self::reports::Reports;
 use self::signature_checks::SignatureChecks;
 pub use self::status::{
@@ -83,6 +86,7 @@ pub struct Client {
     subscriptions: Subscriptions,
     outbox: Outbox,
     groups: Groups,
+    records: Records<membership::Purpose>,
     reports: Reports,
 }
 
@@ -102,6 +106,7 @@ impl Client {
             subscriptions: Subscriptions::new(limits, config.order_timeout, tables),
             outbox: Outbox::new(id, &config),
             groups: Groups::new(id, signer.profile(), seed),
+            records: Records::new(&config),
             reports: Reports::default(),
             config,
             id,
@@ -568,6 +573,7 @@ impl Client {
         self.checks.report_pending_memory(&mut report);
         self.outbox.report_memory(&mut report, limits);
         self.groups.report_memory(&mut report, limits);
+        self.records.report_memory(&mut report);
         report
     }
 }

@@ -1,11 +1,10 @@
 //! Decides which publishers each subscription accepts.
 //!
-//! A list of nodes is checked directly. Membership of a realm or an organisation is looked up by
-//! the driver, and the verdict is cached. Only a verified publication can start a lookup.
+//! A list of nodes is checked directly. Membership of a realm or an organisation is looked up,
+//! and the verdict is cached. Only a verified publication can start a lookup.
 
 mod deferred;
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -14,8 +13,7 @@ use sha2::{Digest, Sha256};
 use self::deferred::DeferredFacts;
 pub(super) use self::deferred::{Fate, Waiter, Waiting};
 use super::status::SourceStatus;
-use super::types::Actions;
-use crate::action::{Action, Question, Source, SourceQuestion};
+use crate::action::{Source, SourceQuestion};
 use crate::code::{DropReason, SourceRefusal};
 use crate::collections::TableKey;
 use crate::id::Asked;
@@ -76,6 +74,15 @@ impl Rejection {
 pub(super) struct Withheld {
     pub(super) rejected: Vec<(SubscriptionId, Rejection)>,
     pub(super) waiting: Waiting,
+    /// The lookups that the caller must start.
+    pub(super) lookups: Vec<NewLookup>,
+}
+
+#[derive(Debug)]
+pub(super) struct NewLookup {
+    pub(super) ask: AskId,
+    pub(super) question: SourceQuestion,
+    pub(super) deadline: Instant,
 }
 
 /// Deferred facts that have stopped waiting, in arrival order.
@@ -100,16 +107,16 @@ impl Policy {
         self.source.map(|source| VerdictKey { publisher, source })
     }
 
-    fn question(&self, publisher: NodeId) -> Question {
+    fn question(&self, publisher: NodeId) -> SourceQuestion {
         let source = match &self.sources {
             Sources::Org(name) => Source::Org(name.clone()),
             _ => Source::Members,
         };
-        Question::Source(Box::new(SourceQuestion {
+        SourceQuestion {
             realm: self.realm,
             source,
             publisher,
-        }))
+        }
     }
 }
 
@@ -241,7 +248,7 @@ impl Admission {
             .filter(|rejection| *rejection != Rejection::Dropped(DropReason::HoldFull))
     }
 
-    /// Decides on a verified fact, once per source, and starts the necessary lookups. Only the
+    /// Decides on a verified fact, once per source, and opens the necessary lookups. Only the
     /// readers that admit the publisher now stay in `readers`.
     pub(super) fn decide(
         &mut self,
@@ -249,12 +256,11 @@ impl Admission {
         publisher: NodeId,
         link: LinkId,
         readers: &mut Vec<SubscriptionId>,
-        actions: &mut Actions,
     ) -> Withheld {
         let mut withheld = Withheld::default();
         self.decisions.clear();
         readers.retain(|&reader| {
-            match self.decide_for(now, reader, publisher, link, actions) {
+            match self.decide_for(now, reader, publisher, link, &mut withheld.lookups) {
                 None | Some(Decision::Admit(_)) => return true,
                 Some(Decision::Ask(lookup)) => {
                     withheld.waiting.entry(lookup.id).or_default().push(reader)
@@ -275,7 +281,7 @@ impl Admission {
         reader: SubscriptionId,
         publisher: NodeId,
         link: LinkId,
-        actions: &mut Actions,
+        lookups: &mut Vec<NewLookup>,
     ) -> Option<Decision> {
         let policy = self.policies.get(&reader)?;
         let key = policy.key(publisher)?;
@@ -289,7 +295,7 @@ impl Admission {
         let may_look_up = |known| rate.is_some_and(|r| r.take(now.mono, &limits, known, link));
         let decision = self.verdicts.judge(now, &key, may_look_up);
         if let Decision::Admit(Some(lookup)) | Decision::Ask(lookup) = decision {
-            actions.push_back(Action::Ask {
+            lookups.push(NewLookup {
                 ask: AskId::about(Asked::Source, lookup.id.slot, lookup.id.turn),
                 question: policy.question(publisher),
                 deadline: lookup.deadline,

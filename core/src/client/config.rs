@@ -1,10 +1,10 @@
 //! The settings of a [`crate::Client`] and their validation.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::NodeId;
 use crate::action::StationRef;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
@@ -13,6 +13,7 @@ use crate::inbound::verdicts::SourceLimitsFault;
 use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
+use crate::{KeyId, NodeId, RealmId};
 
 /// Where the signatures of incoming publications are verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,6 +61,7 @@ pub struct ClientConfig {
     pub(crate) batches: Batches,
     pub(crate) last_epoch: u64,
     pub(crate) keep_epochs: bool,
+    pub(crate) realm_keys: BTreeMap<RealmId, KeyId>,
     pub(crate) limits: ClientLimits,
 }
 
@@ -78,6 +80,7 @@ impl ClientConfig {
             batches: Batches::Off,
             last_epoch: 0,
             keep_epochs: false,
+            realm_keys: BTreeMap::new(),
             limits: ClientLimits::default(),
         }
     }

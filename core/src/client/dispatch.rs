@@ -36,6 +36,7 @@ pub(super) enum Timer {
     Links,
     Reports,
     Sweep,
+    Records,
     Admission,
     Outbox,
     Upstream,
@@ -135,6 +136,7 @@ impl Client {
                 self.request_upstream(id, link);
             }
             self.with_outbox(Outbox::reassign);
+            self.records_link_up(link);
         }
         Ok(())
     }
@@ -207,6 +209,8 @@ impl Client {
                     self.handle_upstream_frame(id, link, frame);
                 }
             }
+            Frame::Records(frame) => self.handle_records(self.now, link, frame),
+            Frame::RecordStored(frame) => self.handle_record_stored(self.now, link, frame),
             Frame::Goodbye(goodbye) => self.end_link(link, Ending::Remote(goodbye.reason)),
             Frame::Interest(_)
             | Frame::InterestWanted
@@ -354,6 +358,7 @@ impl Client {
             .handle_link_ended(self.now, link, ending.reason());
         self.drain_upstream();
         self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, &stopped.unanswered));
+        self.records.remove_link(self.now, link);
         true
     }
 
@@ -397,6 +402,7 @@ impl Client {
             (self.links.poll_timeout(), Timer::Links),
             (self.reports.poll_timeout(), Timer::Reports),
             (self.sweep_at, Timer::Sweep),
+            (self.records.poll_timeout(), Timer::Records),
             (self.admission.poll_timeout(), Timer::Admission),
             (self.outbox.poll_timeout(), Timer::Outbox),
             (self.upstream.poll_timeout(), Timer::Upstream),
@@ -425,6 +431,7 @@ impl Client {
             }
             Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
             Timer::Sweep => self.sweep(),
+            Timer::Records => self.records_timeout(now),
             Timer::Admission => {
                 if let Some(released) = self.admission.handle_timeout(now) {
                     self.resume_deferred(released);

@@ -7,13 +7,15 @@
 //! A publication can wait at two points: for the driver to verify its signature, and for a verdict
 //! on its publisher. Until it is verified, it starts no lookup and changes no lane.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::Client;
-use super::admission::{Fate, Rejection, Released, Waiting, Withheld};
+use super::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use super::duplicates::Probe;
 use super::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
+use crate::action::{Action, Question};
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
 use crate::wire::{Object, Publication, Via, capability};
@@ -285,9 +287,16 @@ impl Client {
         }
         fact.offer.copy_possible = self.duplicates.may_be_copy(fact);
         self.expire_lookups();
-        let Withheld { rejected, waiting } =
-            self.admission
-                .decide(self.now, publisher, origin.link, readers, &mut self.actions);
+        let Withheld {
+            rejected,
+            waiting,
+            lookups,
+        } = self
+            .admission
+            .decide(self.now, publisher, origin.link, readers);
+        for lookup in lookups {
+            self.start_lookup(lookup);
+        }
         for (id, rejection) in rejected {
             fate = fate.max(self.reject(fact, &[id], rejection));
         }
@@ -300,6 +309,17 @@ impl Client {
         let without_room = self.admission.cancel(waiting);
         self.discard(fact, &without_room, Some(DropReason::BytesFull));
         (Waiting::new(), Fate::Dropped)
+    }
+
+    /// Asks the stations about a publisher, or the driver if the realm has no trusted key.
+    fn start_lookup(&mut self, lookup: NewLookup) {
+        if !self.resolve_source(self.now, lookup.ask, &lookup.question) {
+            self.actions.push_back(Action::Ask {
+                ask: lookup.ask,
+                question: Question::Source(Box::new(lookup.question)),
+                deadline: lookup.deadline,
+            });
+        }
     }
 
     /// Continues with facts that have waited for a lookup.
