@@ -9,7 +9,7 @@ use super::groups::{Groups, KeyUpdate};
 use super::host::ClientHost;
 use super::outbox::{Outbox, SendContext};
 use super::types::UpstreamId;
-use super::upstream::{Sender, UpstreamEvent};
+use super::upstream::{Sender, Target, UpstreamEvent};
 use crate::action::{Intake, Outcome, StationRef};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
@@ -203,6 +203,7 @@ impl Client {
             }
             Frame::Subscribed(wire::Subscribed { id, .. })
             | Frame::Refused(wire::Refused { id, .. })
+            | Frame::Checkpoint(wire::Checkpoint { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
             | Frame::Skipped(wire::Skipped { id, .. }) => {
                 if let Some(id) = self.find_upstream(link, *id)? {
@@ -269,7 +270,10 @@ impl Client {
         if let Some(connection) = self.links.connections.get(link).filter(|c| c.is_live())
             && let Some(peer) = connection.peer()
         {
-            let (to, clock) = ((link, peer.id), ReadClock::of(connection, self.now.mono));
+            let (to, clock) = (
+                Target::new(link, peer),
+                ReadClock::of(connection, self.now.mono),
+            );
             let next_id = || self.links.next_id(link);
             if let Some(frame) = self.upstream.request(self.now, id, to, clock, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);

@@ -71,7 +71,7 @@ impl Links {
             Batches::Accept | Batches::Sign => capability::BATCH,
         };
         let settings = LinkSettings {
-            capabilities: batch | capability::RECORDS,
+            capabilities: batch | capability::RECORDS | capability::CHECKED_POSITIONS,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

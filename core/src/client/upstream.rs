@@ -3,26 +3,28 @@
 //! Local subscriptions with the same realm and filter share one upstream subscription, which is
 //! requested on every link. Inputs queue [`UpstreamEvent`]s, which the caller drains afterwards.
 
+mod station;
+
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+pub(super) use self::station::{Sender, Target};
 use super::types::{MAX_RESUMED_STATIONS, Origin, StationOffset, UpstreamId};
 use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::deadlines::Deadlines;
 use crate::inbound::continuity::{Accepted, Advance, Carrier, Continuity, ContinuityEvent, Skip};
-use crate::link::Peer;
 use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use crate::link::backoff::Backoff;
-use crate::link::connection::{MESH, SILENT};
 use crate::notice::Notice;
 use crate::request::Subscribe;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{self, Frame};
-use crate::{LinkId, NodeId, RealmId, StationRef, SubscriptionId};
+use crate::{LinkId, RealmId, StationRef, SubscriptionId};
 
 /// How often a running replay is announced. Lanes wait ten times as long for the next announcement.
 const REPLAY_HEARTBEAT: Duration = Duration::from_secs(1);
@@ -66,6 +68,10 @@ struct Request {
     pending: Option<Now>,
     /// The wait for the answer, and after that for the next frame of the subscription.
     timer: AnswerTimer,
+    /// The mesh id of the station, if it is on a backbone.
+    backbone: Option<[u8; 32]>,
+    /// On a backbone, a snapshot of the carrier whose position was requested.
+    predecessor: Option<Box<Carrier<LinkId>>>,
 }
 
 #[derive(Debug)]
@@ -159,7 +165,10 @@ impl Upstream {
     }
 
     pub(super) fn offsets(&self, reader: SubscriptionId) -> Option<Vec<StationOffset>> {
-        Some(self.continuity(reader)?.carriers().map(offset).collect())
+        let continuity = self.continuity(reader)?;
+        // A commit keeps the last offset of each station, which must be the one with a gap.
+        let ended = continuity.carriers().filter(|carrier| !carrier.is_live());
+        Some(continuity.live().chain(ended).map(offset).collect())
     }
 
     /// Whether events for a reader can arrive on this link.
@@ -240,19 +249,27 @@ impl Upstream {
         &mut self,
         now: Now,
         id: UpstreamId,
-        (link, station): (LinkId, NodeId),
+        to: Target,
         clock: ReadClock,
         next_id: impl FnOnce() -> Option<u64>,
     ) -> Option<Frame<'_>> {
+        let (link, station, backbone) = (to.link, to.station, to.backbone);
         let subscription = self.subscriptions.get_mut(id)?;
         if subscription.requests.contains_key(&link) {
             return None;
         }
         let request = next_id()?;
+        let predecessor = backbone.and_then(|mesh| subscription.continuity.predecessor(&mesh));
+        let resume = match predecessor {
+            Some(carrier) => Some(carrier.position()),
+            None => subscription.continuity.position_of(&station),
+        };
         let state = Request {
             id: request,
             pending: Some(now),
             timer: AnswerTimer::start(clock),
+            backbone,
+            predecessor: predecessor.map(Box::new),
         };
         subscription.requests.insert(link, state);
         self.by_request.insert((link, request), id);
@@ -262,7 +279,7 @@ impl Upstream {
             id: request,
             realm: subscription.realm,
             filter: &subscription.filter,
-            resume: subscription.continuity.position_of(&station),
+            resume,
         }))
     }
 
@@ -278,6 +295,10 @@ impl Upstream {
             Frame::Subscribed(frame) => self.handle_subscribed(now, id, from, frame),
             Frame::Refused(frame) => self.handle_refused(now, id, from, frame.reason),
             Frame::Progress(frame) => self.handle_progress(now, id, from, frame),
+            Frame::Checkpoint(frame) => self
+                .subscriptions
+                .get_mut(id)
+                .and_then(|s| s.continuity.handle_checkpoint(from.link, frame.position)),
             Frame::Skipped(frame) => self.handle_skipped(now, id, from, frame),
             _ => None,
         };
@@ -292,14 +313,22 @@ impl Upstream {
         frame: &wire::Subscribed,
     ) -> Option<()> {
         let subscription = self.subscriptions.get_mut(id)?;
+        let request = subscription.requests.get_mut(&from.link)?;
+        let backbone = request.backbone;
         // A second acceptance must not move the position.
-        let requested_at = subscription.requests.get_mut(&from.link)?.pending.take()?;
+        let (requested_at, predecessor) = (request.pending.take()?, request.predecessor.take());
         subscription.restart_timer(from.link, from.clock);
         subscription.refusals.remove(&from.link);
-        let since =
-            core::cmp::max_by_key(requested_at, sent_despite_stall(now, from), |at| at.mono);
+        let since = core::cmp::max_by_key(requested_at, from.sent_despite_stall(now), |at| at.mono);
         let accepted = Accepted::from_frame(from.link, from.peer, since, frame);
-        let event = subscription.continuity.handle_accepted(now, accepted);
+        let continuity = &mut subscription.continuity;
+        let event = match predecessor {
+            Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
+            None => continuity.handle_accepted(now, accepted),
+        };
+        if let Some(mesh) = &backbone {
+            continuity.forget_covered(mesh);
+        }
         let start = subscription.continuity.carrier(from.link).map(offset);
         let replaying = subscription.continuity.is_replaying();
         self.events.push_back((id, UpstreamEvent::Accepted(start)));
@@ -375,7 +404,7 @@ impl Upstream {
         let subscription = self.subscriptions.get_mut(id)?;
         subscription.continuity.carrier(from.link)?;
         subscription.restart_timer(from.link, from.clock);
-        let skip = Skip::from_frame(now, sent_despite_stall(now, from), frame);
+        let skip = Skip::from_frame(now, from.sent_despite_stall(now), frame);
         self.skip(now, id, from.link, &skip);
         Some(())
     }
@@ -452,11 +481,14 @@ impl Upstream {
         let Some(subscription) = self.subscriptions.get_mut(id) else {
             return;
         };
-        if let Some(request) = subscription.requests.remove(&link) {
-            self.by_request.remove(&(link, request.id));
-        }
         let was_replaying = subscription.continuity.is_replaying();
         let event = subscription.continuity.handle_ended(now, link, reason);
+        if let Some(request) = subscription.requests.remove(&link) {
+            self.by_request.remove(&(link, request.id));
+            if let Some(mesh) = &request.backbone {
+                subscription.continuity.forget_covered(mesh);
+            }
+        }
         if was_replaying && !subscription.continuity.is_replaying() {
             self.announce_replay(now, id, false);
         }
@@ -534,30 +566,6 @@ impl Upstream {
                 + (s.requests.len() + s.refusals.len()) * 128
         });
         each.sum::<usize>() + self.subscriptions.memory()
-    }
-}
-
-/// The station that sent a frame.
-pub(super) struct Sender<'a> {
-    pub(super) link: LinkId,
-    pub(super) station: StationRef,
-    pub(super) peer: &'a Peer,
-    /// The earliest time at which the station can have sent the frame.
-    pub(super) sent_after: Now,
-    pub(super) clock: ReadClock,
-}
-
-/// The earliest time at which a frame was sent. In a mesh, it allows for an unnoticed stall.
-///
-/// A window that starts too late could appear covered by another station, which hides the loss.
-fn sent_despite_stall(now: Now, from: &Sender<'_>) -> Now {
-    let stall = now.before(SILENT);
-    match from.peer.capabilities & MESH {
-        0 => from.sent_after,
-        _ => Now::new(
-            stall.mono.min(from.sent_after.mono),
-            stall.wall.min(from.sent_after.wall),
-        ),
     }
 }
 

@@ -22,6 +22,8 @@
 //! Order and deadlines use the monotonic clock, and reported windows use the wall clock. If the
 //! clocks disagree, a window starts at the earlier of the two times.
 
+#[cfg(feature = "alloc")]
+mod backbone;
 mod carrier;
 mod frames;
 
@@ -127,6 +129,21 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         let index = self.slot_for(&accepted)?;
         let before =
             self.slots.as_ref()[index].filter(|carrier| carrier.station == accepted.station);
+        self.accept(now, &accepted, index, before, |before, other| {
+            other.station == before.station
+        })
+    }
+
+    /// Puts a new carrier in slot `index`. `before` had the position that was requested, and
+    /// `is_replayed` says whether a replay from there includes what another carrier has missed.
+    fn accept(
+        &mut self,
+        now: Now,
+        accepted: &Accepted<L>,
+        index: usize,
+        before: Option<Carrier<L>>,
+        is_replayed: impl Fn(&Carrier<L>, &Carrier<L>) -> bool,
+    ) -> Option<ContinuityEvent> {
         let resumed = before.filter(|before| accepted.continues(before));
         let gap_start = self.gap_start(&accepted.mesh);
         let interruption = self.interruption.map(|interruption| interruption.since);
@@ -135,10 +152,10 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             let waited = self
                 .carriers()
                 .any(|carrier| carrier.mesh == mesh && carrier.is_waited_for());
-            self.slots.as_mut()[index] = Some(before.resume(&accepted));
+            self.slots.as_mut()[index] = Some(before.resume(accepted));
             // The replay does not reach back before this station first carried the subscription.
             self.clear_gaps(&mesh, |other| {
-                other.station == before.station
+                is_replayed(&before, other)
                     || other.gap_reported
                     || before.covers_since <= other.uncovered_from
             });
@@ -149,7 +166,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             }
             return self.resume(now);
         }
-        self.slots.as_mut()[index] = Some(Carrier::begin(now, &accepted));
+        self.slots.as_mut()[index] = Some(Carrier::begin(now, accepted));
         // A failed resume reports the mesh's own gap even without an interruption. A first
         // acceptance does not.
         let resume_failed = before.is_some() && accepted.resume != Resume::None;

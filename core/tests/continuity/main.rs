@@ -1,5 +1,6 @@
 //! The notices for interruptions, replays and gaps, with scripted and with real stations.
 
+mod backbone;
 mod cases;
 mod commits;
 #[path = "../common/mod.rs"]
@@ -39,6 +40,8 @@ struct World {
 }
 
 const MESH: [u8; 32] = [77; 32];
+/// The stations of this mesh announce checked positions.
+const BACKBONE: [u8; 32] = [78; 32];
 
 impl World {
     /// Connects this many stations of one mesh.
@@ -131,7 +134,13 @@ impl World {
         self.dials.retain(|dialled| *dialled != station);
         let key = signer(100 + n as u64);
         let mesh = self.stations[n].mesh;
-        self.stations[n].far = Some(Far::answer_in(&mut self.client, now, key, station, mesh));
+        let far = Far::answer_as(&mut self.client, now, key, station, |settings| {
+            settings.mesh = Some(mesh);
+            if mesh == BACKBONE {
+                settings.capabilities = wire::capability::CHECKED_POSITIONS;
+            }
+        });
+        self.stations[n].far = Some(far);
     }
 
     /// Completes the redial of a lost station.

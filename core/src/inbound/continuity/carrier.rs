@@ -178,6 +178,7 @@ impl<L> Carrier<L> {
     {
         let count = accepted.resume.count();
         let mut resumed = Self {
+            station: accepted.station,
             mesh: accepted.mesh,
             link: Some(accepted.link),
             floor: self.level,

@@ -1,0 +1,49 @@
+//! Positions that are valid at every station of a backbone.
+//!
+//! The stations of a backbone share one log and one mesh id. A new link therefore continues another
+//! carrier's position, and an ended carrier matters only while it has a gap.
+
+use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent};
+use crate::time::Now;
+use crate::wire::Position;
+
+impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// The carrier that a new link continues: the earliest with a gap, or else the furthest.
+    pub(crate) fn predecessor(&self, mesh: &[u8; 32]) -> Option<Carrier<L>> {
+        let carriers = || self.carriers().filter(|carrier| carrier.mesh == *mesh);
+        let offset = |carrier: &&Carrier<L>| carrier.position.offset;
+        let earliest = carriers()
+            .filter(|carrier| carrier.has_gap)
+            .min_by_key(offset);
+        earliest.or_else(|| carriers().max_by_key(offset)).copied()
+    }
+
+    /// Like `handle_accepted`, for a request that had the position of `predecessor`.
+    pub(crate) fn handle_accepted_after(
+        &mut self,
+        now: Now,
+        accepted: Accepted<L>,
+        predecessor: Carrier<L>,
+    ) -> Option<ContinuityEvent> {
+        // The station's own slot may hold a gap that this replay does not cover.
+        let free = self.slots.as_ref().iter().position(Option::is_none);
+        let index = free.or_else(|| self.slot_for(&accepted))?;
+        let is_replayed = |before: &Carrier<L>, other: &Carrier<L>| {
+            before.position.offset <= other.position.offset
+        };
+        self.accept(now, &accepted, index, Some(predecessor), is_replayed)
+    }
+
+    /// Replaces a link's position. Returns `None` if the link does not carry.
+    pub(crate) fn handle_checkpoint(&mut self, link: L, position: Position) -> Option<()> {
+        self.carrier_mut(link)?.position = position;
+        Some(())
+    }
+
+    /// Forgets the ended carriers without a gap, whose positions would only go stale.
+    pub(crate) fn forget_covered(&mut self, mesh: &[u8; 32]) {
+        for slot in self.slots.as_mut() {
+            slot.take_if(|carrier| carrier.mesh == *mesh && !carrier.is_live() && !carrier.has_gap);
+        }
+    }
+}
