@@ -8,6 +8,7 @@ mod budget;
 mod checkpoint;
 mod discarded;
 mod drops;
+mod grace;
 mod lane_map;
 mod lanes;
 mod shared;
@@ -327,6 +328,11 @@ impl Subscriptions {
         self.pausing.iter().copied().filter(is_full)
     }
 
+    /// The subscriptions whose input must pause until their readers catch up or a timer fires.
+    pub(crate) fn in_grace(&self) -> &[SubscriptionId] {
+        &self.shared.in_grace
+    }
+
     /// Frees `bytes` of the shared budget at the expense of the slowest readers, if possible.
     pub(crate) fn make_room(&mut self, host: &mut dyn Host, bytes: usize) -> bool {
         while !self.shared.bytes.fits(bytes) {
@@ -374,6 +380,7 @@ impl Subscriptions {
             Some(Timer::DropReport(id)) => self.update(host, id, |s, cx| {
                 s.stream.flush_drops(cx, Some(cx.now.mono))
             }),
+            Some(Timer::Grace(id)) => self.update(host, id, |s, cx| s.stream.grace.end(cx, id)),
             Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
                 s.handle_timeout(cx, lane.id)
             }),

@@ -38,6 +38,10 @@ pub enum Batches {
     Off,
     /// The client also receives batch signatures. With [`Verification::Asked`], the members of a
     /// batch share one question. The client may verify a batch itself instead.
+    ///
+    /// When batch-signed facts pile up in a reader's queue, `handle_input` returns
+    /// [`Intake::Later`](crate::Intake::Later) for up to 100 ms. Retry as soon as the reader has
+    /// emptied its queue. A reader that misses this pause gets no other until it has caught up.
     Accept,
     /// Like `Accept`, and the client signs everything that was published between two calls of
     /// `poll_transmit` as a batch. It never waits for a batch to fill.

@@ -101,10 +101,11 @@ impl Client {
         input: &mut BytesMut,
     ) -> Result<Intake, LinkError> {
         loop {
-            let (pause, connections) = (self.must_pause(link), &mut self.links.connections);
-            let mut len = match connections.next_frame(self.now, link, pause, input)? {
+            let (pause, connections) = (self.pause(link), &mut self.links.connections);
+            let mut len = match connections.next_frame(self.now, link, pause.is_some(), input)? {
                 NextFrame::Frame { taken, .. } => taken,
                 NextFrame::More { .. } => return Ok(Intake::Open),
+                NextFrame::Stop(Intake::Paused) => return Ok(pause.unwrap_or(Intake::Paused)),
                 NextFrame::Stop(intake) => return Ok(intake),
             };
             let body = input.get(PREFIX..len).unwrap_or_default();
@@ -122,11 +123,19 @@ impl Client {
         }
     }
 
-    /// Whether the link feeds a full stream with `OnFull::Pause`.
-    fn must_pause(&self, link: LinkId) -> bool {
+    /// Says how the link must pause if it feeds a stream that is waiting for its reader.
+    #[inline]
+    fn pause(&self, link: LinkId) -> Option<Intake> {
+        let is_fed = |id| self.upstream.feeds(link, id);
+        if self.subscriptions.paused().any(is_fed) {
+            return Some(Intake::Paused);
+        }
         self.subscriptions
-            .paused()
-            .any(|id| self.upstream.feeds(link, id))
+            .in_grace()
+            .iter()
+            .copied()
+            .any(is_fed)
+            .then_some(Intake::Later)
     }
 
     fn handle_handshake(&mut self, link: LinkId, body: &[u8]) -> Result<(), LinkError> {
@@ -147,7 +156,7 @@ impl Client {
         let (mut rest, mut request, mut upstream) = (input, 0, None);
         while let Some((body, next)) = whole_frame(rest, max)
             && let Some((event, object)) = plain_event(body)
-            && !self.must_pause(link)
+            && self.pause(link).is_none()
         {
             if event.id != request {
                 (request, upstream) = (event.id, self.find_upstream(link, event.id)?);

@@ -1,6 +1,7 @@
 //! The resources that all subscribers draw on.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use super::active_lane::ActiveLane;
 use super::budget::ByteBudget;
@@ -16,6 +17,8 @@ use crate::time::{Duration, Now};
 pub(super) enum Timer {
     /// A `Dropped` notice is due.
     DropReport(SubscriptionId),
+    /// A reader has not emptied its queue during its pause.
+    Grace(SubscriptionId),
     /// A gap has timed out, or the lane has fallen silent.
     Lane(LaneRef),
 }
@@ -27,6 +30,8 @@ pub(super) struct Shared {
     pub(super) topics: Topics,
     pub(super) bytes: ByteBudget,
     pub(super) timers: Deadlines<Timer>,
+    /// The subscriptions whose input pauses briefly for their readers.
+    pub(super) in_grace: Vec<SubscriptionId>,
     /// The number of active and compact lanes.
     pub(super) lanes: usize,
     pub(super) idle_lanes: usize,
@@ -44,6 +49,7 @@ impl Shared {
             topics: Topics::default(),
             bytes: ByteBudget::new(limits.held_bytes),
             timers: Deadlines::default(),
+            in_grace: Vec::new(),
             lanes: 0,
             idle_lanes: 0,
             spare: None,

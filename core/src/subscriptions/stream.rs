@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 
 use super::drops::Drops;
+use super::grace::Grace;
 use super::shared::{Context, Shared, Timer};
 use crate::code::{DropReason, EndReason};
 use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
@@ -16,6 +17,7 @@ pub(super) struct Stream {
     id: SubscriptionId,
     queue: HeapQueue<Item>,
     on_full: OnFull,
+    pub(super) grace: Grace,
     pub(super) drops: Drops,
     /// When the next `Dropped` notice is due.
     timer: Option<Instant>,
@@ -42,6 +44,7 @@ impl Stream {
             id,
             queue: HeapQueue::with_bounds(bounds, request.on_full),
             on_full: request.on_full,
+            grace: Grace::Available,
             drops: Drops::new(&mut shared.rng),
             timer: None,
             closed: false,
@@ -94,7 +97,11 @@ impl Stream {
                 None
             }
         };
+        let is_batched = matches!(&item, Item::Fact(delivery) if delivery.is_batched);
         self.change(cx, |queue| drop(queue.push(item)));
+        if is_batched && self.on_full != OnFull::Pause {
+            self.grace.start(cx, self.id, &self.queue);
+        }
         if let Some(late) = late.filter(|_| !self.has_overflowed()) {
             self.delivered += 1;
             self.late += u64::from(late);
@@ -117,7 +124,12 @@ impl Stream {
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let position = self.queue.places().start;
-        let notice = match self.change(cx, HeapQueue::poll)? {
+        let next = self.change(cx, HeapQueue::poll)?;
+        if self.queue.is_empty() {
+            self.grace.end(cx, self.id);
+            self.grace = Grace::Available;
+        }
+        let notice = match next {
             Queued::Item(mut item) => {
                 if let Item::Fact(delivery) = &mut item {
                     delivery.place = position;
@@ -192,6 +204,7 @@ impl Stream {
     pub(super) fn close(&mut self, cx: &mut Context<'_>, reason: EndReason) {
         self.flush_drops(cx, None);
         self.change(cx, |queue| queue.end(reason));
+        self.grace.end(cx, self.id);
         self.closed = true;
     }
 

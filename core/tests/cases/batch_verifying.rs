@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use tidings::code::ObjectFault;
 use tidings::wire::{BatchTree, Object, capability};
 use tidings::{
-    Answer, Batches, ClientConfig, ClientLimits, PublicationHash, StationRef, Verification,
+    Answer, Batches, ClientConfig, ClientLimits, Intake, PublicationHash, StationRef, Verification,
 };
 
 use super::common::{self, Fact, Far, Node, asked, at, open, signer};
@@ -143,6 +143,27 @@ fn an_unanswered_question_drops_all_members_and_the_status_has_the_totals() {
         (status.dropped, status.skipped, status.conflicts),
         (3, 4, 1)
     );
+}
+
+#[test]
+fn a_filling_queue_pauses_the_link_once_until_its_reader_has_emptied_it() {
+    let mut node = reader(Batches::Accept, Verification::Here);
+    let mut members = (0..).flat_map(|n| batch(2 * n + 1..=2 * n + 2));
+    // Returns the number of facts after which the link pauses.
+    let mut fill = |node: &mut Node, now| {
+        (1..=600).find(|_| {
+            let member = members.next().expect("endless");
+            node.links[0].event(&mut node.client, now, 1, 0, &member) == Ok(Intake::Later)
+        })
+    };
+    assert_eq!(fill(&mut node, at(0)), Some(500));
+    assert_eq!(node.words().len(), 500);
+    assert_eq!(fill(&mut node, at(10)), Some(500));
+    assert_eq!(node.client.poll_timeout(), Some(at(110).mono));
+    node.time(at(110));
+    assert_eq!(fill(&mut node, at(110)), None);
+    assert_eq!(node.words()[0], "lagged 76 0");
+    assert_eq!(fill(&mut node, at(110)), Some(500));
 }
 
 #[test]
