@@ -13,7 +13,7 @@ use super::config::ClientConfig;
 use crate::code::RecordRefusal;
 use crate::crypto::Profile;
 use crate::deadlines::Deadlines;
-use crate::limits::MemoryReport;
+use crate::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
 use crate::time::{Instant, Now, soonest};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};
@@ -22,10 +22,6 @@ const MAX_STATIONS_ASKED: usize = 3;
 /// How long a lookup waits for the other stations after the first answer.
 const GRACE_MS: u64 = 1000;
 const STORE_TIMEOUT_MS: u64 = 10_000;
-/// The limit on open requests and uncollected results.
-const MAX_REQUESTS: usize = 4096;
-/// The estimated memory for a request, in bytes.
-const REQUEST_BYTES: usize = 2048;
 
 /// A link to a station that supports records.
 #[derive(Clone, Copy, Debug)]
@@ -200,7 +196,7 @@ impl<P> Records<P> {
         if self.links.is_empty() {
             return Err(RecordError::NoStation);
         }
-        if self.requests.len().max(self.exchanges.len()) >= MAX_REQUESTS {
+        if self.requests.len().max(self.exchanges.len()) >= RECORD_REQUESTS {
             return Err(RecordError::Busy);
         }
         Ok(RecordRequest(self.next_id()))
@@ -418,6 +414,11 @@ impl<P> Records<P> {
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {
         let open = self.requests.len();
-        report.add("record_requests", open, MAX_REQUESTS, open * REQUEST_BYTES);
+        report.add(
+            "record_requests",
+            open,
+            RECORD_REQUESTS,
+            open * RECORD_REQUEST_BYTES,
+        );
     }
 }

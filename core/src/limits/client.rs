@@ -101,6 +101,12 @@ impl Default for ClientLimits {
 
 const PUBLISH_WINDOW: usize = 256;
 
+/// Requests for records that are open or uncollected.
+pub(crate) const RECORD_REQUESTS: usize = 4096;
+
+/// The estimated size of one such request, in bytes.
+pub(crate) const RECORD_REQUEST_BYTES: usize = 2048;
+
 /// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
 pub(crate) const CLEAR_RUNS: usize = 64;
 
@@ -186,6 +192,8 @@ impl ClientLimits {
             (self.subscriptions, 512),
             (self.subscriptions.saturating_mul(self.links), 32),
             (self.groups, group),
+            // Open requests for records.
+            (RECORD_REQUESTS, RECORD_REQUEST_BYTES),
             // Refused unsealed facts.
             (CLEAR_RUNS, 128 + TOPIC),
             // Each lane may wait for a key.
