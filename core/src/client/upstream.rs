@@ -439,6 +439,9 @@ impl Upstream {
     /// Reports a gap, unless another station has covered it.
     fn skip(&mut self, now: Now, id: UpstreamId, link: LinkId, skip: &Skip) {
         if let Some(subscription) = self.subscriptions.get_mut(id) {
+            if let Some(mesh) = subscription.requests.get(&link).and_then(|r| r.backbone) {
+                subscription.continuity.handle_loss(&mesh);
+            }
             let event = subscription.continuity.handle_skipped(now, link, skip);
             self.continuity_changed(id, event);
         }

@@ -115,3 +115,17 @@ fn an_uncovered_position_wins_over_a_live_one_that_is_ahead() {
     world.time_with_progress(200_000, &[0, 1]);
     assert_eq!(world.words(stream), NONE);
 }
+
+#[test]
+fn a_rollback_is_reported_when_the_stations_notice_it_in_turn() {
+    let (mut world, stream) = reading();
+    world.up(1);
+    world.expired(1);
+    world.down(0, Io);
+    world.up(0);
+    world.expired(0);
+    assert_eq!(
+        world.words(stream),
+        [format!("gap 0..{} expired", world.now)]
+    );
+}

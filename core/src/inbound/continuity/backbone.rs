@@ -25,6 +25,9 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         accepted: Accepted<L>,
         predecessor: Carrier<L>,
     ) -> Option<ContinuityEvent> {
+        if !accepted.continues(&predecessor) {
+            self.handle_loss(&accepted.mesh);
+        }
         // The station's own slot may hold a gap that this replay does not cover.
         let free = self.slots.as_ref().iter().position(Option::is_none);
         let index = free.or_else(|| self.slot_for(&accepted))?;
@@ -32,6 +35,14 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             before.position.offset <= other.position.offset
         };
         self.accept(now, &accepted, index, Some(predecessor), is_replayed)
+    }
+
+    /// Records that one station could not deliver part of the log. The others may not have noticed
+    /// yet, so a carrier that ends before its next `progress` is uncovered from its level on.
+    pub(crate) fn handle_loss(&mut self, mesh: &[u8; 32]) {
+        for carrier in self.slots.as_mut().iter_mut().flatten() {
+            carrier.lagging |= carrier.mesh == *mesh;
+        }
     }
 
     /// Replaces a link's position. Returns `None` if the link does not carry.
