@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use tidings::code::SealPolicy;
-use tidings::{NodeId, Sources, topic};
+use tidings::{KeyId, NodeId, RealmId, Sources, topic};
 
 use crate::config::{Config, NodePart};
 use crate::exit::Failure;
 use crate::template::Template;
-use crate::{keyfile, parse};
+use crate::{keyfile, parse, realm};
 
 /// The default address of a station, for listening and for connecting.
 pub(crate) const DEFAULT_LISTEN: &str = "tcp://127.0.0.1:7400";
@@ -145,6 +145,10 @@ pub(crate) struct NodeArgs {
     /// The realm [default: the first segment of the topic or filter]
     #[arg(long, value_name = "NAME")]
     pub(crate) realm: Option<String>,
+    /// A realm and its key, as tidings realm create prints them; the node then looks up members and
+    /// distributors at its stations; repeatable
+    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
+    pub(crate) trust: Vec<(RealmId, KeyId)>,
     /// How long to wait for a station [default: 5s at the start, 5m when a publisher loses all
     /// stations]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
@@ -165,6 +169,11 @@ impl NodeArgs {
         )
     }
 
+    /// Whether the node has the key of a realm.
+    pub(crate) fn trusts(&self, realm: RealmId) -> bool {
+        self.trust.iter().any(|(trusted, _)| *trusted == realm)
+    }
+
     /// Fills the options that the command line omits from the configuration file.
     pub(crate) fn apply_config(&mut self) -> Result<(), Failure> {
         self.file = Config::load_or_default(self.config.as_deref())?.node;
@@ -174,6 +183,8 @@ impl NodeArgs {
         if self.stations.is_empty() {
             self.stations.push(DEFAULT_LISTEN.to_owned());
         }
+        // A later key for the same realm replaces an earlier one.
+        self.trust = [&self.file.trust[..], &self.trust].concat();
         self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
         self.key = self.key.take().or_else(|| self.file.key.clone());
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());
@@ -260,7 +271,7 @@ pub(crate) struct SubArgs {
     /// {payload}
     #[arg(long, value_name = "TEMPLATE", value_parser = Template::parse, conflicts_with_all = ["json", "raw"])]
     pub(crate) format: Option<Template>,
-    /// The file that lists members and organisations, for --from members and --from org:NAME
+    /// A file that lists members and organisations, for --from members and org:NAME without --trust
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) sources: Option<PathBuf>,
     #[command(flatten)]

@@ -11,6 +11,7 @@ use crate::args::{
 use crate::conformance::ConformanceArgs;
 use crate::exit::{Exit, Failure, print};
 use crate::logging::{self, LogArgs};
+use crate::membership::{OrgCommand, RealmCommand, RecordCommand};
 use crate::station::StationArgs;
 use crate::stderr;
 use crate::top::TopArgs;
@@ -73,8 +74,17 @@ pub(crate) enum Command {
         #[arg(value_parser = path())]
         dir: PathBuf,
     },
+    /// Create an organisation, and delegate, revoke and grant in its name
+    #[command(subcommand)]
+    Org(OrgCommand),
     /// Publish a message, lines of text, JSON values or a whole file
     Pub(PubArgs),
+    /// Create a realm, and admit and revoke its members and organisations
+    #[command(subcommand)]
+    Realm(RealmCommand),
+    /// Renew, find and inspect the records of realms and organisations
+    #[command(subcommand)]
+    Record(RecordCommand),
     /// Run a station until Ctrl-C
     Station(StationArgs),
     /// Subscribe, print facts in order, and report any that may be missing

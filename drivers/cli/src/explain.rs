@@ -21,6 +21,7 @@ fn about(set: &str) -> &str {
         "ObjectFault" => "why a publication is ignored",
         "OutcomeCode" => "the outcome of a publication",
         "PublishRefusal" => "why a station refuses a publication",
+        "RecordRefusal" => "why a station refuses a record or a lookup",
         "ResumeCode" => "the outcome of a resume",
         "SealPolicy" => "what a sealed group asks of facts under its prefix",
         "SkipReason" => "why a station skipped publications",

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tidings::NodeId;
 use tidings::crypto::SecretKey;
-use tidings_common::{StateFile, StateFileError};
+use tidings_common::{StateFile, StateFileError, StateFileLock};
 use tidings_tokio::EpochFile;
 use zeroize::Zeroizing;
 
@@ -43,11 +43,17 @@ pub(crate) fn throwaway() -> Result<SecretKey, Failure> {
     Ok(SecretKey::from_seed(*random_seed()?))
 }
 
-/// Creates a key file and its epoch file.
-pub(crate) fn generate(file: &Path) -> Result<SecretKey, Failure> {
+/// Creates a key file.
+pub(crate) fn create(file: &Path) -> Result<SecretKey, Failure> {
     let seed = random_seed()?;
     let line = Zeroizing::new(format!("{HEAD}{}\n", hex(&*seed).as_str()));
     write_new(file, "key", &line)?;
+    Ok(SecretKey::from_seed(*seed))
+}
+
+/// Creates a key file and its epoch file.
+pub(crate) fn generate(file: &Path) -> Result<SecretKey, Failure> {
+    let key = create(file)?;
     let epochs = epoch_file(file);
     EpochFile::create(&epochs).map_err(|error| {
         Failure::usage(format!(
@@ -55,7 +61,7 @@ pub(crate) fn generate(file: &Path) -> Result<SecretKey, Failure> {
             epochs.display()
         ))
     })?;
-    Ok(SecretKey::from_seed(*seed))
+    Ok(key)
 }
 
 /// Writes a secret to a new file that only its owner can read. `kind` names the file in errors.
@@ -116,21 +122,27 @@ pub(crate) fn prepare_epochs(key: &Path, epochs: &Path) -> Result<(), Failure> {
 /// Creates an epoch file under its lock, so that runs which start together all see a whole file.
 fn create_if_missing(epochs: &Path) -> Result<(), StateFileError> {
     let file = StateFile::new(epochs)?;
-    let deadline = Instant::now() + LOCK_TIMEOUT;
-    while !epochs.exists() {
-        match file.try_lock() {
-            Ok(_lock) if !epochs.exists() => {
-                file.replace(b"0\n")?;
-                log(format_args!("created epoch file {}", epochs.display()));
-            }
-            Ok(_) => {}
-            Err(StateFileError::InUse) if Instant::now() < deadline => {
-                std::thread::sleep(Duration::from_millis(5))
-            }
-            Err(error) => return Err(error),
+    if !epochs.exists() {
+        let _lock = lock(&file, LOCK_TIMEOUT)?;
+        if !epochs.exists() {
+            file.replace(b"0\n")?;
+            log(format_args!("created epoch file {}", epochs.display()));
         }
     }
     Ok(())
+}
+
+/// Locks a file, and waits up to `timeout` for another run to release it.
+pub(crate) fn lock(file: &StateFile, timeout: Duration) -> Result<StateFileLock, StateFileError> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match file.try_lock() {
+            Err(StateFileError::InUse) if Instant::now() < deadline => {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+            result => return result,
+        }
+    }
 }
 
 pub(crate) fn load(file: &Path) -> Result<SecretKey, Failure> {

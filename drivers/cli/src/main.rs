@@ -1,5 +1,6 @@
 //! The `tidings` command. This module parses the command line and runs one subcommand.
 
+mod admission;
 mod args;
 mod audit;
 mod bench;
@@ -16,6 +17,7 @@ mod json;
 mod keyfile;
 mod logging;
 mod manual;
+mod membership;
 mod missing;
 mod monitor;
 mod node;
@@ -28,6 +30,7 @@ mod realm;
 mod resume;
 mod sealing;
 mod signals;
+mod signedfile;
 mod sourcefile;
 mod station;
 mod stderr;
@@ -83,7 +86,10 @@ fn run(command: Command) -> Result<Exit, Failure> {
             exit::print(&format!("{}\n", key.node_id()))
         }
         Command::Man { dir } => manual::write_pages(&dir),
+        Command::Org(command) => block_on(membership::org(command)),
         Command::Pub(args) => block_on(publish::run(args)),
+        Command::Realm(command) => block_on(membership::realm(command)),
+        Command::Record(command) => block_on(membership::record(command)),
         Command::Station(args) => block_on(station::run(args)),
         Command::Sub(args) => block_on(subscribe::run(args)),
         Command::Top(args) => block_on(top::run(args)),

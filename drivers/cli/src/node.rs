@@ -1,4 +1,4 @@
-//! Starts and connects the node of `pub`, `sub` and `bench`.
+//! Starts and connects the node of a subcommand.
 
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -34,6 +34,9 @@ pub(crate) fn start(
     let mut builder = args.file.apply(Node::builder(key)).answers(resolver);
     if let Some(every) = args.probe {
         builder = builder.probe_every(every);
+    }
+    for (realm, key) in &args.trust {
+        builder = builder.trust(*realm, *key);
     }
     for address in &args.stations {
         builder = builder

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use tidings::NodeId;
+use tidings::{KeyId, NodeId};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -83,6 +83,16 @@ fn ungrouped(text: &str) -> String {
 pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
     let id = NodeId::from_hex(text.trim());
     id.map_err(|_| "a node id is 64 hex digits".to_owned())
+}
+
+/// A node id, with or without `node:` before it.
+pub(crate) fn node(text: &str) -> Result<NodeId, String> {
+    node_id(text.trim().strip_prefix("node:").unwrap_or(text))
+}
+
+/// The id of a realm's or an organisation's key.
+pub(crate) fn key_id(text: &str) -> Result<KeyId, String> {
+    KeyId::from_hex(text.trim()).map_err(|_| "a key id is 64 hex digits".to_owned())
 }
 
 /// Resolves `path` against `folder`. A leading `~` is the home folder, unless `folder` really

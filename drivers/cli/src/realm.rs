@@ -1,6 +1,6 @@
 //! Realm names and their ids.
 
-use tidings::RealmId;
+use tidings::{KeyId, RealmId};
 
 use crate::exit::Failure;
 
@@ -11,6 +11,27 @@ pub(crate) fn of_name(name: &str) -> Option<RealmId> {
     (1..=255)
         .contains(&name.len())
         .then(|| RealmId::of_name(name))
+}
+
+/// Like [`of_name`], with a message for an invalid name.
+pub(crate) fn parse(name: &str) -> Result<RealmId, String> {
+    of_name(name).ok_or_else(|| NAME_RULE.to_owned())
+}
+
+/// Splits `REALM=VALUE`. Spaces around the name are dropped, because they would select another realm.
+pub(crate) fn split_setting(text: &str) -> Result<(Option<RealmId>, &str), String> {
+    match text.rsplit_once('=') {
+        Some((name, value)) => Ok((Some(parse(name.trim())?), value)),
+        None => Ok((None, text)),
+    }
+}
+
+/// Parses `REALM=KEYID`.
+pub(crate) fn parse_trust(text: &str) -> Result<(RealmId, KeyId), String> {
+    match split_setting(text)? {
+        (Some(realm), key) => Ok((realm, crate::parse::key_id(key)?)),
+        _ => Err("write REALM=KEYID, as tidings realm id prints it".to_owned()),
+    }
 }
 
 /// The name given, or the first segment of `topic`.

@@ -86,9 +86,7 @@ pub(crate) fn load(file: &Path) -> Result<AllowedPublishers, Failure> {
 }
 
 fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<Realm> {
-    let id = section.required("name", context, |name| {
-        realm::of_name(name).ok_or_else(|| realm::NAME_RULE.to_owned())
-    });
+    let id = section.required("name", context, realm::parse);
     let members = section.list("members", context, parse::node_id);
     let orgs = section.sections("org", context);
     section.end(context);

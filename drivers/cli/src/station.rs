@@ -18,7 +18,7 @@ use crate::exit::{Exit, Failure, print};
 use crate::format::count;
 use crate::monitor::Monitor;
 use crate::monitor::snapshot::rejected_connections;
-use crate::node::{counter, start_failure};
+use crate::node::counter;
 use crate::signals::Shutdown;
 use crate::stderr::log;
 use crate::{format, keyfile};
@@ -52,12 +52,8 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE",
         ));
     }
-    let station = settings
-        .apply(builder)
-        .on_report(log_report)
-        .start()
-        .await
-        .map_err(|error| start_failure(&error))?;
+    let builder = settings.apply(builder).on_report(log_report);
+    let station = settings.admission.start(builder).await?;
     let station = Arc::new(station);
     let address = address(&station);
     let program = format::program();
@@ -119,6 +115,7 @@ fn log_report(report: Diagnostic) {
         DiagnosticCode::RegistrationRefused => "subscription refused",
         DiagnosticCode::DeliveryGap => "gap reported to subscribers",
         DiagnosticCode::FactsDropped => "publication not admitted",
+        DiagnosticCode::RecordRefused => "record refused",
         _ => return,
     };
     log_repeated(what, report.count, report.reason);

@@ -3,7 +3,7 @@
 mod checkpoints;
 mod reader;
 
-use tidings::{OnFull, Sources, Subscribe, topic};
+use tidings::{OnFull, RealmId, Sources, Subscribe, topic};
 
 use crate::args::{self, SubArgs};
 use crate::audit::Audit;
@@ -85,9 +85,17 @@ fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<AllowedPublis
         return Ok(AllowedPublishers::default());
     }
     let realm = realm::name(args.node.realm.as_deref(), &args.filter);
+    if args.node.trusts(RealmId::of_name(realm)) {
+        return match args.sources {
+            None => Ok(AllowedPublishers::default()),
+            Some(_) => Err(Failure::usage(format!(
+                "cannot subscribe: both --sources and a trusted key define the members of {realm:?}. keep one of the two"
+            ))),
+        };
+    }
     let Some(file) = args.sources.as_ref().or(args.node.file.sources.as_ref()) else {
         return Err(Failure::usage(format!(
-            "cannot subscribe: no file lists the members. pass --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.sources in the configuration"
+            "cannot subscribe: the members are unknown. pass --trust {realm}=KEYID, or --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.trust or node.sources in the configuration"
         )));
     };
     let publishers = sourcefile::load(file)?;

@@ -18,6 +18,8 @@ mod node_error;
 mod peers;
 mod random;
 mod ready_queue;
+#[cfg(feature = "store")]
+mod record_store;
 mod report;
 mod resolver;
 mod run;
@@ -46,6 +48,8 @@ pub use link_io::LinkTask;
 pub use node_error::NodeError;
 pub use peers::{PeerAddress, PeerError, PeerTable};
 pub use random::{draw, generate_key};
+#[cfg(feature = "store")]
+pub use record_store::{RecordStore, RecordStoreError};
 pub use report::Reporter;
 pub use resolver::{NoResolver, Reply, Resolver, ResolverThread};
 pub use run::{Run, keys_pending, links_up};

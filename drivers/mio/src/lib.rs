@@ -21,6 +21,7 @@
 mod deprecated;
 mod node;
 mod poll_driver;
+mod records;
 mod server;
 mod shortcuts;
 mod socket;

@@ -19,9 +19,12 @@ mod link;
 mod node;
 mod publish;
 mod publisher;
+mod records;
 mod runtime;
 mod server;
 mod shortcuts;
+#[cfg(feature = "store")]
+mod store;
 mod subscription;
 mod transport;
 mod verify;
@@ -38,4 +41,6 @@ pub use tidings_common::{
     Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
     StationAddress, StationSettings, WaitError, generate_key,
 };
+#[cfg(feature = "store")]
+pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

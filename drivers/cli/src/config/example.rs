@@ -17,6 +17,9 @@ gateways = []                          # node ids that may forward publications 
 peers = []                             # all stations of the mesh, as "tls://NODEID@HOST:7400"; may include this one
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
+#data = "data"                         # the folder for records; without it a restart forgets them
+trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
+admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
 
 [station.limits]                       # at a limit, the station refuses the request or reports the loss
 links = 16384                          # concurrent links
@@ -38,6 +41,7 @@ peers = 64                             # other stations of the mesh
 claims_per_peer = 32768                # topics and filters that one peer may ask for
 peer_ring_items = 100000               # publications retained per peer, for replay after a partition
 peer_ring_bytes = "64MiB"              # their total size, per peer
+record_bytes = "64MiB"                 # memberships and other records, about 1.3 KB each
 dead_letters = 256                     # unread dead letters; with 0 they are counted but not logged
 
 [station.doors]                        # connection limits, checked before any handshake work
@@ -51,6 +55,7 @@ stations = ["tcp://127.0.0.1:7400"]    # or "tls://NODEID@HOST:7400"; list two f
 #key = "node.key"                      # from tidings keygen; without it the node id changes on every run
 #epochs = "node.key.epoch"             # a publisher needs this writable file too; default: KEY.epoch
 #realm = "example"                     # default: the first segment of the topic or filter
+trust = []                             # realm keys, as "REALM=KEYID"; these realms need no sources file
 #keys = "group.keys"                   # from tidings group keygen; topics under its prefix are sealed
 #sources = "sources.toml"              # members and organisations, for --from members and org:NAME
 probe_every = "30s"
@@ -68,6 +73,7 @@ held_bytes = "256MiB"                  # publications waiting to be reordered or
 queue_capacity = 1024                  # items queued per subscription
 order_max_buffer = 10000               # facts of one publisher held behind a missing one
 publish_window = 256                   # unanswered publications per link
+batch_window = 1024                    # the same for batch-signed publications of up to 16 KiB
 tickets = 1024                         # publications without an outcome
 open_publishers = 256
 counters = 65536                       # topics that this node publishes to

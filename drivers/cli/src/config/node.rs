@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tidings::{ClientConfig, ClientLimits, StationLimits};
+use tidings::{ClientConfig, ClientLimits, KeyId, RealmId, StationLimits};
 use tidings_tokio::NodeBuilder;
 
 use super::defaults;
@@ -18,6 +18,7 @@ pub(super) const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) const NODE_LIMITS: &[Limit<ClientLimits>] = &[
     ("answers", |limits| &mut limits.answers),
+    ("batch_window", |limits| &mut limits.batch_window),
     ("counters", |limits| &mut limits.counters),
     ("dedup_entries", |limits| &mut limits.dedup_entries),
     ("group_periods", |limits| &mut limits.group_periods),
@@ -75,6 +76,7 @@ pub(crate) struct NodePart {
     pub(crate) key: Option<PathBuf>,
     pub(crate) epochs: Option<PathBuf>,
     pub(crate) realm: Option<String>,
+    pub(crate) trust: Vec<(RealmId, KeyId)>,
     /// The group keys file.
     pub(crate) keys: Option<PathBuf>,
     /// The file that lists members and organisations.
@@ -93,6 +95,7 @@ impl Default for NodePart {
             key: None,
             epochs: None,
             realm: None,
+            trust: Vec::new(),
             keys: None,
             sources: None,
             probe_every: None,
@@ -111,6 +114,7 @@ impl NodePart {
             key: key(&mut section, folder, context),
             epochs: file_path(&mut section, "epochs", folder, context, |_| Ok(())),
             realm: realm(&mut section, context),
+            trust: section.list("trust", context, realm::parse_trust),
             keys: file_path(&mut section, "keys", folder, context, groupfile::load),
             sources: file_path(&mut section, "sources", folder, context, sourcefile::load),
             probe_every: section.duration("probe_every", context),

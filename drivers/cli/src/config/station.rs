@@ -13,6 +13,7 @@ use super::reading::{Context, Section};
 use super::values::{
     Limit, addresses, bounds, frame, key, placeholder_key, report_error, report_setting,
 };
+use crate::admission::AdmissionSettings;
 use crate::{monitor, parse, realm};
 
 pub(super) const STATION_LIMITS: &[Limit<StationLimits>] = &[
@@ -30,6 +31,7 @@ pub(super) const STATION_LIMITS: &[Limit<StationLimits>] = &[
     ("publish_window", |limits| &mut limits.publish_window),
     ("publishers", |limits| &mut limits.publishers),
     ("read_bytes", |limits| &mut limits.read_bytes),
+    ("record_bytes", |limits| &mut limits.record_bytes),
     ("ring_bytes", |limits| &mut limits.ring_bytes),
     ("ring_items", |limits| &mut limits.ring_items),
     ("subscribed_realms", |limits| &mut limits.subscribed_realms),
@@ -63,6 +65,7 @@ pub(crate) struct StationPart {
     pub(crate) peers: Vec<String>,
     pub(crate) mesh_name: Option<String>,
     pub(super) interest_interval: Option<Duration>,
+    pub(crate) admission: AdmissionSettings,
     pub(crate) limits: StationLimits,
     pub(super) doors: ConnectionLimits,
 }
@@ -75,13 +78,12 @@ impl StationPart {
             metrics: metrics(&mut section, context),
             probe_every: section.duration("probe_every", context),
             max_frame: frame(&mut section, context),
-            pins: section.list("pin", context, |name| {
-                realm::of_name(name).ok_or_else(|| realm::NAME_RULE.to_owned())
-            }),
+            pins: section.list("pin", context, realm::parse),
             gateways: section.list("gateways", context, parse::node_id),
             peers: addresses(&mut section, "peers", context, PeerAddress::parse),
             mesh_name: section.text("mesh_name", context),
             interest_interval: section.duration("interest_interval", context),
+            admission: AdmissionSettings::read(&mut section, folder, context),
             limits: bounds(
                 section.section("limits", context),
                 context,
@@ -129,7 +131,7 @@ impl StationPart {
             .gateways
             .iter()
             .fold(config, |config, node| config.gateway(*node));
-        config.limits(self.limits.clone())
+        self.admission.apply(config).limits(self.limits.clone())
     }
 
     /// Applies these settings to a station builder.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
+use crate::admission::AdmissionSettings;
 use crate::args::{parse_probe, path};
 use crate::config::{Config, StationPart};
 use crate::exit::Failure;
@@ -41,6 +42,8 @@ pub(crate) struct StationArgs {
     /// 127.0.0.1:7401
     #[arg(long, value_name = "HOST:PORT", value_parser = monitor::parse_address)]
     metrics: Option<SocketAddr>,
+    #[command(flatten)]
+    admission: AdmissionSettings,
 }
 
 impl StationArgs {
@@ -58,6 +61,7 @@ impl StationArgs {
         if !self.peers.is_empty() {
             settings.peers = self.peers;
         }
+        settings.admission.override_with(self.admission)?;
         Ok(settings)
     }
 }

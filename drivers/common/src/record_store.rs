@@ -1,0 +1,221 @@
+//! Keeps a station's records in a redb database.
+
+use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
+
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
+use tidings::crypto::Profile;
+use tidings::record::{Record, RecordSlot};
+use tidings::{RecordWrites, StationConfig};
+
+const FILE_NAME: &str = "records.redb";
+const FORMAT: u64 = 1;
+const FORMAT_KEY: &str = "format";
+const META: TableDefinition<&str, u64> = TableDefinition::new("meta");
+const RECORDS: TableDefinition<&RecordSlot, &[u8]> = TableDefinition::new("records");
+/// The station holds every record in memory, so the cache only serves writes.
+const CACHE_BYTES: usize = 4 << 20;
+
+/// The file `records.redb` in a station's data folder. Only one process can have it open.
+///
+/// A driver calls [`configure`](Self::configure) once. It then passes each batch from
+/// `Station::poll_record_writes` to [`write`](Self::write).
+#[derive(Debug)]
+pub struct RecordStore {
+    path: PathBuf,
+    /// `None` after a failed write, because redb must then be opened again.
+    database: Option<Database>,
+    loaded: Vec<Record>,
+}
+
+impl RecordStore {
+    /// Opens the store and verifies its records. Creates the folder and the file if necessary.
+    ///
+    /// # Errors
+    /// [`RecordStoreError`]. A damaged store is never replaced, because it may hold tombstones.
+    pub fn open(folder: &Path) -> Result<Self, RecordStoreError> {
+        let path = folder.join(FILE_NAME);
+        if !path.try_exists().map_err(RecordStoreError::Io)? {
+            create(folder, &path).map_err(RecordStoreError::of)?;
+        }
+        let database = open(&path).map_err(RecordStoreError::of)?;
+        match read_format(&database).map_err(RecordStoreError::of)? {
+            Some(FORMAT) => {}
+            Some(other) => return Err(RecordStoreError::Format(other)),
+            None => return Err(RecordStoreError::Damaged("it has no format version".into())),
+        }
+        Ok(Self {
+            loaded: read_records(&database).map_err(RecordStoreError::of)?,
+            database: Some(database),
+            path,
+        })
+    }
+
+    /// Hands the loaded records to a station, and makes its acknowledgements wait for storage.
+    pub fn configure(&mut self, config: StationConfig) -> StationConfig {
+        config
+            .store_records(true)
+            .stored_records(std::mem::take(&mut self.loaded))
+    }
+
+    /// Applies a batch in one transaction, and blocks until it is on disk. Logs a failure.
+    ///
+    /// # Errors
+    /// [`RecordStoreError`]. A later call can succeed.
+    pub fn write(&mut self, writes: &RecordWrites) -> Result<(), RecordStoreError> {
+        let database = self.database.take().map_or_else(|| open(&self.path), Ok);
+        let written = database.and_then(|database| commit(&database, writes).map(|()| database));
+        let written = written.map_err(RecordStoreError::of).inspect_err(|error| {
+            tracing::warn!(target: "tidings", "cannot write {}: {error}", self.path.display());
+        });
+        self.database = Some(written?);
+        Ok(())
+    }
+}
+
+/// Creates the file under a temporary name, so that a crash leaves no incomplete store.
+fn create(folder: &Path, path: &Path) -> Result<(), redb::Error> {
+    fs::create_dir_all(folder)?;
+    let temporary = tempfile::NamedTempFile::new_in(folder)?.into_temp_path();
+    commit(&Database::create(&temporary)?, &RecordWrites::default())?;
+    temporary.persist_noclobber(path).map_err(io::Error::from)?;
+    #[cfg(unix)]
+    fs::File::open(folder)?.sync_all()?;
+    Ok(())
+}
+
+fn open(path: &Path) -> Result<Database, redb::Error> {
+    Ok(Database::builder().set_cache_size(CACHE_BYTES).open(path)?)
+}
+
+fn read_format(database: &Database) -> Result<Option<u64>, redb::Error> {
+    let meta = database.begin_read()?.open_table(META)?;
+    Ok(meta.get(FORMAT_KEY)?.map(|format| format.value()))
+}
+
+fn read_records(database: &Database) -> Result<Vec<Record>, redb::Error> {
+    let table = database.begin_read()?.open_table(RECORDS)?;
+    let invalid = |reason| redb::Error::Corrupted(format!("a record is refused as {reason}"));
+    table
+        .iter()?
+        .map(|entry| Record::verify(Profile::ED25519, entry?.1.value()).map_err(invalid))
+        .collect()
+}
+
+fn commit(database: &Database, writes: &RecordWrites) -> Result<(), redb::Error> {
+    let transaction = database.begin_write()?;
+    transaction.open_table(META)?.insert(FORMAT_KEY, FORMAT)?;
+    let mut table = transaction.open_table(RECORDS)?;
+    for slot in &writes.remove {
+        table.remove(slot)?;
+    }
+    for record in &writes.put {
+        table.insert(&record.slot(), record.as_bytes())?;
+    }
+    drop(table);
+    Ok(transaction.commit()?)
+}
+
+/// Why a [`RecordStore`] cannot be opened or written.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum RecordStoreError {
+    /// The file is not a record store, or its contents are invalid.
+    Damaged(String),
+    /// The file has a format version that this release does not know.
+    Format(u64),
+    /// Another station has the file open.
+    InUse,
+    /// The operating system reported an error.
+    Io(io::Error),
+}
+
+impl RecordStoreError {
+    fn of(error: redb::Error) -> Self {
+        use io::ErrorKind::{InvalidData, UnexpectedEof};
+        match error {
+            redb::Error::DatabaseAlreadyOpen => Self::InUse,
+            redb::Error::Io(error) if !matches!(error.kind(), InvalidData | UnexpectedEof) => {
+                Self::Io(error)
+            }
+            other => Self::Damaged(other.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for RecordStoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Damaged(cause) => write!(
+                f,
+                "{FILE_NAME} is damaged ({cause}). move it away, and let the peers or the issuers fill a new one"
+            ),
+            Self::Format(format) => write!(
+                f,
+                "{FILE_NAME} has format {format}, but this release reads {FORMAT}. use a newer release"
+            ),
+            Self::InUse => f.write_str("another station uses it. give each station its own folder"),
+            Self::Io(error) => write!(
+                f,
+                "{error}. check the path, its permissions and the free space"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for RecordStoreError {}
+
+#[cfg(test)]
+mod tests {
+    use tidings::crypto::SecretKey;
+    use tidings::record::{RecordDraft, Statement};
+    use tidings::{NodeId, RealmId, WallMs};
+
+    use super::*;
+
+    fn member(number: u8) -> Record {
+        let statement = Statement::Member {
+            node: NodeId::new([number; 32]),
+        };
+        let draft = RecordDraft::new(RealmId::of_name("demo"), statement, WallMs::new(1));
+        draft.sign(&SecretKey::from_seed([1; 32])).unwrap()
+    }
+
+    #[test]
+    fn a_reopened_store_has_what_was_put_and_not_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut store = RecordStore::open(folder.path()).unwrap();
+        let (mut first, mut second) = <(RecordWrites, RecordWrites)>::default();
+        first.put = vec![member(1), member(2)];
+        second.remove = vec![member(1).slot()];
+        store.write(&first).unwrap();
+        store.write(&second).unwrap();
+        assert!(matches!(
+            RecordStore::open(folder.path()),
+            Err(RecordStoreError::InUse)
+        ));
+        drop(store);
+        assert_eq!(
+            RecordStore::open(folder.path()).unwrap().loaded,
+            [member(2)]
+        );
+    }
+
+    #[test]
+    fn a_newer_format_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::create(folder.path().join(FILE_NAME)).unwrap();
+        let transaction = database.begin_write().unwrap();
+        transaction
+            .open_table(META)
+            .unwrap()
+            .insert(FORMAT_KEY, 2)
+            .unwrap();
+        transaction.commit().unwrap();
+        drop(database);
+        assert!(matches!(
+            RecordStore::open(folder.path()),
+            Err(RecordStoreError::Format(2))
+        ));
+    }
+}
