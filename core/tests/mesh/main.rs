@@ -6,6 +6,7 @@ mod common;
 mod membership;
 mod mock_peer;
 mod outages;
+mod records;
 mod registry;
 mod routing;
 mod world;

@@ -18,6 +18,8 @@ use crate::common::{TOPIC, at, counter, id_of, items, realm, signer, words};
 pub(crate) type Reader = (usize, SubscriptionId);
 /// A host and one of its links. Hosts are numbered stations first.
 type End = (usize, LinkId);
+/// Maps whole frames to the bytes that are sent instead.
+type Rewrite = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 
 pub(crate) fn id(host: usize) -> NodeId {
     id_of(&signer(host as u64))
@@ -54,6 +56,8 @@ pub(crate) struct World {
     pub(crate) reports: Vec<(usize, &'static str)>,
     /// The setting of new nodes.
     pub(crate) batches: Batches,
+    /// Hosts whose output is altered.
+    pub(crate) rewrites: BTreeMap<usize, Rewrite>,
     starts: u8,
 }
 
@@ -97,8 +101,16 @@ impl World {
     }
 
     pub(crate) fn node(&mut self, stations: &[usize]) -> usize {
+        self.configured_node(stations, |config| config)
+    }
+
+    pub(crate) fn configured_node(
+        &mut self,
+        stations: &[usize],
+        adjust: impl FnOnce(ClientConfig) -> ClientConfig,
+    ) -> usize {
         let host = self.hosts();
-        let config = ClientConfig::new(signer(host as u64))
+        let config = adjust(ClientConfig::new(signer(host as u64)))
             .allow_local(true)
             .batches(self.batches);
         let config = stations
@@ -267,7 +279,9 @@ impl World {
             let transmit = self.machine(host).poll_transmit(link, &mut out);
             pipe.ready = transmit.as_ref().is_some_and(|transmit| transmit.more);
             out.extend(transmit.iter().flat_map(|transmit| transmit.body()));
-            pipe.bytes.extend_from_slice(&out);
+            let rewritten = self.rewrites.get(&host).map(|rewrite| rewrite(&out));
+            pipe.bytes
+                .extend_from_slice(rewritten.as_ref().unwrap_or(&out));
             self.machine(host).handle_written(now, link, out.len());
         }
         let before = pipe.bytes.len();

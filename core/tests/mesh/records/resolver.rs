@@ -1,0 +1,194 @@
+//! How a client judges the answers of honest, stale, silent and lying stations.
+
+use tidings::code::SourceRefusal::*;
+use tidings::{RealmId, Sources, Subscribe};
+
+use super::*;
+use crate::common::TOPIC;
+use crate::world::Reader;
+
+/// Stations that share nothing.
+fn islands(count: u64) -> World {
+    World::of((0..count).map(|host| StationConfig::new(signer(host))))
+}
+
+fn subscribe(world: &mut World, node: usize, sources: Sources) -> Reader {
+    let (now, request) = (world.now(), Subscribe::new(realm(), TOPIC, sources));
+    let subscription = world.client(node).subscribe(now, request).unwrap();
+    world.run(1000);
+    (node, subscription)
+}
+
+#[test]
+fn one_lying_station_of_three_cannot_admit_a_stranger_or_exclude_a_member() {
+    for liar in 0..3 {
+        let mut world = islands(3);
+        let node = world.trusting_node(&[0, 1, 2]);
+        let genuine = world.issue(node, REALM_KEY, membership(8));
+        assert_eq!(world.find_member(node, 9), denied(NotFound));
+        let mut forged = world.sign(REALM_KEY, membership(9)).as_bytes().to_vec();
+        *forged.last_mut().unwrap() ^= 1;
+        let lies = [
+            genuine.clone(),
+            world.sign(OTHER_KEY, membership(9)),
+            world.sign(OTHER_KEY, withdrawn(membership(8))),
+            world.sign(REALM_KEY, delegation(id(9), false)),
+            world.sign_with(REALM_KEY, membership(9), |draft| {
+                draft.realm = RealmId::of_name("x")
+            }),
+        ];
+        for lie in lies
+            .iter()
+            .map(Record::as_bytes)
+            .chain([&forged[..], &[0xff]])
+        {
+            world.substitute(liar, lie);
+            assert_eq!(world.find_member(node, 9), Err(RecordError::Unanswered));
+            assert_eq!(world.find_member(node, 8), Ok(vec![genuine.clone()]));
+        }
+    }
+}
+
+#[test]
+fn a_revocation_wins_if_any_station_reports_it_within_a_second() {
+    for (honest, delay) in [(0, 0), (1, 500), (2, 999), (2, 1000)] {
+        let mut world = islands(3);
+        let (node, operator) = (world.trusting_node(&[0, 1, 2]), world.node(&[honest]));
+        let stale = world.issue(node, REALM_KEY, membership(9));
+        world.issue(operator, REALM_KEY, withdrawn(membership(9)));
+        world.stalled.insert((honest, node));
+        let (now, query) = (world.now(), Query::Member(realm(), id(9)));
+        let request = world.client(node).find_records(now, query).unwrap();
+        world.run(delay);
+        world.stalled.clear();
+        world.run(0);
+        let expected = if delay < 1000 {
+            denied(Withdrawn)
+        } else {
+            Ok(vec![stale])
+        };
+        assert_eq!(world.client(node).poll_found(request), Some(expected));
+    }
+}
+
+#[test]
+fn a_silent_station_prevents_not_found_until_another_takes_its_place() {
+    let mut world = islands(4);
+    let node = world.trusting_node(&[0, 1, 2, 3]);
+    world.stalled.insert((1, node));
+    assert_eq!(world.find_member(node, 9), Err(RecordError::Unanswered));
+    assert_eq!(world.count(3, "record_lookups"), 0);
+    assert_eq!(world.find_member(node, 9), denied(NotFound));
+}
+
+#[test]
+fn a_failed_lookup_is_reported_as_a_drop_and_is_not_cached() {
+    let mut world = islands(1);
+    let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
+    world.issue(node, REALM_KEY, membership(publisher));
+    let reader = subscribe(&mut world, node, Sources::Members);
+    for (available, expected) in [(false, "dropped undecided_source 1"), (true, "2")] {
+        world.stations[0].set_records_available(available);
+        world.publish(publisher, 1);
+        world.run(2000);
+        assert_eq!(world.words(reader).last().unwrap(), expected);
+    }
+}
+
+#[test]
+fn traffic_does_not_keep_a_revoked_publisher_admitted() {
+    let mut world = islands(1);
+    let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
+    world.issue(node, REALM_KEY, membership(publisher));
+    let reader = subscribe(&mut world, node, Sources::Members);
+    for second in (0..400).step_by(10) {
+        if second == 100 {
+            world.issue(node, REALM_KEY, withdrawn(membership(publisher)));
+        }
+        world.publish(publisher, 1);
+        world.run(10_000);
+        // The fact at 270 s starts the refresh, 30 s before the verdict would expire.
+        assert_eq!(
+            world.words(reader).len(),
+            usize::from(second <= 270),
+            "{second}"
+        );
+        assert_eq!(world.count(0, "record_lookups") == 1, second < 270);
+    }
+}
+
+#[test]
+fn a_delegate_passes_for_its_organisation_only_while_the_whole_chain_holds() {
+    for (key, change, reason) in [
+        (ORG_KEY, withdrawn(delegation(id(2), false)), Withdrawn),
+        (REALM_KEY, withdrawn(directory(ORG_KEY)), Withdrawn),
+        (REALM_KEY, directory(OTHER_KEY), NotDelegated),
+    ] {
+        let mut world = islands(1);
+        let [node, delegate] = [0, 0].map(|station| world.trusting_node(&[station]));
+        world.issue(node, REALM_KEY, directory(ORG_KEY));
+        world.issue(node, ORG_KEY, delegation(id(delegate), false));
+        let sources = [
+            Sources::Org("acme".into()),
+            Sources::Org("other".into()),
+            Sources::Members,
+        ];
+        let readers = sources.map(|sources| subscribe(&mut world, node, sources));
+        world.publish(delegate, 1);
+        world.run(1000);
+        assert_eq!(
+            readers.map(|reader| world.words(reader).concat()),
+            ["1", "", ""]
+        );
+        world.issue(node, key, change);
+        let query = Query::Delegate(realm(), "acme".into(), id(delegate));
+        assert_eq!(world.find(node, query), denied(reason));
+    }
+}
+
+#[test]
+fn an_advertisement_counts_only_with_a_current_distributor_delegation() {
+    let mut world = World::of([trusting(0, 1)]);
+    let node = world.trusting_node(&[0]);
+    let directory = world.issue(node, REALM_KEY, directory(ORG_KEY));
+    let [.., kept] = [7, 8, 9].map(|host| {
+        let advertisement = Statement::Advertisement {
+            org: "acme".into(),
+            directory: directory.clone(),
+            delegation: world.issue(node, ORG_KEY, delegation(id(host), true)),
+        };
+        world.issue(node, host as u64, advertisement)
+    });
+    let stolen = kept.renewal(world.now().wall).sign(&signer(OTHER_KEY));
+    assert_eq!(stolen.map(drop), refused(RecordRefusal::UntrustedSigner));
+    world.issue(node, ORG_KEY, withdrawn(delegation(id(7), true)));
+    world.issue(node, ORG_KEY, delegation(id(8), false));
+    let query = Query::Distributors(realm(), "acme".into());
+    assert_eq!(world.find(node, query), Ok(vec![kept]));
+}
+
+#[test]
+fn open_requests_are_limited_and_end_with_their_link() {
+    let mut world = islands(1);
+    let node = world.trusting_node(&[0]);
+    let now = world.now();
+    let find = |world: &mut World| world.client(node).find_records(now, Query::Key([0; 32]));
+    let requests: Vec<_> = (0..4096).map(|_| find(&mut world).unwrap()).collect();
+    assert_eq!(find(&mut world), Err(RecordError::Busy));
+    world.cut(node, 0);
+    assert_eq!(find(&mut world), Err(RecordError::NoStation));
+    for request in requests {
+        assert_eq!(
+            world.client(node).poll_found(request),
+            Some(Err(RecordError::Unanswered))
+        );
+    }
+    let mut lines = world.client(node).memory().lines.into_iter();
+    assert_eq!(
+        lines
+            .find(|line| line.name == "record_requests")
+            .unwrap()
+            .used,
+        0
+    );
+}
