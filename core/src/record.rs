@@ -1,4 +1,4 @@
-//! Signed statements about who belongs to a realm.
+//! Signed statements about who belongs to a realm (WIRE.md section 12).
 //!
 //! A *realm key* endorses members and names the key of each organisation. An *organisation key*
 //! delegates to nodes. A *tombstone* withdraws any of these records. Stations store and share

@@ -98,6 +98,10 @@ impl Station {
         if let Some(result) = self.records.put(now, submission, put.record, is_served) {
             self.answer_submission(now, submission, result.err());
         }
+        if self.records.is_nearly_full() {
+            self.reports
+                .record(now, DiagnosticCode::NearLimit, "record_bytes");
+        }
         self.apply_records(now);
     }
 

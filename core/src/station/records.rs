@@ -309,6 +309,10 @@ impl Records {
         self.sharing.handle_timeout(now.mono);
     }
 
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.table.is_nearly_full()
+    }
+
     pub(super) fn counters(&self) -> [(&'static str, u64); 4] {
         [
             ("not_admitted", self.counts.not_admitted),

@@ -115,7 +115,8 @@ fn log_report(report: Diagnostic) {
         DiagnosticCode::RegistrationRefused => "subscription refused",
         DiagnosticCode::DeliveryGap => "gap reported to subscribers",
         DiagnosticCode::FactsDropped => "publication not admitted",
-        DiagnosticCode::RecordRefused => "record refused",
+        DiagnosticCode::RecordRefused => "record refused or not stored",
+        DiagnosticCode::NearLimit => "limit nearly reached",
         _ => return,
     };
     log_repeated(what, report.count, report.reason);

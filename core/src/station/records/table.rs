@@ -102,6 +102,10 @@ impl Table {
         self.bytes + cost(record) <= limit && self.under(&record.key()).count() < MAX_PER_KEY
     }
 
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.bytes > self.max_bytes / 10 * 9
+    }
+
     fn remove(&mut self, slot: &RecordSlot) {
         if let Some(serial) = self.slots.remove(slot)
             && let Some(entry) = self.entries.remove(&serial)

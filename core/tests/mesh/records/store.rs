@@ -158,6 +158,7 @@ fn strangers_leave_room_for_served_and_trusted_realms() {
     }
     world.issue(node, REALM_KEY, withdrawn(membership(0)));
     assert_eq!(world.held(0), 16);
+    assert!(world.reports.contains(&(0, "record_bytes")));
 }
 
 #[test]
