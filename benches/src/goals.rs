@@ -8,6 +8,7 @@ pub(crate) mod dedup;
 pub(crate) mod drivers;
 pub mod fanout;
 pub(crate) mod machines;
+pub(crate) mod members;
 pub(crate) mod memory;
 pub(crate) mod mesh;
 pub(crate) mod order;
@@ -122,5 +123,9 @@ pub const COUNTED: &[Counted] = &[
     Counted {
         goals: &[20],
         lines: mesh::subscription_lines,
+    },
+    Counted {
+        goals: &[21],
+        lines: members::lines,
     },
 ];
