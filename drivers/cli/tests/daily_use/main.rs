@@ -9,6 +9,7 @@ mod files;
 mod first_steps;
 mod input;
 mod main_job;
+mod membership;
 mod mesh;
 mod monitoring;
 mod positions;

@@ -6,7 +6,7 @@ use crate::common::numbers;
 use crate::site::{Process, Site};
 
 /// Starts a station on a free port and returns its address too.
-fn station(site: &Site, flags: &str) -> (Process, String) {
+pub(crate) fn station(site: &Site, flags: &str) -> (Process, String) {
     let process = site.start(&format!("station --listen tls://127.0.0.1:0 {flags}"));
     let process = process.awaits("pub demo/hello");
     let out = process.out();
@@ -15,7 +15,7 @@ fn station(site: &Site, flags: &str) -> (Process, String) {
 }
 
 /// Creates a key, and an address for it that never answers. One direction is enough for a link.
-fn silent_peer(site: &Site, key: &str) -> (TcpListener, String) {
+pub(crate) fn silent_peer(site: &Site, key: &str) -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!(
         "tls://{}@{}",

@@ -1,0 +1,289 @@
+//! Admitting, renewing and revoking members.
+
+use std::fs;
+use std::time::Instant;
+
+use serde_json::{Value, json};
+use tidings::crypto::SecretKey;
+use tidings::record::{RecordDraft, Statement};
+use tidings::{NodeId, RealmId};
+use tidings_common::Clock;
+
+use crate::common::wait_until;
+use crate::mesh::{silent_peer, station};
+use crate::site::{Process, Site};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// A site with the realm `demo`, whose key is `realm.key`.
+struct Realm {
+    site: Site,
+    /// The `--trust` flag.
+    trust: String,
+}
+
+impl Realm {
+    fn new() -> Self {
+        let site = Site::new();
+        site.write(
+            "realm.key",
+            format!("tidings-key-v1 ed25519 {}", "07".repeat(32)),
+        );
+        let id = site.start("realm create demo realm.key").exits(0).out();
+        Self {
+            site,
+            trust: format!("--trust={}", id.trim()),
+        }
+    }
+
+    #[track_caller]
+    fn run(&self, code: i32, line: &str) -> Process {
+        self.site.start(line).exits(code)
+    }
+
+    #[track_caller]
+    fn find(&self, code: i32, who: &str, at: &str) -> Process {
+        self.run(code, &format!("record find {who} {} {at}", self.trust))
+    }
+
+    /// Starts a station that trusts the realm. Also returns the `--station` flag for it.
+    fn station(&self, flags: &str) -> (Process, String) {
+        let (process, address) = station(&self.site, &format!("{} {flags}", self.trust));
+        (process, format!("--station={address}"))
+    }
+
+    fn mesh(&self, flags: &str) -> [(Process, String); 2] {
+        self.site.keygen("a.key");
+        let (_listener, silent_b) = silent_peer(&self.site, "b.key");
+        let a = self.station(&format!("--key a.key --data a --peer {silent_b} {flags}"));
+        let peer = a.1.replace("--station", "--peer");
+        let b = self.station(&format!("--key b.key --data b {peer} {flags}"));
+        [a, b].map(|(station, at)| (station.awaits("connected to 1 of 1 peers"), at))
+    }
+
+    /// Replaces the list of `realm.key` with endorsements: a node, an age in days, and `renew`.
+    fn backdate(&self, members: &[(u8, u64, bool)]) {
+        let entry = |&(node, days, renew): &(u8, u64, bool)| {
+            let issued_at = Clock::start().now().wall.saturating_sub(days * DAY_MS);
+            let statement = Statement::Member {
+                node: NodeId::new([node; 32]),
+            };
+            let draft = RecordDraft::new(RealmId::of_name("demo"), statement, issued_at);
+            let record = draft.sign(&SecretKey::from_seed([7; 32])).unwrap();
+            json!({ "renew": renew, "record": base16ct::lower::encode_string(record.as_bytes()) })
+        };
+        let mut list: Value = self.site.read("realm.key.records").parse().unwrap();
+        list["records"] = members.iter().map(entry).collect();
+        self.site.write("realm.key.records", list.to_string());
+    }
+}
+
+fn node(number: u8) -> String {
+    NodeId::new([number; 32]).to_string()
+}
+
+fn nodes(count: u8) -> String {
+    (0..count).map(node).collect::<Vec<_>>().join(" ")
+}
+
+/// Whether one line of `text` contains the parts of `pattern` that `…` separates.
+fn shows(text: &str, pattern: &str) -> bool {
+    text.lines()
+        .any(|line| pattern.split('…').all(|part| line.contains(part)))
+}
+
+#[test]
+fn the_commands_of_the_manual_do_what_it_says() {
+    const CONNECTS: [&str; 8] = [
+        "pub", "sub", "admit", "revoke", "delegate", "find", "renew", "put",
+    ];
+    let page = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/membership.md"
+    ))
+    .unwrap();
+    let blocks = page.split("```console\n").skip(1);
+    let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
+    let mut site = Site::new();
+    let (mut foreground, mut background) = (None, Vec::new());
+    for line in lines {
+        eprintln!("{line}");
+        let Some(command) = line.strip_prefix("$ tidings ") else {
+            let visible = || foreground.iter().chain(background.last());
+            wait_until(|| visible().any(|run: &Process| shows(&(run.out() + &run.err()), line)));
+            continue;
+        };
+        let (command, code) = command
+            .split_once("# exits with ")
+            .unwrap_or((command, "0"));
+        // The page uses the default port, and the test uses a free one.
+        let connects = command.split(' ').any(|word| CONNECTS.contains(&word));
+        let at = if connects { "$AT" } else { "" };
+        match command.strip_suffix('&') {
+            Some(command) if command.starts_with("station") => {
+                let station = site.shell(&format!("$T {command} --listen tcp://127.0.0.1:0"));
+                let station = station.awaits("pub demo/hello");
+                let out = station.out();
+                let address = out
+                    .split_whitespace()
+                    .find(|word| word.starts_with("tcp://"));
+                site.station.address = address.unwrap().to_owned();
+                background.push(station);
+            }
+            Some(command) => background.push(site.shell(&format!("$T {command} {at}"))),
+            None => {
+                let run = site.shell(&format!("$T {command} {at}"));
+                foreground = Some(run.exits(code.parse().unwrap()));
+            }
+        }
+    }
+    assert_eq!(background[1].out(), "hello from Bob\n");
+}
+
+#[test]
+fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
+    let realm = Realm::new();
+    let [(_a, at_a), (_b, at_b)] = realm.mesh("--admit demo=members");
+    let bob = realm.site.keygen("bob.key");
+    let publish = format!("pub demo/a -m hello --key bob.key {at_b}");
+    realm.run(4, &publish).logged("not_allowed");
+    realm.run(0, &format!("realm admit realm.key {bob} {at_a}"));
+    let subscribe = format!(
+        "sub demo/a --from members {} --key bob.key {at_b}",
+        realm.trust
+    );
+    let reader = realm.site.start(&subscribe).awaits("carried by 1");
+    realm.run(0, &publish);
+    let reader = reader.awaits("hello");
+
+    let start = Instant::now();
+    let revoke = realm
+        .site
+        .start(&format!("realm revoke realm.key {bob} {at_a}"));
+    reader.awaits("not_allowed");
+    eprintln!("time to refusal: {:?}", start.elapsed());
+    revoke.exits(0);
+    realm.run(4, &publish).logged("not_allowed");
+}
+
+#[test]
+fn a_killed_station_keeps_every_acknowledged_record_and_tombstone() {
+    let realm = Realm::new();
+    let (station, at) = realm.station("--data data");
+    realm
+        .run(2, "station --listen tcp://127.0.0.1:0 --data data")
+        .logged("another station uses it");
+    let old = realm.run(
+        0,
+        &format!("realm admit realm.key {} --offline", nodes(100)),
+    );
+    realm.site.write("old", old.out());
+    realm.run(0, &format!("realm admit realm.key {} {at}", nodes(100)));
+    realm.run(0, &format!("realm revoke realm.key {} {at}", nodes(50)));
+    // Dropping a process sends SIGKILL.
+    drop(station);
+
+    let (_station, at) = realm.station("--data data");
+    let replay = realm.run(4, &format!("record put old {at}"));
+    assert_eq!(replay.err().matches("(superseded)").count(), 100);
+    realm.find(4, &node(49), &at).logged("withdrawn");
+    realm.find(0, &node(99), &at);
+}
+
+#[test]
+fn a_damaged_store_stops_the_station_and_is_left_alone() {
+    let realm = Realm::new();
+    drop(realm.station("--data data"));
+    let file = realm.site.folder.join("data/records.redb");
+    let whole = fs::read(&file).unwrap();
+    for damaged in [&[][..], b"not a database", &whole[..100], &whole[..5000]] {
+        fs::write(&file, damaged).unwrap();
+        realm
+            .run(2, "station --listen tcp://127.0.0.1:0 --data data")
+            .logged("is damaged");
+        assert_eq!(fs::read(&file).unwrap(), damaged);
+    }
+}
+
+#[test]
+fn a_renewal_from_an_old_list_extends_only_current_members() {
+    let realm = Realm::new();
+    realm
+        .run(0, &format!("realm revoke realm.key {} AT", node(1)))
+        .logged("typing error");
+    realm.backdate(&[
+        (1, 20, true),
+        (2, 20, true),
+        (3, 20, false),
+        (4, 40, true),
+        (5, 1, true),
+    ]);
+    realm
+        .run(4, "record renew realm.key AT")
+        .logged("changed elsewhere")
+        .logged("over 30 days old")
+        .logged("renewed 1, unchanged 2");
+    realm.find(4, &node(1), "AT").logged("withdrawn");
+    realm.find(4, &node(4), "AT").logged("not_found");
+    let days_left = [2, 3, 5].map(|number| {
+        let found: Value = realm
+            .find(0, &node(number), "AT --json")
+            .out()
+            .parse()
+            .unwrap();
+        (found["expires_at"].as_u64().unwrap() - Clock::start().now().wall.as_millis())
+            .div_ceil(DAY_MS)
+    });
+    assert_eq!(days_left, [30, 10, 29]);
+}
+
+#[test]
+fn an_unattended_renewal_survives_a_failed_round() {
+    let realm = Realm::new();
+    let renewal = realm
+        .site
+        .start("record renew realm.key --every 1s AT")
+        .awaits("renewed 0");
+    let list = realm.site.read("realm.key.records");
+    realm.site.write("realm.key.records", "{");
+    let renewal = renewal.awaits("restore the file");
+    realm.site.write("realm.key.records", list);
+    realm.backdate(&[(1, 20, true)]);
+    renewal.awaits("renewed 1").stops("-TERM", 0);
+}
+
+#[test]
+fn mistakes_name_the_next_step_and_issue_nothing() {
+    let realm = Realm::new();
+    let (_station, at) = realm.station("");
+    realm.run(0, "org create acme acme.key --realm demo");
+    realm.site.write("sources", "");
+    for (code, line, message) in [
+        (2, "realm create demo realm.key", "never overwritten"),
+        (2, "realm admit acme.key NODE AT", "organisation's key"),
+        (2, "org delegate realm.key NODE AT", "realm's key"),
+        (2, "realm admit realm.key org:acme AT", "org:NAME=KEYID"),
+        (2, "realm admit realm.key NODE --for 31d AT", "to 30days"),
+        (
+            4,
+            "org delegate acme.key NODE AT",
+            "admit an organisation before it delegates",
+        ),
+        (2, "record put realm.key AT", "line 1 does not start with"),
+        (2, "record find NODE AT", "pass --trust"),
+        (2, "station --admit members", "trust"),
+        (2, "station --admit open --admit none", "conflicting"),
+        (
+            2,
+            "sub demo/a --from members --trust demo=NODE --sources sources AT",
+            "one of the two",
+        ),
+    ] {
+        let line = line.replace("NODE", &node(1)).replace("AT", &at);
+        let line = line.replace("station --", "station --listen tcp://127.0.0.1:0 --");
+        realm.run(code, &line).logged(message);
+    }
+    for key in ["realm.key", "acme.key"] {
+        assert_eq!(realm.run(0, &format!("record list {key}")).out(), "");
+    }
+}
