@@ -10,6 +10,7 @@
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
 //! | `--mesh` | Simulate meshes of stations. |
+//! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
 //! | `--check-habits` | Require the same trace from a repeat and from small, delayed reads. |
@@ -32,6 +33,7 @@ struct Args {
     step: u64,
     single: bool,
     mesh: bool,
+    membership: bool,
     batches: bool,
     trace: bool,
     json: bool,
@@ -47,6 +49,7 @@ impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
         options.mesh = self.mesh;
+        options.membership = self.membership;
         options.batches = self.batches;
         options
     }
@@ -59,6 +62,7 @@ fn parse() -> Result<Args, String> {
         step: 1,
         single: false,
         mesh: false,
+        membership: false,
         batches: false,
         trace: false,
         json: false,
@@ -93,6 +97,7 @@ fn parse() -> Result<Args, String> {
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
             "--batches" => args.batches = true,
             "--mesh" => args.mesh = true,
+            "--membership" => (args.membership, args.allow_absent) = (true, true),
             "--trace" => args.trace = true,
             "--json" => args.json = true,
             "--check-habits" => args.habits = true,
@@ -174,7 +179,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
-    if !args.json && !args.mesh {
+    if !args.json && !args.mesh && !args.membership {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

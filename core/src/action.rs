@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::call::{CallId, ServiceId};
 use crate::code::{
     CloseReason, ObjectFault, OutcomeCode, PublishRefusal, SealPolicy, UnopenedReason,
 };
@@ -79,7 +80,7 @@ pub enum Action {
     },
 }
 
-/// A link or subscription that has output.
+/// A link, subscription, call or service that has output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Ready {
@@ -87,6 +88,10 @@ pub enum Ready {
     Link(LinkId),
     /// Call `poll_item` while the reader has room.
     Subscription(SubscriptionId),
+    /// Call `poll_reply` to take the result of a call.
+    Call(CallId),
+    /// Call `poll_request` until it returns `None`.
+    Service(ServiceId),
 }
 
 /// The final outcome of a publication.

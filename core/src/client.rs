@@ -4,8 +4,10 @@
 //! `dispatch` routes frames and timers. A part knows neither the client nor any other part.
 
 mod admission;
+mod calling;
 mod config;
 mod dispatch;
+mod distribution;
 mod duplicates;
 mod groups;
 mod host;
@@ -25,7 +27,9 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use self::admission::Admission;
+use self::calling::Calls;
 pub use self::config::{Batches, ClientConfig, ValidClientConfig, Verification};
+use self::distribution::Distribution;
 use self::duplicates::Duplicates;
 use self::groups::Groups;
 use self::links::Links;
@@ -87,6 +91,8 @@ pub struct Client {
     outbox: Outbox,
     groups: Groups,
     records: Records<membership::Purpose>,
+    calls: Calls,
+    distribution: Distribution,
     reports: Reports,
 }
 
@@ -107,6 +113,8 @@ impl Client {
             outbox: Outbox::new(id, &config),
             groups: Groups::new(id, signer.profile(), seed),
             records: Records::new(&config),
+            calls: Calls::default(),
+            distribution: Distribution::default(),
             reports: Reports::default(),
             config,
             id,
@@ -133,6 +141,7 @@ impl Client {
         for group in self.groups.ids() {
             self.groups.leave(group);
         }
+        self.close_calls();
     }
 
     fn check_open(&self) -> Result<(), Refusal> {
@@ -529,6 +538,7 @@ impl Client {
             refused_in_clear: self.groups.refused_unsealed(),
             counters: alloc::vec![
                 ("announcements_dropped", self.outbox.announcements_dropped),
+                ("call_answers_lost", self.calls.answers_lost),
                 ("clear_refused", self.reports.unsealed),
                 ("clock_jumps", counts.clock_jumps),
                 ("dials_failed", self.links.dialler.dials_failed()),
@@ -574,6 +584,7 @@ impl Client {
         self.outbox.report_memory(&mut report, limits);
         self.groups.report_memory(&mut report, limits);
         self.records.report_memory(&mut report);
+        self.calls.report_memory(&mut report);
         report
     }
 }

@@ -196,7 +196,6 @@ mod action;
 #[cfg(feature = "alloc")]
 pub mod backbone;
 #[cfg(feature = "alloc")]
-#[allow(unused, reason = "unwired")]
 pub mod call;
 #[cfg(feature = "alloc")]
 mod client;
@@ -211,7 +210,6 @@ mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
 #[cfg(feature = "alloc")]
-#[allow(unused, reason = "unwired")]
 pub mod distributor;
 pub mod embedded;
 mod error;

@@ -49,7 +49,7 @@ impl core::fmt::Display for Sources {
 pub struct Token(Arc<Zeroizing<Vec<u8>>>);
 
 impl Token {
-    /// Wraps the bytes of a credential. This crate never interprets them.
+    /// Wraps the bytes of a credential. For a distributor, concatenate [grants](crate::grant).
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Zeroizing::new(bytes)))
     }
@@ -72,6 +72,9 @@ pub struct Group {
     pub(crate) realm: RealmId,
     pub(crate) prefix: String,
     pub(crate) token: Option<Token>,
+    /// Whether the client fetches the keys itself, instead of asking its driver.
+    pub(crate) pulls: bool,
+    pub(crate) distributor: Option<NodeId>,
 }
 
 impl Group {
@@ -82,6 +85,8 @@ impl Group {
             realm,
             prefix: prefix.into(),
             token: None,
+            pulls: false,
+            distributor: None,
         }
     }
 
@@ -90,6 +95,25 @@ impl Group {
     pub fn token(mut self, token: Token) -> Self {
         self.token = Some(token);
         self
+    }
+
+    /// Makes the client fetch the keys from the organisation's advertised distributor. By default,
+    /// it asks its driver.
+    ///
+    /// The client must [trust](crate::ClientConfig::trust) the realm's key. Otherwise every request
+    /// fails as `no_distributor`.
+    #[must_use]
+    pub fn pull_keys(mut self) -> Self {
+        self.pulls = true;
+        self
+    }
+
+    /// Makes the client fetch the keys from this node only. It then needs no realm key, and does
+    /// not check that node's delegation.
+    #[must_use]
+    pub fn pin_distributor(mut self, distributor: NodeId) -> Self {
+        self.distributor = Some(distributor);
+        self.pull_keys()
     }
 }
 

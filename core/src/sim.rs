@@ -26,6 +26,7 @@ mod hash;
 mod held_subscription;
 mod keys;
 mod lookups;
+mod membership;
 mod mesh;
 mod net;
 mod observe;
@@ -46,6 +47,8 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
+#[doc(hidden)]
+pub use self::membership::Deployment;
 pub use self::net::{Net, START, entropy};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
@@ -72,6 +75,9 @@ pub struct Options {
     pub mesh: bool,
     /// Whether most hosts use batch signatures. The others behave like peers without the capability.
     pub batches: bool,
+    /// Whether the seed generates revocations, lying stations and restarts of a key distributor.
+    /// Such a run ignores `sabotage`, `mesh` and `batches`, and [`drawn`] does not describe it.
+    pub membership: bool,
 }
 
 impl Options {
@@ -98,6 +104,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.membership {
+        return membership::run(seed, options);
+    }
     if options.mesh {
         return mesh::run(seed, options);
     }

@@ -17,7 +17,7 @@ use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{self, Event, Frame, Object, PREFIX, plain_event, whole_frame};
 use crate::{LinkId, SubscriptionId};
 
@@ -40,6 +40,7 @@ pub(super) enum Timer {
     Admission,
     Outbox,
     Upstream,
+    Calls,
 }
 
 impl Client {
@@ -146,6 +147,7 @@ impl Client {
             }
             self.with_outbox(Outbox::reassign);
             self.records_link_up(link);
+            self.add_call_link(link);
         }
         Ok(())
     }
@@ -175,6 +177,9 @@ impl Client {
         event: &Event<'_>,
         object: Result<Object<'_>, ObjectFault>,
     ) {
+        if upstream.is_none() && self.handle_call_frame(link, &Frame::Event(*event)) {
+            return;
+        }
         let clock = self.links.read_clock(self.now.mono, link);
         let origin = upstream.and_then(|id| {
             self.upstream
@@ -194,6 +199,7 @@ impl Client {
                 let upstream = self.find_upstream(link, event.id)?;
                 self.handle_event(link, upstream, event, Object::parse(event.publication));
             }
+            _ if self.handle_call_frame(link, frame) => {}
             Frame::Published(answer) => {
                 let subscribers = answer.subscribers;
                 let outcome = match (answer.outcome, answer.reason) {
@@ -372,6 +378,7 @@ impl Client {
         self.drain_upstream();
         self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, &stopped.unanswered));
         self.records.remove_link(self.now, link);
+        self.remove_call_link(link);
         true
     }
 
@@ -419,6 +426,10 @@ impl Client {
             (self.admission.poll_timeout(), Timer::Admission),
             (self.outbox.poll_timeout(), Timer::Outbox),
             (self.upstream.poll_timeout(), Timer::Upstream),
+            (
+                soonest(self.calls.deadline, self.groups.pulls_due),
+                Timer::Calls,
+            ),
         ];
         timers.iter().filter_map(|&(at, of)| Some((at?, of))).min()
     }
@@ -443,6 +454,7 @@ impl Client {
                 }
             }
             Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
+            Timer::Calls => self.calls_timeout(),
             Timer::Sweep => self.sweep(),
             Timer::Records => self.records_timeout(now),
             Timer::Admission => {

@@ -7,19 +7,23 @@ use alloc::vec::Vec;
 use core::iter::repeat_with;
 use core::mem;
 
+use bytes::Bytes;
+
 use super::status::{GroupStatus, RefusedUnsealed};
 use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
+use crate::call::is_under;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
 use crate::crypto::{Profile, Subkey};
 use crate::deadlines::Deadlines;
 use crate::delivery::Delivery;
+use crate::distributor::{Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
 use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot};
 use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
-use crate::request::{Group, Publish, Subscribe};
+use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now, soonest};
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
@@ -59,6 +63,26 @@ struct KeyRequest {
     group: GroupId,
     which: KeySelector,
     deadline: Instant,
+    /// Whether `poll_pull` has yet to return this request.
+    needs_pull: bool,
+}
+
+/// A request for keys on its way to a distributor.
+#[derive(Clone, Debug)]
+pub(super) struct KeyPull {
+    pub(super) ask: AskId,
+    pub(super) realm: RealmId,
+    pub(super) prefix: String,
+    pub(super) body: Bytes,
+    pub(super) deadline: Instant,
+    /// The distributors that are left to try. It starts with the pinned one, or empty.
+    pub(super) targets: VecDeque<NodeId>,
+}
+
+impl KeyPull {
+    pub(super) fn org(&self) -> &str {
+        org_of(&self.prefix).unwrap_or_default()
+    }
 }
 
 /// A change to a group's keys. The caller wakes the lanes and then calls [`Groups::refresh`].
@@ -76,6 +100,8 @@ pub(super) struct Groups {
     by_prefix: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
     requests: Arena<RequestId, KeyRequest>,
     timers: Deadlines<GroupId>,
+    /// When the client must next drain `poll_pull`.
+    pub(super) pulls_due: Option<Instant>,
     /// The most recent runs of facts that were refused for lack of a seal.
     unsealed: VecDeque<RefusedUnsealed>,
     node: NodeId,
@@ -92,6 +118,7 @@ impl Groups {
             by_prefix: BTreeMap::new(),
             requests: Arena::default(),
             timers: Deadlines::default(),
+            pulls_due: None,
             unsealed: VecDeque::new(),
             node,
             profile,
@@ -195,9 +222,7 @@ impl Groups {
         let reason = UnopenedReason::NoGroup;
         let joined = self.joined.get_mut(group);
         let joined = joined.ok_or(Refusal::Group { group, reason })?;
-        let rest = name.strip_prefix(&joined.group.prefix);
-        let covered = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        match covered && joined.group.realm == *realm {
+        match is_under(name, &joined.group.prefix) && joined.group.realm == *realm {
             true => Ok(&mut joined.keyring),
             false => Err(Refusal::BadGroup),
         }
@@ -367,14 +392,21 @@ impl Groups {
         let Some(joined) = self.joined.get_mut(group) else {
             return;
         };
+        // `poll_item` can get here, and must not make a timer due.
+        let soon = now.mono.saturating_add(Duration::from_micros(1));
         while let Some(ask) = joined.keyring.poll_ask() {
             let (which, deadline) = (ask.which, ask.deadline);
             let request = KeyRequest {
                 group,
                 which,
                 deadline,
+                needs_pull: joined.group.pulls,
             };
             let (index, generation) = self.requests.insert(request).parts();
+            if joined.group.pulls {
+                self.pulls_due.get_or_insert(soon);
+                continue;
+            }
             let question = KeyQuestion {
                 realm: joined.group.realm,
                 prefix: joined.group.prefix.clone(),
@@ -393,12 +425,30 @@ impl Groups {
         {
             actions.push_back(Action::Keys { group, ready });
         }
-        // Any keyring call can expire a request. The waiting lanes are then woken just after `now`,
-        // because `poll_item` must not make a timer due.
-        let soon = now.mono.saturating_add(Duration::from_micros(1));
+        // Any keyring call can expire a request. The waiting lanes must then be woken.
         let wake_at = soonest(joined.timer, Some(soon)).filter(|_| joined.has_new_failure());
         let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
         self.timers.set(group, &mut joined.timer, deadline);
+    }
+
+    /// Returns the next request that the client sends to a distributor itself.
+    pub(super) fn poll_pull(&mut self) -> Option<KeyPull> {
+        let (id, request) = self.requests.iter_mut().find(|(_, open)| open.needs_pull)?;
+        request.needs_pull = false;
+        let group = &self.joined.get(request.group)?.group;
+        let pull = Pull {
+            which: request.which,
+            prefix: &group.prefix,
+            token: group.token.as_ref().map_or(&[], Token::as_bytes),
+        };
+        Some(KeyPull {
+            ask: AskId::about(Asked::Keys, id.index, id.generation),
+            realm: group.realm,
+            prefix: group.prefix.clone(),
+            body: pull.encode().into(),
+            deadline: request.deadline,
+            targets: group.distributor.into_iter().collect(),
+        })
     }
 
     pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {

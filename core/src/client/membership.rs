@@ -1,5 +1,8 @@
 //! The client's methods for records, and the built-in resolver for sources.
 
+use alloc::boxed::Box;
+
+use super::distribution::Waiter;
 use super::records::{Output, RecordLink};
 use super::{Client, ClientConfig};
 use crate::action::{Answer, Source, SourceQuestion};
@@ -14,6 +17,8 @@ use crate::{AskId, KeyId, LinkId, RealmId};
 pub(super) enum Purpose {
     /// A subscription waits for the verdict on a publisher.
     Source(AskId),
+    /// A key pull or the distributor waits for the result.
+    Distribution(Box<Waiter>),
 }
 
 impl ClientConfig {
@@ -144,7 +149,13 @@ impl Client {
                     self.answer(now, ask, Answer::Source(source_answer(&found)))
                         .ok();
                 }
-                Output::Stored(Purpose::Source(_), _stored) => {}
+                Output::Found(Purpose::Distribution(waiter), found) => {
+                    self.distribution_found(*waiter, found)
+                }
+                Output::Stored(Purpose::Distribution(waiter), stored) => {
+                    self.distribution_stored(&waiter, stored)
+                }
+                Output::Stored(Purpose::Source(_), _) => {}
             }
         }
     }

@@ -135,6 +135,8 @@ impl ClientLimits {
     /// The most bytes that [`crate::Client::memory`] can report, saturating at `usize::MAX`.
     ///
     /// A subscription with a queue longer than `queue_capacity` adds 1152 bytes per extra item.
+    /// A node that makes or serves calls adds the line `calls`: at most 210 MiB, and 140 MiB for
+    /// each link.
     pub fn worst_case_bytes(&self) -> usize {
         // The sizes allow for storage that grows by doubling.
         let link = sum(&[

@@ -563,7 +563,10 @@ impl Net {
                     });
                 }
             }
-            Action::Keys { .. } | Action::Progress { .. } | Action::Report(_) => {}
+            Action::Ready(Ready::Call(_) | Ready::Service(_))
+            | Action::Keys { .. }
+            | Action::Progress { .. }
+            | Action::Report(_) => {}
         }
     }
 }

@@ -10,7 +10,7 @@ use bytes::{Buf, BytesMut};
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::pump::Machine;
-use crate::wire::{Frame, FrameSplit, Phase, Published, Refused, next_frame};
+use crate::wire::{Frame, FrameSplit, Phase, Published, Records, Refused, capability, next_frame};
 use crate::{
     Action, ConfigError, Duration, Entropy, Instant, Intake, LinkError, LinkEvent, LinkId, Misuse,
     Now, Ready, Seed, Station, StationConfig, Transmit, Turn, soonest,
@@ -63,6 +63,7 @@ pub struct Script {
     delays: BTreeMap<FrameKind, Option<Duration>>,
     subscribe_refusal: Option<SubscribeRefusal>,
     publish_refusal: Option<PublishRefusal>,
+    lookup_answer: Option<Vec<u8>>,
 }
 
 impl Script {
@@ -92,9 +93,20 @@ impl Script {
         self
     }
 
-    /// Returns the scripted refusal of a request, if there is one.
-    fn refusal(&self, request: &[u8]) -> Option<Frame<'static>> {
-        match Frame::decode(request, Phase::Established).ok()? {
+    /// Answers every lookup of records with these concatenated records.
+    pub fn answer_lookups(mut self, records: &[u8]) -> Self {
+        self.lookup_answer = Some(records.to_vec());
+        self
+    }
+
+    /// Returns the scripted answer to a request, if there is one.
+    fn answer(&self, request: &[u8]) -> Option<Frame<'_>> {
+        match Frame::decode_with(request, capability::RECORDS).ok()? {
+            Frame::FindRecords(find) => Some(Frame::Records(Records {
+                id: find.id,
+                reason: None,
+                records: self.lookup_answer.as_deref()?,
+            })),
             Frame::Subscribe(subscribe) => Some(Frame::Refused(Refused {
                 id: subscribe.id,
                 limit: None,
@@ -280,12 +292,12 @@ impl Machine for ScriptedStation {
             return Ok(Intake::Open);
         };
         while let Ok(FrameSplit::Frame { body, taken }) = next_frame(input, u32::MAX) {
-            if let Some(refusal) = self.script.refusal(body) {
+            if let Some(answer) = self.script.answer(body) {
                 if link.queued_bytes >= QUEUE_BYTES {
                     return Ok(Intake::Paused);
                 }
                 let mut frame = Vec::new();
-                refusal.encode_framed(&mut frame);
+                answer.encode_framed(&mut frame);
                 link.enqueue(now.mono, &self.script, &frame);
                 input.advance(taken);
                 continue;

@@ -1,0 +1,369 @@
+//! The client's methods for calls, and the coordination of the parts behind them.
+//!
+//! Call messages are anycast publications on system topics. They bypass the outbox and the local
+//! subscriptions, because they need neither order nor replay.
+
+mod caller;
+mod keys;
+mod mailboxes;
+mod responder;
+mod sender;
+mod types;
+
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use self::caller::Caller;
+use self::mailboxes::{Address, Mailboxes};
+use self::responder::{Received, Responder};
+use self::sender::Sender;
+use self::types::{FrameSink, MAX_OPEN};
+use super::Client;
+use super::links::Links;
+use super::types::Actions;
+use crate::call::{
+    self, Call, CallError, CallId, MAX_BODY, Message, Request, RequestId, Response, ServiceId,
+};
+use crate::code::ObjectFault;
+use crate::wire::{Body, Frame, MAX_HEAD, Publication, capability};
+use crate::{Action, Duration, Instant, LinkId, MemoryReport, Now, Ready, RealmId, soonest};
+
+/// How long an inbox stays subscribed after the deadline of its last call.
+const INBOX_LINGER: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(super) struct Calls {
+    caller: Caller,
+    responder: Responder,
+    mailboxes: Mailboxes,
+    sender: Sender,
+    /// The earliest deadline of the parts. `update_calls` computes it.
+    pub(super) deadline: Option<Instant>,
+    /// The copies of answers that did not reach their caller.
+    pub(super) answers_lost: u64,
+}
+
+impl Calls {
+    pub(super) fn is_connected(&self) -> bool {
+        self.sender.is_connected()
+    }
+
+    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
+        let bytes = self.caller.memory()
+            + self.responder.memory()
+            + self.mailboxes.memory()
+            + self.sender.memory();
+        report.add(
+            "calls",
+            self.caller.len() + self.responder.len(),
+            2 * MAX_OPEN,
+            bytes,
+        );
+    }
+}
+
+impl FrameSink for (&mut Links, &mut Actions) {
+    fn next_id(&mut self, link: LinkId) -> Option<u64> {
+        self.0.next_id(link)
+    }
+
+    fn send(&mut self, link: LinkId, frame: &Frame<'_>) {
+        self.0.send_frame(link, frame, self.1);
+    }
+}
+
+impl Client {
+    /// Calls a procedure of another node. [`Ready::Call`] announces the result.
+    ///
+    /// The target runs the procedure once, however many copies of the request arrive. It can run it
+    /// again if it loses its call keys before the reply arrives, as in a restart.
+    ///
+    /// # Errors
+    /// `BadProcedure`, `BadTimeout`, `TooLarge`, `Closed`, `NoStation`, or `Busy` with 1024 calls
+    /// whose results have not been taken.
+    pub fn call(&mut self, now: Now, call: &Call) -> Result<CallId, CallError> {
+        self.advance_clock(now);
+        self.start_call(call.clone())
+            .inspect(|_| self.update_calls())
+    }
+
+    /// The caller must then run `update_calls`.
+    pub(super) fn start_call(&mut self, call: Call) -> Result<CallId, CallError> {
+        call.check()?;
+        self.check_open().or(Err(CallError::Closed))?;
+        let calls = &mut self.calls;
+        if !calls.is_connected() {
+            return Err(CallError::NoStation);
+        }
+        if calls.caller.len() >= MAX_OPEN {
+            return Err(CallError::Busy);
+        }
+        let deadline = self.now.mono.saturating_add(call.timeout);
+        let topic = call::answer_topic(self.id, &calls.caller.inbox(&mut self.entropy));
+        let close_at = Some(deadline.saturating_add(INBOX_LINGER));
+        calls
+            .mailboxes
+            .open(Address::Answers(call.realm), close_at, topic)?;
+        Ok(calls.caller.start(call, deadline))
+    }
+
+    /// Takes the result of a call, or returns `None` while it is open. The id is then invalid.
+    pub fn poll_reply(&mut self, call: CallId) -> Option<Result<Vec<u8>, CallError>> {
+        self.calls.caller.take_result(call)
+    }
+
+    /// Abandons a call. The procedure may still run. An invalid id is ignored.
+    pub fn cancel_call(&mut self, call: CallId) {
+        self.calls.caller.cancel(call);
+    }
+
+    /// Serves a procedure to all nodes that the stations admit to the realm. [`Ready::Service`]
+    /// announces requests. Only one process may serve a realm under this node's key.
+    ///
+    /// # Errors
+    /// `BadProcedure`, `AlreadyServed`, `Closed`, or `Busy` with 256 services.
+    pub fn serve(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        procedure: &str,
+    ) -> Result<ServiceId, CallError> {
+        self.advance_clock(now);
+        self.check_open().or(Err(CallError::Closed))?;
+        self.calls.responder.check_new(realm, procedure)?;
+        let topic = call::request_topic(self.id);
+        self.calls
+            .mailboxes
+            .open(Address::Requests(realm), None, topic)?;
+        let service = self.calls.responder.add(realm, procedure);
+        self.update_calls();
+        Ok(service)
+    }
+
+    /// Whether any station passes calls to a service. `None` while an answer is outstanding.
+    ///
+    /// The client keeps asking stations that have refused, and asks on every new link.
+    pub fn service_ready(&self, service: ServiceId) -> Option<Result<(), CallError>> {
+        let Some(realm) = self.calls.responder.realm(service) else {
+            return Some(Err(CallError::Closed));
+        };
+        let mut error = Some(CallError::NoStation);
+        for link in self.calls.sender.links() {
+            error = match self.calls.mailboxes.status(Address::Requests(realm), link) {
+                Poll::Ready(Ok(())) => return Some(Ok(())),
+                Poll::Ready(Err(refusal)) => error.and(Some(refusal)),
+                Poll::Pending => None,
+            };
+        }
+        error.map(Err)
+    }
+
+    /// Returns the next request of a service. A request is discarded at its deadline.
+    pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
+        self.calls.responder.poll_request(service)
+    }
+
+    /// Answers a request with a body or with an error text. Delivery is not confirmed.
+    ///
+    /// # Errors
+    /// After `TooLarge` or `NoStation`, the request stays open. `TimedOut` means that its deadline
+    /// has passed, or that it was already answered. `Closed` means that the client has closed.
+    pub fn reply(
+        &mut self,
+        now: Now,
+        request: RequestId,
+        result: Result<&[u8], &str>,
+    ) -> Result<(), CallError> {
+        self.advance_clock(now);
+        self.check_open().or(Err(CallError::Closed))?;
+        if result.map_or_else(str::len, <[u8]>::len) > MAX_BODY {
+            return Err(CallError::TooLarge);
+        }
+        if !self.calls.is_connected() {
+            return Err(CallError::NoStation);
+        }
+        let queued = self.queue_reply(
+            request,
+            result.map_or_else(Response::Failure, Response::Success),
+        );
+        self.update_calls();
+        queued.ok_or(CallError::TimedOut)
+    }
+
+    /// Returns `None` if the request is no longer open. The caller must then run `update_calls`.
+    pub(super) fn queue_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<()> {
+        let reply = self
+            .calls
+            .responder
+            .reply(self.now, request, response, &mut self.entropy)?;
+        self.calls.sender.push(&reply);
+        Some(())
+    }
+
+    /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were
+    /// already taken can still be answered. An invalid id is ignored.
+    pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
+        let now = self.advance_clock(now);
+        while let Some(request) = self.poll_request(service) {
+            self.queue_reply(request.id, Response::NoProcedure);
+        }
+        if let Some(realm) = self.calls.responder.remove(service) {
+            self.calls
+                .mailboxes
+                .close(now.mono, Address::Requests(realm));
+        }
+        self.update_calls();
+    }
+
+    /// Handles a frame if its id belongs to a mailbox or a call message, and returns whether it did.
+    pub(super) fn handle_call_frame(&mut self, link: LinkId, frame: &Frame<'_>) -> bool {
+        let (now, mailboxes) = (self.now.mono, &mut self.calls.mailboxes);
+        let handled = match frame {
+            Frame::Subscribed(answer) => mailboxes.handle_answer(now, link, answer.id, Ok(())),
+            Frame::Refused(answer) => {
+                mailboxes.handle_answer(now, link, answer.id, Err(answer.reason))
+            }
+            Frame::Published(answer) => self.calls.sender.handle_answer(now, link, answer),
+            Frame::Event(event) => mailboxes.find(link, event.id).map(|address| {
+                if let Err(fault) = self.receive_call_message(address, event.publication) {
+                    self.reports.faults.add(fault);
+                }
+            }),
+            _ => None,
+        };
+        handled.inspect(|()| self.update_calls()).is_some()
+    }
+
+    fn receive_call_message(&mut self, address: Address, object: &[u8]) -> Result<(), ObjectFault> {
+        let (now, profile, calls) = (self.now, self.config.signer.0.profile(), &mut self.calls);
+        let publication = &Publication::parse(object, profile)?;
+        if !calls
+            .mailboxes
+            .accepts(address, publication.realm, publication.topic)
+        {
+            return Err(ObjectFault::Unmatched);
+        }
+        let (Body::Payload(payload), true) = (publication.body, publication.one) else {
+            return Err(ObjectFault::Malformed);
+        };
+        let message = Message::decode(payload).ok_or(ObjectFault::Malformed)?;
+        publication
+            .freshness(now.wall)
+            .map_err(|(fault, _)| fault)?;
+        let mut verified = Ok(());
+        let verify = || {
+            verified = Publication::open(object, profile).map(drop);
+            verified.is_ok()
+        };
+        if let Address::Answers(_) = address {
+            calls
+                .caller
+                .handle_answer(now.mono, publication, message, verify);
+            return verified;
+        }
+        let (responder, entropy) = (&mut calls.responder, &mut self.entropy);
+        match responder.handle_message(now, self.id, publication, message, verify, entropy) {
+            Some(Received::Answer(answer)) => calls.sender.push(&answer),
+            Some(Received::Ready(service)) if self.distribution.serves(service) => {
+                self.serve_pulls(service)
+            }
+            Some(Received::Ready(service)) => self
+                .actions
+                .push_back(Action::Ready(Ready::Service(service))),
+            None => {}
+        }
+        verified
+    }
+
+    pub(super) fn add_call_link(&mut self, link: LinkId) {
+        let peer = self
+            .links
+            .connections
+            .get(link)
+            .and_then(|found| found.peer());
+        if let Some(peer) = peer.filter(|peer| peer.capabilities & capability::CALLS != 0) {
+            self.calls
+                .sender
+                .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
+            self.distribution.handle_link_up(self.now.mono);
+            self.start_pulls();
+            self.update_calls();
+        }
+    }
+
+    pub(super) fn remove_call_link(&mut self, link: LinkId) {
+        self.calls.sender.remove_link(link);
+        self.calls.mailboxes.remove_link(link);
+        self.update_calls();
+    }
+
+    pub(super) fn close_calls(&mut self) {
+        self.stop_distributor(self.now);
+        self.calls.caller.close();
+        self.calls.responder = Responder::default();
+        self.calls.mailboxes = Mailboxes::default();
+        self.update_calls();
+    }
+
+    pub(super) fn calls_timeout(&mut self) {
+        self.calls.caller.handle_timeout(self.now.mono);
+        self.calls.responder.handle_timeout(self.now.mono);
+        self.renew_advertisement();
+        self.start_pulls();
+        self.update_calls();
+    }
+
+    /// Sends what the parts have queued, passes on their results and updates the deadline.
+    pub(super) fn update_calls(&mut self) {
+        self.send_call_messages();
+        while let Some(call) = self.calls.caller.poll_finished() {
+            match self.finish_pull(call) {
+                // The pull may have moved on to another distributor.
+                Some(()) => self.send_call_messages(),
+                None => self.actions.push_back(Action::Ready(Ready::Call(call))),
+            }
+        }
+        let deadlines = [
+            self.calls.caller.poll_timeout(),
+            self.calls.responder.poll_timeout(),
+            self.calls.mailboxes.poll_timeout(),
+            self.calls.sender.poll_timeout(),
+            self.distribution.poll_timeout(),
+        ];
+        self.calls.deadline = deadlines.into_iter().fold(None, soonest);
+    }
+
+    fn send_call_messages(&mut self) {
+        let Calls {
+            caller,
+            mailboxes,
+            sender,
+            answers_lost,
+            ..
+        } = &mut self.calls;
+        let (now, sink) = (self.now, &mut (&mut self.links, &mut self.actions));
+        mailboxes.sync(now.mono, sender.links(), sink);
+        let copies = sender.links().len();
+        while let Some(envelope) = caller.next_message(now, self.id, copies, &mut self.entropy) {
+            sender.push(&envelope);
+        }
+        sender.flush(
+            now.mono,
+            &*self.config.signer.0,
+            sink,
+            |link, envelope| match &envelope.question {
+                Some(id) if caller.awaits(id) => {
+                    mailboxes.status(Address::Answers(envelope.realm), link)
+                }
+                Some(_) => Poll::Ready(Err(CallError::Closed)),
+                None => Poll::Ready(Ok(())),
+            },
+        );
+        while let Some((question, error)) = sender.poll_failure() {
+            match question {
+                Some(id) => caller.handle_failure(&id, error),
+                None => *answers_lost += 1,
+            }
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Outgoing calls: fetching the target's key, sealing the request and awaiting the reply.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use zeroize::Zeroizing;
+
+use super::types::{Envelope, KEY_LIFE, MAX_OPEN, ttl_until};
+use crate::call::{
+    self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response, Suite,
+};
+use crate::collections::arena::Arena;
+use crate::deadlines::Deadlines;
+use crate::wire::Publication;
+use crate::{Entropy, Instant, NodeId, Now, soonest};
+
+/// The most messages of one call. Each one after the first follows a new key from the target.
+const MAX_ATTEMPTS: u8 = 4;
+
+type CallResult = Result<Vec<u8>, CallError>;
+
+#[derive(Debug)]
+struct OpenCall {
+    call: Call,
+    deadline: Instant,
+    attempts: u8,
+    /// The id of the latest message.
+    message: MessageId,
+    result: Option<CallResult>,
+}
+
+/// A message that awaits its answer.
+#[derive(Debug)]
+struct Attempt {
+    call: CallId,
+    /// `None` for a key request.
+    reply_key: Option<ReplyKey>,
+    /// The number of copies that may still reach the target.
+    copies: usize,
+    failure: CallError,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Caller {
+    inbox: Option<[u8; 8]>,
+    calls: Arena<CallId, OpenCall>,
+    attempts: BTreeMap<MessageId, Attempt>,
+    deadlines: Deadlines<CallId>,
+    /// The targets' public keys. All are dropped at `forget_keys_at`.
+    keys: BTreeMap<(NodeId, Suite), Vec<u8>>,
+    forget_keys_at: Option<Instant>,
+    /// The calls that need their next message.
+    unsent: VecDeque<CallId>,
+    finished: VecDeque<CallId>,
+}
+
+impl Caller {
+    /// Distinguishes this run from other processes that use the same key.
+    pub(super) fn inbox(&mut self, entropy: &mut Entropy) -> [u8; 8] {
+        *self.inbox.get_or_insert_with(|| call::draw(entropy))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.calls.len()
+    }
+
+    pub(super) fn start(&mut self, call: Call, deadline: Instant) -> CallId {
+        let id = self.calls.insert(OpenCall {
+            call,
+            deadline,
+            attempts: 0,
+            message: MessageId::default(),
+            result: None,
+        });
+        self.deadlines.insert(deadline, id);
+        self.unsent.push_back(id);
+        id
+    }
+
+    /// Builds the next message from `node`, of which `copies` will be sent.
+    pub(super) fn next_message(
+        &mut self,
+        now: Now,
+        node: NodeId,
+        copies: usize,
+        entropy: &mut Entropy,
+    ) -> Option<Envelope> {
+        loop {
+            let id = self.unsent.pop_front()?;
+            match self.attempt(now, id, node, copies, entropy) {
+                Some(envelope) => return Some(envelope),
+                None => self.finish(id, Err(CallError::BadReply)),
+            }
+        }
+    }
+
+    /// Returns `None` if the target's key is invalid or keeps changing.
+    fn attempt(
+        &mut self,
+        now: Now,
+        call: CallId,
+        caller: NodeId,
+        copies: usize,
+        entropy: &mut Entropy,
+    ) -> Option<Envelope> {
+        let inbox = self.inbox(entropy);
+        let open = self.calls.get_mut(call)?;
+        let Call {
+            realm,
+            target,
+            suite,
+            ..
+        } = open.call;
+        // An unusable key does not return to the cache.
+        let key = self.keys.remove(&(target, suite));
+        if open.attempts == MAX_ATTEMPTS {
+            return None;
+        }
+        open.attempts += 1;
+        open.message = call::draw(entropy);
+        open.message[..inbox.len()].copy_from_slice(&inbox);
+        let (id, procedure) = (&open.message, &*open.call.procedure);
+        let ttl_ms = ttl_until(now, open.deadline);
+        let (payload, reply_key) = match key {
+            None => (Message::KeyRequest { id, suite }.encode(), None),
+            Some(key) => {
+                let deadline = now.wall.saturating_add(ttl_ms.into());
+                let context = CallContext {
+                    realm,
+                    procedure,
+                    caller,
+                    target,
+                    id,
+                    deadline,
+                };
+                let sealed = call::seal_request(suite, &key, &context, &open.call.body, entropy)?;
+                let (key_id, enc, ct) = (&call::key_id(&key), &*sealed.enc, &*sealed.ct);
+                let request = Message::Request {
+                    id,
+                    suite,
+                    key_id,
+                    procedure,
+                    enc,
+                    ct,
+                };
+                self.keys.insert((target, suite), key);
+                (request.encode(), Some(sealed.reply_key))
+            }
+        };
+        let failure = CallError::NoResponder;
+        self.attempts.insert(
+            *id,
+            Attempt {
+                call,
+                reply_key,
+                copies,
+                failure,
+            },
+        );
+        Some(Envelope {
+            realm,
+            topic: call::request_topic(target),
+            payload: payload.into(),
+            created: now,
+            ttl_ms,
+            question: Some(*id),
+        })
+    }
+
+    pub(super) fn awaits(&self, id: &MessageId) -> bool {
+        self.attempts.contains_key(id)
+    }
+
+    /// Handles a message in the inbox. `verify` checks its signature.
+    pub(super) fn handle_answer(
+        &mut self,
+        now: Instant,
+        publication: &Publication<'_>,
+        message: Message<'_>,
+        verify: impl FnOnce() -> bool,
+    ) -> Option<()> {
+        let (Message::Key { id, .. } | Message::Reply { id, .. }) = message else {
+            return None;
+        };
+        let OpenCall { call, deadline, .. } = self.calls.get(self.attempts.get(id)?.call)?;
+        let from_target = (publication.realm, publication.publisher) == (call.realm, call.target);
+        if now >= *deadline || !from_target || !verify() {
+            return None;
+        }
+        let attempt = self.attempts.remove(id)?;
+        match (message, attempt.reply_key) {
+            (Message::Key { suite, key, .. }, _) if suite == call.suite => {
+                if self.keys.len() >= MAX_OPEN {
+                    self.keys.pop_first();
+                }
+                self.keys.insert((call.target, suite), key.to_vec());
+                self.forget_keys_at
+                    .get_or_insert_with(|| now.saturating_add(KEY_LIFE));
+                self.unsent.push_back(attempt.call);
+            }
+            (Message::Reply { nonce, ct, .. }, Some(key)) => {
+                let plain = key
+                    .open(nonce, ct)
+                    .map(Zeroizing::new)
+                    .ok_or(CallError::BadReply);
+                self.finish(
+                    attempt.call,
+                    plain.and_then(|plain| Response::decode(&plain)),
+                );
+            }
+            _ => self.finish(attempt.call, Err(CallError::BadReply)),
+        }
+        Some(())
+    }
+
+    /// Records that one copy of a message did not reach the target. The last one fails the call.
+    pub(super) fn handle_failure(&mut self, id: &MessageId, error: CallError) {
+        let Some(attempt) = self.attempts.get_mut(id) else {
+            return;
+        };
+        // A station that failed in another way might have reached the target.
+        if attempt.failure == CallError::NoResponder {
+            attempt.failure = error;
+        }
+        attempt.copies -= 1;
+        if attempt.copies == 0 {
+            let (call, error) = (attempt.call, attempt.failure.clone());
+            self.finish(call, Err(error));
+        }
+    }
+
+    fn finish(&mut self, id: CallId, result: CallResult) {
+        if let Some(open) = self.calls.get_mut(id).filter(|open| open.result.is_none()) {
+            self.attempts.remove(&open.message);
+            self.deadlines.cancel(Some(open.deadline), id);
+            open.result = Some(result);
+            self.finished.push_back(id);
+        }
+    }
+
+    pub(super) fn poll_finished(&mut self) -> Option<CallId> {
+        self.finished.pop_front()
+    }
+
+    pub(super) fn take_result(&mut self, id: CallId) -> Option<CallResult> {
+        match self.calls.get(id) {
+            None => Some(Err(CallError::Closed)),
+            Some(OpenCall { result: None, .. }) => None,
+            Some(_) => self.calls.remove(id)?.result,
+        }
+    }
+
+    pub(super) fn cancel(&mut self, id: CallId) {
+        if let Some(open) = self.calls.remove(id) {
+            self.attempts.remove(&open.message);
+            self.deadlines.cancel(Some(open.deadline), id);
+        }
+    }
+
+    pub(super) fn close(&mut self) {
+        for id in self.calls.handles() {
+            self.finish(id, Err(CallError::Closed));
+        }
+        self.forget_keys_at = None;
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.deadlines.next(), self.forget_keys_at)
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        while let Some(id) = self.deadlines.pop_due(now) {
+            self.finish(id, Err(CallError::TimedOut));
+        }
+        if self.forget_keys_at.take_if(|at| *at <= now).is_some() {
+            self.keys.clear();
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let calls = self.calls.iter().map(|(_, open)| {
+            let reply: usize = open.result.iter().flatten().map(Vec::len).sum();
+            1024 + open.call.body.len() + reply
+        });
+        calls
+            .chain(self.keys.values().map(|key| 128 + key.len()))
+            .sum()
+    }
+}

@@ -1,0 +1,178 @@
+//! The subscriptions through which call messages reach this node.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use core::task::Poll;
+
+use super::types::FrameSink;
+use crate::call::CallError;
+use crate::code::SubscribeRefusal;
+use crate::wire::{Frame, Subscribe};
+use crate::{Duration, Instant, LinkId, RealmId, soonest};
+
+const MAX_MAILBOXES: usize = 256;
+/// The wait before a refused subscription is requested again.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Address {
+    Requests(RealmId),
+    Answers(RealmId),
+}
+
+impl Address {
+    fn realm(self) -> RealmId {
+        let (Self::Requests(realm) | Self::Answers(realm)) = self;
+        realm
+    }
+}
+
+#[derive(Debug)]
+struct Subscription {
+    id: u64,
+    answer: Poll<Result<(), SubscribeRefusal>>,
+    retry_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Mailbox {
+    topic: String,
+    close_at: Option<Instant>,
+    links: BTreeMap<LinkId, Subscription>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Mailboxes(BTreeMap<Address, Mailbox>);
+
+impl Mailboxes {
+    /// Opens a mailbox or extends its life. Without `close_at`, it stays open until `close`.
+    pub(super) fn open(
+        &mut self,
+        address: Address,
+        close_at: Option<Instant>,
+        topic: String,
+    ) -> Result<(), CallError> {
+        if self.0.len() >= MAX_MAILBOXES && !self.0.contains_key(&address) {
+            return Err(CallError::Busy);
+        }
+        let links = BTreeMap::new();
+        let mailbox = self.0.entry(address).or_insert(Mailbox {
+            topic,
+            close_at,
+            links,
+        });
+        mailbox.close_at = mailbox
+            .close_at
+            .zip(close_at)
+            .map(|(old, new)| old.max(new));
+        Ok(())
+    }
+
+    pub(super) fn close(&mut self, now: Instant, address: Address) {
+        if let Some(mailbox) = self.0.get_mut(&address) {
+            mailbox.close_at = Some(now);
+        }
+    }
+
+    /// Subscribes the open mailboxes on all `links`, and unsubscribes the closed ones.
+    pub(super) fn sync(
+        &mut self,
+        now: Instant,
+        links: impl Iterator<Item = LinkId> + Clone,
+        sink: &mut impl FrameSink,
+    ) {
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
+        self.0.retain(|address, mailbox| {
+            if is_due(mailbox.close_at) {
+                for (link, subscription) in &mailbox.links {
+                    sink.send(*link, &Frame::Unsubscribe(subscription.id));
+                }
+                return false;
+            }
+            for link in links.clone() {
+                let old = mailbox.links.get(&link);
+                if old.is_none_or(|old| is_due(old.retry_at))
+                    && let Some(id) = sink.next_id(link)
+                {
+                    let (realm, filter, resume) = (address.realm(), &*mailbox.topic, None);
+                    sink.send(
+                        link,
+                        &Frame::Subscribe(Subscribe {
+                            id,
+                            realm,
+                            filter,
+                            resume,
+                        }),
+                    );
+                    // A refusal stands until the station answers the retry.
+                    let answer = old.map_or(Poll::Pending, |old| old.answer);
+                    mailbox.links.insert(
+                        link,
+                        Subscription {
+                            id,
+                            answer,
+                            retry_at: None,
+                        },
+                    );
+                }
+            }
+            true
+        });
+    }
+
+    /// Returns the mailbox that has the subscription `id` on a link.
+    pub(super) fn find(&self, link: LinkId, id: u64) -> Option<Address> {
+        self.0
+            .iter()
+            .find_map(|(address, mailbox)| (mailbox.links.get(&link)?.id == id).then_some(*address))
+    }
+
+    /// Records a station's answer. Returns `None` if `id` does not belong to a mailbox.
+    pub(super) fn handle_answer(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        id: u64,
+        answer: Result<(), SubscribeRefusal>,
+    ) -> Option<()> {
+        let address = self.find(link, id)?;
+        let subscription = self.0.get_mut(&address)?.links.get_mut(&link)?;
+        subscription.answer = Poll::Ready(answer);
+        subscription.retry_at = answer.is_err().then(|| now.saturating_add(RETRY_AFTER));
+        Some(())
+    }
+
+    /// Whether a publication with this realm and topic belongs in the mailbox.
+    pub(super) fn accepts(&self, address: Address, realm: RealmId, topic: &str) -> bool {
+        address.realm() == realm && self.0.get(&address).is_some_and(|own| own.topic == topic)
+    }
+
+    /// Whether the station at the end of a link has accepted the mailbox.
+    pub(super) fn status(&self, address: Address, link: LinkId) -> Poll<Result<(), CallError>> {
+        let subscription = self.0.get(&address).and_then(|own| own.links.get(&link));
+        subscription.map_or(Poll::Pending, |found| {
+            found.answer.map_err(CallError::SubscribeRefused)
+        })
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        for mailbox in self.0.values_mut() {
+            mailbox.links.remove(&link);
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let deadlines = self.0.values().filter_map(|mailbox| {
+            let retries = mailbox.links.values().map(|link| link.retry_at);
+            retries.fold(mailbox.close_at, soonest)
+        });
+        deadlines.min()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.0
+            .values()
+            .map(|mailbox| 256 + 96 * mailbox.links.len())
+            .sum()
+    }
+}

@@ -1,0 +1,255 @@
+//! Incoming calls: the served procedures, and the requests that await a reply.
+
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::keys::{CallKeys, OpenFailure};
+use super::types::{Envelope, MAX_OPEN, ttl_until};
+use crate::call::{
+    self, CallContext, CallError, MAX_BODY, MAX_TIMEOUT, Message, MessageId, ReplyKey, Request,
+    RequestId, Response, ServiceId,
+};
+use crate::collections::arena::Arena;
+use crate::deadlines::Deadlines;
+use crate::wire::Publication;
+use crate::{Duration, Entropy, Instant, NodeId, Now, RealmId, soonest, topic};
+
+const MAX_SERVICES: usize = 256;
+
+#[derive(Debug)]
+struct Service {
+    realm: RealmId,
+    procedure: String,
+    unread: VecDeque<Request>,
+    /// Whether the driver has been told of requests, and has not drained them since.
+    announced: bool,
+}
+
+/// Where the answer to a message goes.
+#[derive(Clone, Copy, Debug)]
+struct ReturnAddress {
+    realm: RealmId,
+    caller: NodeId,
+    id: MessageId,
+    deadline: Instant,
+}
+
+impl ReturnAddress {
+    fn envelope(&self, now: Now, message: Message<'_>) -> Envelope {
+        Envelope {
+            realm: self.realm,
+            topic: call::answer_topic(self.caller, &self.id[..8]),
+            payload: message.encode().into(),
+            created: now,
+            ttl_ms: ttl_until(now, self.deadline),
+            question: None,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct OpenRequest {
+    to: ReturnAddress,
+    key: ReplyKey,
+}
+
+impl OpenRequest {
+    fn reply(self, now: Now, response: Response<'_>, entropy: &mut Entropy) -> Envelope {
+        let (id, nonce) = (&self.to.id, &call::draw(entropy));
+        let ct = &self.key.seal(nonce, &response.encode());
+        self.to.envelope(now, Message::Reply { id, nonce, ct })
+    }
+}
+
+/// The effect of an incoming message.
+pub(super) enum Received {
+    Answer(Envelope),
+    /// The service had no requests, and now has one.
+    Ready(ServiceId),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Responder {
+    services: Arena<ServiceId, Service>,
+    requests: Arena<RequestId, (ServiceId, OpenRequest)>,
+    deadlines: Deadlines<RequestId>,
+    keys: CallKeys,
+}
+
+impl Responder {
+    pub(super) fn check_new(&self, realm: RealmId, procedure: &str) -> Result<(), CallError> {
+        topic::check_topic(procedure).or(Err(CallError::BadProcedure))?;
+        match self.find(realm, procedure) {
+            Some(_) => Err(CallError::AlreadyServed),
+            None if self.services.len() >= MAX_SERVICES => Err(CallError::Busy),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn add(&mut self, realm: RealmId, procedure: &str) -> ServiceId {
+        self.services.insert(Service {
+            realm,
+            procedure: procedure.into(),
+            unread: VecDeque::new(),
+            announced: false,
+        })
+    }
+
+    /// Removes a service. Returns its realm if no other service remains in it.
+    pub(super) fn remove(&mut self, id: ServiceId) -> Option<RealmId> {
+        let realm = self.services.remove(id)?.realm;
+        self.services
+            .iter()
+            .all(|(_, other)| other.realm != realm)
+            .then_some(realm)
+    }
+
+    fn find(&self, realm: RealmId, procedure: &str) -> Option<ServiceId> {
+        let mut all = self.services.iter();
+        all.find_map(|(id, own)| (own.realm == realm && own.procedure == procedure).then_some(id))
+    }
+
+    pub(super) fn realm(&self, id: ServiceId) -> Option<RealmId> {
+        Some(self.services.get(id)?.realm)
+    }
+
+    /// Handles a message to the node `target`. `verify` checks its signature.
+    pub(super) fn handle_message(
+        &mut self,
+        now: Now,
+        target: NodeId,
+        publication: &Publication<'_>,
+        message: Message<'_>,
+        verify: impl FnOnce() -> bool,
+        entropy: &mut Entropy,
+    ) -> Option<Received> {
+        let (Message::KeyRequest { id, suite } | Message::Request { id, suite, .. }) = message
+        else {
+            return None;
+        };
+        let (realm, caller) = (publication.realm, publication.publisher);
+        if self.keys.has_seen(caller, id) || !verify() {
+            return None;
+        }
+        let ttl_ms = u64::from(publication.ttl_ms?);
+        let deadline = now
+            .mono
+            .saturating_add(Duration::from_millis(ttl_ms).min(MAX_TIMEOUT));
+        let to = ReturnAddress {
+            realm,
+            caller,
+            id: *id,
+            deadline,
+        };
+        if let Message::Request {
+            key_id,
+            procedure,
+            enc,
+            ct,
+            ..
+        } = message
+        {
+            let deadline = publication.published_at.saturating_add(ttl_ms);
+            let context = CallContext {
+                realm,
+                procedure,
+                caller,
+                target,
+                id,
+                deadline,
+            };
+            match self.keys.open((suite, key_id), &context, enc, ct) {
+                Ok((body, key)) if body.len() <= MAX_BODY => {
+                    return self.accept(now, procedure, OpenRequest { to, key }, body, entropy);
+                }
+                Ok(_) | Err(OpenFailure::Invalid) => return None,
+                Err(OpenFailure::UnknownKey) => {}
+            }
+        }
+        let key = self.keys.current(now.mono, suite, entropy);
+        Some(Received::Answer(
+            to.envelope(now, Message::Key { id, suite, key }),
+        ))
+    }
+
+    fn accept(
+        &mut self,
+        now: Now,
+        procedure: &str,
+        request: OpenRequest,
+        body: Vec<u8>,
+        entropy: &mut Entropy,
+    ) -> Option<Received> {
+        let ReturnAddress {
+            realm,
+            caller,
+            deadline,
+            ..
+        } = request.to;
+        let refusal = match self.find(realm, procedure) {
+            None => Response::NoProcedure,
+            Some(_) if self.len() >= MAX_OPEN => Response::Busy,
+            Some(service_id) => {
+                let service = self.services.get_mut(service_id)?;
+                let id = self.requests.insert((service_id, request));
+                self.deadlines.insert(deadline, id);
+                service.unread.push_back(Request {
+                    id,
+                    caller,
+                    body,
+                    deadline,
+                });
+                let announced = core::mem::replace(&mut service.announced, true);
+                return (!announced).then_some(Received::Ready(service_id));
+            }
+        };
+        Some(Received::Answer(request.reply(now, refusal, entropy)))
+    }
+
+    pub(super) fn poll_request(&mut self, id: ServiceId) -> Option<Request> {
+        let service = self.services.get_mut(id)?;
+        let request = service.unread.pop_front();
+        service.announced &= !service.unread.is_empty();
+        request
+    }
+
+    /// Seals the reply to a request. Returns `None` if it was answered or has timed out.
+    pub(super) fn reply(
+        &mut self,
+        now: Now,
+        id: RequestId,
+        response: Response<'_>,
+        entropy: &mut Entropy,
+    ) -> Option<Envelope> {
+        let (_, request) = self.requests.remove(id)?;
+        self.deadlines.cancel(Some(request.to.deadline), id);
+        (now.mono < request.to.deadline).then(|| request.reply(now, response, entropy))
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.deadlines.next(), self.keys.poll_timeout())
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        self.keys.handle_timeout(now);
+        while let Some(id) = self.deadlines.pop_due(now) {
+            if let Some((service, _)) = self.requests.remove(id)
+                && let Some(service) = self.services.get_mut(service)
+            {
+                service.unread.retain(|request| request.id != id);
+            }
+        }
+    }
+
+    /// The number of requests that await a reply.
+    pub(super) fn len(&self) -> usize {
+        self.requests.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let unread = self.services.iter().flat_map(|(_, own)| &own.unread);
+        let bodies: usize = unread.map(|request| request.body.len()).sum();
+        bodies + 1024 * self.services.len() + 384 * self.len() + self.keys.memory()
+    }
+}

@@ -1,0 +1,38 @@
+//! The values that pass between the parts that handle calls.
+
+use alloc::string::String;
+
+use bytes::Bytes;
+
+use crate::call::MessageId;
+use crate::wire::Frame;
+use crate::{Duration, Instant, LinkId, Now, RealmId};
+
+/// The most outgoing calls, and the most incoming requests, that may be open at once.
+pub(super) const MAX_OPEN: usize = 1024;
+/// How long a target hands out a key, and how long a caller caches it.
+pub(super) const KEY_LIFE: Duration = Duration::from_secs(300);
+
+/// A message that is ready to be signed and sent.
+#[derive(Clone, Debug)]
+pub(super) struct Envelope {
+    pub(super) realm: RealmId,
+    pub(super) topic: String,
+    pub(super) payload: Bytes,
+    pub(super) created: Now,
+    pub(super) ttl_ms: u32,
+    /// The id of a caller's message. `None` for an answer.
+    pub(super) question: Option<MessageId>,
+}
+
+/// The whole milliseconds that remain until the deadline of a call.
+pub(super) fn ttl_until(now: Now, deadline: Instant) -> u32 {
+    deadline.saturating_since(now.mono).as_millis() as u32
+}
+
+/// The links on which the parts send their frames.
+pub(super) trait FrameSink {
+    /// Allocates a request id.
+    fn next_id(&mut self, link: LinkId) -> Option<u64>;
+    fn send(&mut self, link: LinkId, frame: &Frame<'_>);
+}
