@@ -4,12 +4,14 @@
 //! Drivers add the sockets, threads and tasks. They re-export the types that applications need.
 
 mod address;
+mod calls;
 mod clock;
 mod connecting;
 mod connection_limits;
 mod connections;
 mod counters;
 mod deprecated;
+mod distributor;
 mod epoch;
 mod error;
 mod handlers;
@@ -20,6 +22,7 @@ mod random;
 mod ready_queue;
 #[cfg(feature = "store")]
 mod record_store;
+mod removed_file;
 mod report;
 mod resolver;
 mod run;
@@ -32,6 +35,7 @@ pub mod timeouts;
 mod transport;
 
 pub use address::{AddressError, ListenAddress, StationAddress};
+pub use calls::{ClientRef, IncomingCall, OutgoingCall};
 pub use clock::Clock;
 pub use connecting::Connecting;
 pub use connection_limits::{
@@ -41,6 +45,7 @@ pub use connection_limits::{
 pub use connections::{Connections, Dial, Step};
 pub use counters::IoCounters;
 pub use deprecated::*;
+pub use distributor::{Distributor, DistributorError};
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};
 pub use handlers::Handlers;
@@ -50,6 +55,7 @@ pub use peers::{PeerAddress, PeerError, PeerTable};
 pub use random::{draw, generate_key};
 #[cfg(feature = "store")]
 pub use record_store::{RecordStore, RecordStoreError};
+pub use removed_file::RemovedFile;
 pub use report::Reporter;
 pub use resolver::{NoResolver, Reply, Resolver, ResolverThread};
 pub use run::{Run, keys_pending, links_up};

@@ -18,6 +18,7 @@
 #![doc = include_str!("../examples/own_poll.rs")]
 //! ```
 
+mod calls;
 mod deprecated;
 mod node;
 mod poll_driver;
@@ -28,15 +29,17 @@ mod socket;
 mod subscription;
 mod thread;
 
+pub use calls::Service;
 pub use deprecated::*;
 pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
 pub use server::StationServer;
 pub use subscription::Subscription;
 pub use tidings_common::{
-    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
-    IoCounters, LimitReached, NoResolver, NodeError, NodeSettings, PeerError, RejectedConnections,
-    Reply, Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
-    StationSettings, WaitError, generate_key,
+    AddressError, ConnectionCounts, ConnectionLimits, Distributor, DistributorError, EpochFile,
+    EpochFileError, Handlers, IncomingCall, IoCounters, LimitReached, NoResolver, NodeError,
+    NodeSettings, PeerError, RejectedConnections, RemovedFile, Reply, Resolver, SharedKeys,
+    SharedKeysFault, StartError, StateFileError, StaticResolver, StationSettings, WaitError,
+    generate_key,
 };
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -9,6 +9,7 @@
 #![doc = include_str!("../examples/hello.rs")]
 //! ```
 
+mod calls;
 mod deprecated;
 mod dial;
 mod engine;
@@ -29,6 +30,7 @@ mod subscription;
 mod transport;
 mod verify;
 
+pub use calls::Service;
 pub use deprecated::*;
 pub use node::{Node, NodeBuilder};
 pub use publish::{PUBLISH_TIMEOUT, Pending};
@@ -36,10 +38,11 @@ pub use publisher::Publisher;
 pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings_common::{
-    AddressError, ConnectionCounts, ConnectionLimits, EpochFile, EpochFileError, Handlers,
-    IoCounters, LimitReached, NoResolver, NodeError, PeerError, RejectedConnections, Reply,
-    Resolver, SharedKeys, SharedKeysFault, StartError, StateFileError, StaticResolver,
-    StationAddress, StationSettings, WaitError, generate_key,
+    AddressError, ConnectionCounts, ConnectionLimits, Distributor, DistributorError, EpochFile,
+    EpochFileError, Handlers, IncomingCall, IoCounters, LimitReached, NoResolver, NodeError,
+    PeerError, RejectedConnections, RemovedFile, Reply, Resolver, SharedKeys, SharedKeysFault,
+    StartError, StateFileError, StaticResolver, StationAddress, StationSettings, WaitError,
+    generate_key,
 };
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};

@@ -1,0 +1,138 @@
+//! The handle of a running key distributor, for all drivers.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::ErrorKind;
+
+use tidings::distributor::{DistributorConfig, DistributorStatus};
+use tidings::{Client, ConfigError, NodeId};
+
+use crate::removed_file::HEADER;
+use crate::{ClientRef, RemovedFile, StateFileError};
+
+/// A key distributor that runs on a node. Dropping the handle stops it and wipes its keys.
+///
+/// Every method except `status` blocks on the file of removed nodes.
+#[derive(Debug)]
+#[must_use = "dropping the handle stops the distributor"]
+pub struct Distributor {
+    client: ClientRef,
+    file: RemovedFile,
+    /// The nodes that the file listed when it was last read.
+    listed: BTreeSet<NodeId>,
+}
+
+impl Distributor {
+    /// Starts a distributor for a driver. Applications use `Node::start_distributor`.
+    ///
+    /// # Errors
+    /// The configuration is invalid, or the file cannot be read.
+    pub fn start(
+        client: ClientRef,
+        config: DistributorConfig,
+        file: RemovedFile,
+    ) -> Result<Self, DistributorError> {
+        let listed = file.read()?;
+        let config = config.removed(listed.iter().copied());
+        client
+            .with(|client, now| client.start_distributor(now, config))
+            .map_err(DistributorError::Config)?;
+        Ok(Self {
+            client,
+            file,
+            listed,
+        })
+    }
+
+    /// The distributor's readiness and counts. `None` after the node has closed.
+    pub fn status(&self) -> Option<DistributorStatus> {
+        self.client.with(|client, _| client.distributor_status())
+    }
+
+    /// Refuses all further pulls of a node, and records that in the file.
+    ///
+    /// # Errors
+    /// The file cannot be updated. The node then stays removed only until a restart.
+    pub fn remove(&mut self, node: NodeId) -> Result<(), DistributorError> {
+        self.client
+            .with(|client, _| client.removed_nodes().map(|removed| removed.insert(node)));
+        self.file.set(node, true)?;
+        self.reload()
+    }
+
+    /// Lets a removed node pull keys again.
+    ///
+    /// # Errors
+    /// The file cannot be updated. The node then stays removed.
+    pub fn restore(&mut self, node: NodeId) -> Result<(), DistributorError> {
+        self.file.set(node, false)?;
+        // This also restores a node whose removal never reached the file.
+        self.listed.insert(node);
+        self.reload()
+    }
+
+    /// Applies the changes that other processes have made to the file.
+    ///
+    /// # Errors
+    /// The file cannot be read. The removed set is then unchanged.
+    pub fn reload(&mut self) -> Result<(), DistributorError> {
+        let listed = self.file.read()?;
+        if listed != self.listed {
+            self.client.with(|client, _| {
+                if let Some(removed) = client.removed_nodes() {
+                    removed.retain(|node| !self.listed.contains(node));
+                    removed.extend(&listed);
+                }
+            });
+            self.listed = listed;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Distributor {
+    fn drop(&mut self) {
+        self.client.with(Client::stop_distributor);
+    }
+}
+
+/// Why a distributor cannot start, or cannot use its [`RemovedFile`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DistributorError {
+    /// The line with this number is not a node id.
+    BadLine(usize),
+    /// A setting is invalid.
+    Config(ConfigError),
+    /// The file does not begin with the name of its format.
+    NoHeader,
+    /// The file cannot be read.
+    Read(ErrorKind),
+    /// The file exceeds 16 MiB.
+    TooLarge,
+    /// The file cannot be locked or replaced.
+    Write(StateFileError),
+}
+
+impl fmt::Display for DistributorError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::BadLine(line) => write!(
+                f,
+                "line {line} is not a node id; write 64 hex digits, or start a comment with #"
+            ),
+            Self::Config(error) => error.fmt(f),
+            Self::NoHeader => write!(
+                f,
+                "its first line is not {HEADER}; check that it is the right file, saved as UTF-8"
+            ),
+            Self::Read(kind) => write!(f, "{kind}; check the path and its permissions"),
+            Self::TooLarge => {
+                f.write_str("it exceeds 16 MiB; delete the nodes whose grants have expired")
+            }
+            Self::Write(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for DistributorError {}

@@ -1,0 +1,122 @@
+//! The file that lists the nodes to which a distributor gives no keys.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tidings::NodeId;
+
+use crate::{DistributorError, StateFile, StateFileError};
+
+/// The first line. It also keeps an emptied file from restoring every node.
+pub(crate) const HEADER: &str = "tidings-removed-v1";
+const MAX_BYTES: usize = 16 << 20;
+const LOCK_WAIT: Duration = Duration::from_secs(5);
+
+/// A distributor's removed set on disk.
+///
+/// After the line `tidings-removed-v1`, each line holds one node id. `#` starts a comment. Changes
+/// are atomic, keep the comments, and may come from several processes. All methods block.
+#[derive(Clone, Debug)]
+pub struct RemovedFile {
+    path: PathBuf,
+}
+
+impl RemovedFile {
+    /// Names the file without opening it.
+    pub fn new(path: impl Into<PathBuf>) -> Self {
+        Self { path: path.into() }
+    }
+
+    /// Creates the file with no nodes unless it exists. Returns whether it was created.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn create(&self) -> Result<bool, DistributorError> {
+        let file = StateFile::new(&self.path)?;
+        // An existing file needs no lock, so its folder may be read-only.
+        if self.path.exists() {
+            return Ok(false);
+        }
+        let _lock = file.lock(LOCK_WAIT)?;
+        let missing = !self.path.exists();
+        if missing {
+            file.replace(format!("{HEADER}\n").as_bytes())?;
+        }
+        Ok(missing)
+    }
+
+    /// Reads the removed nodes.
+    ///
+    /// # Errors
+    /// The file is missing, unreadable or malformed.
+    pub fn read(&self) -> Result<BTreeSet<NodeId>, DistributorError> {
+        parse(&self.content()?)
+    }
+
+    /// Adds a node to the file or deletes it. Returns whether that changed the file.
+    ///
+    /// # Errors
+    /// The file cannot be read or replaced. It is then unchanged.
+    pub fn set(&self, node: NodeId, removed: bool) -> Result<bool, DistributorError> {
+        let file = StateFile::new(&self.path)?;
+        let _lock = file.lock(LOCK_WAIT)?;
+        let old = self.content()?;
+        if parse(&old)?.contains(&node) == removed {
+            return Ok(false);
+        }
+        let others = lines(&old).filter(|(_, entry)| NodeId::from_hex(entry) != Ok(node));
+        let mut new: Vec<u8> = others.flat_map(|(line, _)| line).copied().collect();
+        if removed {
+            let separator = if new.ends_with(b"\n") { "" } else { "\n" };
+            new.extend(format!("{separator}{node}\n").bytes());
+        }
+        file.replace(&within_limit(new)?)?;
+        Ok(true)
+    }
+
+    fn content(&self) -> Result<Vec<u8>, DistributorError> {
+        let mut bytes = Vec::new();
+        File::open(&self.path)
+            .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
+            .map_err(|error| DistributorError::Read(error.kind()))?;
+        within_limit(bytes)
+    }
+}
+
+impl From<StateFileError> for DistributorError {
+    fn from(error: StateFileError) -> Self {
+        Self::Write(error)
+    }
+}
+
+fn within_limit(content: Vec<u8>) -> Result<Vec<u8>, DistributorError> {
+    (content.len() <= MAX_BYTES)
+        .then_some(content)
+        .ok_or(DistributorError::TooLarge)
+}
+
+/// Each line, and its text without comment or padding. A comment may have any encoding.
+fn lines(content: &[u8]) -> impl Iterator<Item = (&[u8], &str)> {
+    // A lone CR ends a line too. Otherwise a comment could hide the ids after it.
+    let ends_line = |a: &u8, b: &u8| *a == b'\n' || (*a == b'\r' && *b != b'\n');
+    content.chunk_by(move |a, b| !ends_line(a, b)).map(|line| {
+        let entry = line.split(|byte| *byte == b'#').next().unwrap_or_default();
+        let entry = str::from_utf8(entry).unwrap_or("\u{fffd}");
+        (line, entry.trim_start_matches('\u{feff}').trim())
+    })
+}
+
+fn parse(content: &[u8]) -> Result<BTreeSet<NodeId>, DistributorError> {
+    let entries = lines(content).map(|(_, entry)| entry).zip(1..);
+    let mut entries = entries.filter(|(entry, _)| !entry.is_empty());
+    if entries.next().is_none_or(|(entry, _)| entry != HEADER) {
+        return Err(DistributorError::NoHeader);
+    }
+    entries
+        .filter(|(entry, _)| *entry != HEADER)
+        .map(|(entry, line)| NodeId::from_hex(entry).or(Err(DistributorError::BadLine(line))))
+        .collect()
+}
