@@ -174,7 +174,8 @@ impl Station {
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             Frame::FindRecords(find) => self.handle_find_records(link, find),
             // These frames answer a request, and a station sends no requests to a node.
-            Frame::Event(_)
+            Frame::Checkpoint(_)
+            | Frame::Event(_)
             | Frame::Progress(_)
             | Frame::Published(_)
             | Frame::RecordStored(_)

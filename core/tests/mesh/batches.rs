@@ -8,6 +8,9 @@ use crate::NOTHING;
 use crate::common::TOPIC;
 use crate::world::{Reader, World, limits, member};
 
+/// A reader that joins within a sequence holds its first facts for less than this.
+const FIRST_FACTS_MS: u64 = 2000;
+
 fn limited(stations: usize, change: fn(&mut StationLimits)) -> World {
     let config = |host| member(host, stations).limits(limits(change));
     let mut world = World::of((0..stations).map(|host| config(host).batch_signatures(true)));
@@ -50,6 +53,7 @@ fn an_old_reader_gets_everything_after_its_acceptance() {
         world.run(50);
         world.publish(publisher, 10);
         world.publish(publisher, 10);
+        world.run(FIRST_FACTS_MS);
         assert_eq!(world.words(old), facts(11..=30));
         assert_eq!(world.words(new), facts(1..=30));
         assert_eq!(world.count(to[0], "batch_signed"), 10);
@@ -85,6 +89,7 @@ fn an_old_reader_starts_after_the_batches_that_are_on_their_way() {
     world.run(2000);
     world.heal();
     world.publish(publisher, 10);
+    world.run(FIRST_FACTS_MS);
     assert_eq!(world.words(old), facts(11..=20));
     assert_eq!(world.words(new), facts(1..=20));
 }
@@ -100,6 +105,7 @@ fn an_unanswered_subscription_does_not_hold_up_the_feed() {
     assert_eq!(world.words(first), facts(1..=20));
     world.run(50);
     world.publish(publisher, 20);
+    world.run(FIRST_FACTS_MS);
     assert_eq!(world.words(second), facts(21..=40));
 }
 
@@ -113,7 +119,7 @@ fn a_replayed_batch_is_a_gap_for_an_old_reader_and_a_single_copy_still_arrives()
     let published = world.now();
     world.publish(publisher, 3);
     world.stalled.remove(&(publisher, 1));
-    assert_eq!(world.gaps_over(old, published), ["expired"]);
+    assert_eq!(world.gaps_over(old, published), ["station_skipped"]);
     world.run(0);
     assert_eq!(world.words(old), facts(1..=3));
     assert_eq!(world.words(new), facts(1..=3));
