@@ -237,9 +237,10 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
         let needed = for_slots(slots);
         let most = for_slots(self.max);
         let wanted = if needed > len {
-            let wanted = for_slots(slots.saturating_add(slots / GROWTH));
+            // Each migrated entry costs a cache miss, so the index doubles.
+            let wanted = for_slots(slots.saturating_mul(2));
             // Take the last step early, so that it is complete when the owner is full.
-            let last = wanted.saturating_add(wanted / GROWTH) > most;
+            let last = wanted.saturating_add(wanted / MIN_GROWTH) > most;
             if last { most } else { wanted }
         } else if needed <= len / 4 {
             len / 2
@@ -297,15 +298,17 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
             let mut at = first;
             for _ in 0..old.len() / WAYS {
                 let overflow = old[at].overflow != [0; 2];
-                for cell in 0..CELLS {
+                // Hashing the whole bucket first lets the reads of its slots overlap.
+                let hashes: [u64; CELLS] = core::array::from_fn(|cell| match old[at].tags[cell] {
+                    0 => 0,
+                    _ => hash(way, old[at].number(cell)),
+                });
+                for (cell, hash) in hashes.into_iter().enumerate() {
                     if old[at].tags[cell] == 0 {
                         continue;
                     }
                     let number = old[at].number(cell);
-                    let hash_key = HashKey {
-                        way,
-                        hash: hash(way, number),
-                    };
+                    let hash_key = HashKey { way, hash };
                     if home::<WAYS>(old, hash_key) != first {
                         continue;
                     }
@@ -332,7 +335,7 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
 
 /// Finds the caller's slots by [`TableKey::prefix`](super::TableKey::prefix).
 ///
-/// The index takes six bytes per entry, so 100,000 entries fit in a processor's cache.
+/// The index takes 6 to 11 bytes per entry, so 100,000 entries fit in a processor's cache.
 ///
 /// ```
 /// use tidings::collections::{HashIndex, TableKey};
@@ -414,8 +417,8 @@ impl HashIndex {
     }
 }
 
-/// The index grows by a sixth. Migration ends when half of the added room is used.
-const GROWTH: usize = 6;
+/// The last step adds at least a sixth. Migration ends when half of that room is used.
+const MIN_GROWTH: usize = 6;
 
 /// The minimum capacity of an allocated index.
 const MIN_SLOTS: usize = 48;

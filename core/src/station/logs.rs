@@ -58,6 +58,8 @@ pub(super) struct TopicLogs {
     batches: BatchCache,
     warnings: VecDeque<RingWarning>,
     counts: LogCounts,
+    /// Holds the head of an entry while it is encoded.
+    scratch: Vec<u8>,
     /// The time up to which the publications of all peers have arrived. `None` without peers.
     horizon: Option<Now>,
 }
@@ -137,7 +139,8 @@ impl TopicLogs {
         via: Via,
         mut wake: impl FnMut(LinkId, CursorId),
     ) -> bool {
-        let entry = LogEntry::new(publication, via, offset, now, self.horizon.unwrap_or(now));
+        let horizon = self.horizon.unwrap_or(now);
+        let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.scratch);
         let position = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
             return false;

@@ -43,13 +43,13 @@ impl LogEntry {
         offset: u64,
         admitted: Now,
         horizon: Now,
+        scratch: &mut Vec<u8>,
     ) -> Self {
-        let mut rest = Vec::with_capacity(EVENT_REST + publication.bytes.len());
-        event_rest(&mut rest, via, offset);
-        rest.extend_from_slice(publication.bytes);
+        scratch.clear();
+        event_rest(scratch, via, offset);
         Self {
-            // Boxing frees the spare capacity.
-            rest: Bytes::from(rest.into_boxed_slice()),
+            // `Bytes` takes over a vector without spare capacity at no cost.
+            rest: [scratch.as_slice(), publication.bytes].concat().into(),
             length: publication.bytes.len() as u32,
             batch_signed: publication.batch.is_some(),
             offset,
