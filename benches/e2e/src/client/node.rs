@@ -1,0 +1,129 @@
+//! tidings nodes on the tokio driver, with default settings.
+
+use std::collections::VecDeque;
+use std::sync::LazyLock;
+
+use tidings::code::SealPolicy;
+use tidings::{Group, GroupId, Item, Outcome, Publish, RealmId, Refusal, Sources, Subscribe};
+use tidings_tokio::{Node, Pending, SharedKeys, StaticResolver, Subscription, generate_key};
+
+use super::{Publisher, Subscriber, TOPIC, WINDOW};
+use crate::Result;
+use crate::load::System;
+use crate::message::Ledger;
+use crate::process::STARTUP;
+use crate::worker::Job;
+
+const GROUP: &str = "bench/load";
+static REALM: LazyLock<RealmId> =
+    LazyLock::new(|| RealmId::of_topic(TOPIC).expect("the topic names a realm"));
+
+pub(crate) struct Sender {
+    node: Node,
+    group: Option<GroupId>,
+    pending: VecDeque<Pending>,
+}
+
+impl Publisher for Sender {
+    async fn connect(job: &Job) -> Result<Self> {
+        let (node, group) = connect(job).await?;
+        Ok(Self {
+            node,
+            group,
+            pending: VecDeque::new(),
+        })
+    }
+
+    async fn send(&mut self, payload: String) -> Result<()> {
+        let mut request = publication(&payload)?;
+        if let Some(group) = self.group {
+            request = request.group(group);
+        }
+        self.settle(WINDOW - 1).await?;
+        let pending = loop {
+            let refused = match self.node.try_publish(request) {
+                Ok(pending) => break pending,
+                Err(refused) => refused,
+            };
+            if !matches!(
+                refused.reason,
+                Refusal::WouldBlock | Refusal::GroupPending { .. }
+            ) {
+                return Err(refused.into());
+            }
+            request = refused.request;
+            self.node.ready_to_publish().await;
+        };
+        self.pending.push_back(pending);
+        Ok(())
+    }
+
+    async fn finish(&mut self) -> Result<()> {
+        self.settle(0).await
+    }
+}
+
+impl Sender {
+    /// Waits for all but the newest `keep` outcomes.
+    async fn settle(&mut self, keep: usize) -> Result<()> {
+        for pending in self
+            .pending
+            .drain(..self.pending.len().saturating_sub(keep))
+        {
+            check_outcome(pending.await)?;
+        }
+        Ok(())
+    }
+}
+
+impl Subscriber for Subscription {
+    async fn connect(job: &Job) -> Result<Self> {
+        let (node, group) = connect(job).await?;
+        let mut request = Subscribe::new(*REALM, TOPIC, Sources::Open);
+        if let Some(group) = group {
+            request = request.group(group);
+        }
+        Ok(node.subscribe_and_wait(request, STARTUP).await?)
+    }
+
+    async fn receive(&mut self, ledger: &mut Ledger) -> Result<()> {
+        while !record(self.next().await, ledger)? {}
+        Ok(())
+    }
+}
+
+async fn connect(job: &Job) -> Result<(Node, Option<GroupId>)> {
+    if job.system != System::Sealed {
+        return Ok((Node::connect(&job.address).await?, None));
+    }
+    let keys = SharedKeys::new(*REALM, GROUP, SealPolicy::Required, 900_000, &[7; 32])?;
+    let builder = Node::builder(generate_key()?).station(&job.address)?;
+    let node = builder.answers(StaticResolver::new().group(keys)).start()?;
+    let group = node.join_group(Group::new(*REALM, GROUP))?;
+    node.connected(1, STARTUP).await?;
+    Ok((node, Some(group)))
+}
+
+pub(super) fn publication(payload: &str) -> Result<Publish> {
+    Ok(Publish::new(*REALM, TOPIC, payload)?)
+}
+
+pub(super) fn check_outcome(outcome: Outcome) -> Result<()> {
+    match outcome {
+        Outcome::Routed { .. } => Ok(()),
+        other => Err(format!("a publication ended as {other:?}").into()),
+    }
+}
+
+/// Records a fact and returns `true`, or prints a notice. The ledger detects any loss.
+pub(super) fn record(item: Option<Item>, ledger: &mut Ledger) -> Result<bool> {
+    match item.ok_or("the subscription ended")? {
+        Item::Fact(fact) => ledger
+            .record(fact.decode::<&str>()?.as_bytes())
+            .map(|()| true),
+        other => {
+            eprintln!("  {other:?}");
+            Ok(false)
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Measures tidings end to end beside NATS and Mosquitto. Linux only.
+//!
+//! The program starts the servers, and runs itself again as each publisher and subscriber.
+//! `docs/performance.md` describes the method.
+
+mod client;
+mod load;
+mod measure;
+mod message;
+mod plot;
+mod process;
+mod report;
+mod server;
+mod worker;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use load::{LoadName, System};
+use report::Table;
+use server::Programs;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Measures tidings end to end beside NATS and Mosquitto
+#[derive(Debug, Parser)]
+struct Args {
+    /// The loads to run
+    #[arg(default_values = ["small", "fanout", "large", "latency", "many"])]
+    loads: Vec<LoadName>,
+    /// Run only these systems
+    #[arg(long, value_delimiter = ',', value_name = "SYSTEM")]
+    only: Vec<System>,
+    /// The number of rounds [default: 3, and 1 for soak]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: Option<u32>,
+    /// Messages per run, in place of each load's own number
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// The tidings command [default: build it with the profile of this program]
+    #[arg(long, value_name = "FILE")]
+    tidings: Option<PathBuf>,
+    /// An earlier tidings command, whose station is measured too
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
+    /// Replace the tables in this Markdown page, and write the plot beside it
+    #[arg(long, value_name = "FILE", conflicts_with = "only")]
+    write: Option<PathBuf>,
+    /// Run as a publisher or subscriber
+    #[arg(long, hide = true)]
+    job: Option<String>,
+}
+
+fn main() -> ExitCode {
+    match run(Args::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("tidings-e2e: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(args: Args) -> Result<()> {
+    if let Some(job) = &args.job {
+        return worker::run(serde_json::from_str(job)?);
+    }
+    let mut tables: Vec<Table> = args.loads.iter().map(|name| plan(&args, *name)).collect();
+    tables.retain(|table| !table.rows.is_empty());
+    if tables.is_empty() {
+        return Err("these loads run none of these systems. remove --only".into());
+    }
+    for row in tables.iter().flat_map(|table| &table.rows) {
+        server::check_installed(row.system)?;
+    }
+    let programs = Programs::new(args.tidings, args.baseline)?;
+    process::raise_file_limit()?;
+    for table in &mut tables {
+        let rounds = args.rounds.unwrap_or_else(|| table.name.rounds());
+        fill(table, rounds, &programs)?;
+        println!("\n## {}\n\n{table}", table.name.title());
+    }
+    if let Some(page) = args.write {
+        report::update(&page, &tables)?;
+        plot::draw(&page.with_extension("svg"), &tables)?;
+    }
+    Ok(())
+}
+
+/// Returns the empty table for a load.
+fn plan(args: &Args, name: LoadName) -> Table {
+    let mut load = name.load();
+    load.count = args.count.unwrap_or(load.count);
+    let systems = name.systems().iter().copied().filter(|system| {
+        (args.only.is_empty() || args.only.contains(system))
+            && (*system != System::Baseline || args.baseline.is_some())
+    });
+    Table::new(name, load, systems)
+}
+
+/// Runs the systems in turn, so that a change in the machine's speed affects them all.
+fn fill(table: &mut Table, rounds: u32, programs: &Programs) -> Result<()> {
+    for round in 1..=rounds {
+        for row in &mut table.rows {
+            let (load, system) = (table.name.title(), row.system.title());
+            eprintln!("{load}, round {round} of {rounds}: {system}");
+            let load = table.load.sized_for(row.system);
+            row.samples.push(measure::run(row.system, load, programs)?);
+        }
+    }
+    Ok(())
+}

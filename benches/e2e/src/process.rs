@@ -1,0 +1,98 @@
+//! Child processes, and what they cost.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::Duration;
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+use crate::Result;
+
+/// How long a process may take to become ready.
+pub(crate) const STARTUP: Duration = Duration::from_secs(30);
+
+/// A child that is killed when it is dropped.
+pub(crate) struct Process {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Process {
+    pub(crate) fn start(command: &mut Command) -> Result<Self> {
+        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let program = command.get_program().display();
+        let mut child = spawned.map_err(|error| format!("cannot start {program}: {error}"))?;
+        let output = BufReader::new(child.stdout.take().expect("the output is piped"));
+        let (sender, lines) = channel();
+        std::thread::spawn(move || {
+            output
+                .lines()
+                .try_for_each(|line| sender.send(line.ok()?).ok())
+        });
+        Ok(Self { child, lines })
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Returns the next line of output, or `None` if the timeout expires.
+    pub(crate) fn line(&self, within: Duration) -> Result<Option<String>> {
+        match self.lines.recv_timeout(within) {
+            Err(RecvTimeoutError::Disconnected) => Err("a process ended early".into()),
+            line => Ok(line.ok()),
+        }
+    }
+
+    /// Sends an empty line.
+    pub(crate) fn signal(&mut self) -> Result<()> {
+        let input = self.child.stdin.as_mut().expect("the input is piped");
+        Ok(input.write_all(b"\n")?)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.child.kill().ok();
+        self.child.wait().ok();
+    }
+}
+
+/// The user and system time of these processes' threads, in microseconds.
+pub(crate) fn cpu(processes: &[u32]) -> Result<f64> {
+    let mut nanos = 0.0;
+    for id in processes {
+        for thread in fs::read_dir(format!("/proc/{id}/task"))? {
+            nanos += first_number(&fs::read_to_string(thread?.path().join("schedstat"))?)?;
+        }
+    }
+    Ok(nanos / 1000.0)
+}
+
+/// The sum of these processes' peak resident memory, in MiB.
+pub(crate) fn peak_memory(processes: &[u32]) -> Result<f64> {
+    let mut kib = 0.0;
+    for id in processes {
+        let status = fs::read_to_string(format!("/proc/{id}/status"))?;
+        kib += first_number(
+            status
+                .split_once("VmHWM:")
+                .ok_or("a process ended early")?
+                .1,
+        )?;
+    }
+    Ok(kib / 1024.0)
+}
+
+fn first_number(text: &str) -> Result<f64> {
+    Ok(text.split_whitespace().next().unwrap_or_default().parse()?)
+}
+
+/// Lets the children open a thousand connections.
+pub(crate) fn raise_file_limit() -> Result<()> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    Ok(setrlimit(Resource::Nofile, limit)?)
+}

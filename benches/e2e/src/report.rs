@@ -1,0 +1,162 @@
+//! Summarises the rounds as Markdown tables.
+
+use std::path::Path;
+use std::{fmt, fs};
+
+use crate::Result;
+use crate::load::{Load, LoadName, System};
+use crate::measure::Sample;
+
+/// The results of one load.
+pub(crate) struct Table {
+    pub(crate) name: LoadName,
+    pub(crate) load: Load,
+    pub(crate) rows: Vec<Row>,
+}
+
+/// The results of one system, with one sample per round.
+pub(crate) struct Row {
+    pub(crate) system: System,
+    pub(crate) samples: Vec<Sample>,
+}
+
+impl Row {
+    pub(crate) fn median(&self, figure: impl Fn(&Sample) -> f64) -> f64 {
+        spread(self.samples.iter().map(figure))[1]
+    }
+}
+
+/// The lowest, the median and the highest of at least one value.
+fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    [0, values.len() / 2, values.len() - 1].map(|index| values[index])
+}
+
+impl Table {
+    pub(crate) fn new(name: LoadName, load: Load, systems: impl Iterator<Item = System>) -> Self {
+        let rows = systems
+            .map(|system| Row {
+                system,
+                samples: Vec::new(),
+            })
+            .collect();
+        Self { name, load, rows }
+    }
+
+    /// The heading and the text of each cell.
+    fn cells(&self, row: &Row) -> Vec<(&'static str, String)> {
+        let number =
+            |digits, figure: &dyn Fn(&Sample) -> f64| format!("{:.digits$}", row.median(figure));
+        let parties = [0, 1, 2].map(|party| number(1, &|sample| sample.cpu[party]));
+        let mut cells = vec![
+            ("System", row.system.title().to_owned()),
+            ("CPU, µs", number(1, &Sample::total_cpu)),
+        ];
+        cells.extend(self.ratio(row, Sample::total_cpu));
+        cells.push(("Publisher + server + subscribers", parties.join(" + ")));
+        if self.load.rate.is_some() {
+            cells.push(("Median latency, ms", number(2, &|sample| sample.latency[0])));
+            cells.extend(self.ratio(row, |sample| sample.latency[0]));
+            cells.push(("99th percentile", number(2, &|sample| sample.latency[1])));
+        } else {
+            cells.push((
+                "Thousands per second",
+                number(0, &|sample| sample.per_second / 1000.0),
+            ));
+        }
+        let memory = [0, 1, 2, 3].map(|quarter| number(0, &|sample| sample.server_memory[quarter]));
+        cells.push(match self.name {
+            LoadName::Soak => ("Server MiB, by quarter", memory.join(", ")),
+            _ => ("Server MiB", memory[3].clone()),
+        });
+        cells.push(("Clients MiB", number(0, &|sample| sample.client_memory)));
+        cells
+    }
+
+    /// Divides each round's figure by JetStream's in the same round.
+    fn ratio(&self, row: &Row, figure: fn(&Sample) -> f64) -> Option<(&'static str, String)> {
+        let peer = self
+            .rows
+            .iter()
+            .find(|row| row.system == System::Jetstream)?;
+        let pairs = row.samples.iter().zip(&peer.samples);
+        let [low, median, high] = spread(pairs.map(|(own, peer)| figure(own) / figure(peer)));
+        let text = match row.system {
+            System::Jetstream => "1".to_owned(),
+            _ => format!("{median:.2} ({low:.2}–{high:.2})"),
+        };
+        Some(("× JetStream", text))
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, row) in self.rows.iter().enumerate() {
+            let (headings, cells): (Vec<_>, Vec<_>) = self.cells(row).into_iter().unzip();
+            if index == 0 {
+                writeln!(f, "| {} |", headings.join(" | "))?;
+                writeln!(f, "|---|{}", "--:|".repeat(headings.len() - 1))?;
+            }
+            writeln!(f, "| {} |", cells.join(" | "))?;
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the table under each load's heading in a Markdown page.
+pub(crate) fn update(page: &Path, tables: &[Table]) -> Result<()> {
+    let name = page.display();
+    let mut text =
+        fs::read_to_string(page).map_err(|error| format!("cannot read {name}: {error}"))?;
+    for table in tables {
+        let title = table.name.title();
+        text = replace_table(&text, title, &table.to_string())
+            .ok_or_else(|| format!("{name} has no heading {title:?}. add it"))?;
+    }
+    Ok(fs::write(page, text)?)
+}
+
+fn replace_table(page: &str, title: &str, table: &str) -> Option<String> {
+    let heading = format!("# {title}\n\n");
+    let (before, after) = page.split_once(&heading)?;
+    let rest: String = after
+        .split_inclusive('\n')
+        .skip_while(|line| line.starts_with('|'))
+        .collect();
+    Some([before, &heading, table, &rest].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ratios_compare_samples_of_the_same_round() {
+        let systems = [System::Tidings, System::Jetstream].into_iter();
+        let mut table = Table::new(LoadName::Small, LoadName::Small.load(), systems);
+        for (row, rounds) in table
+            .rows
+            .iter_mut()
+            .zip([[1.0, 6.0, 8.0], [4.0, 2.0, 16.0]])
+        {
+            row.samples.extend(rounds.map(|cpu| Sample {
+                cpu: [cpu, 0.0, 0.0],
+                ..Sample::default()
+            }));
+        }
+        assert!(
+            table
+                .to_string()
+                .contains("| tidings | 6.0 | 0.50 (0.25–3.00) |")
+        );
+    }
+
+    #[test]
+    fn only_the_table_under_the_heading_changes() {
+        let page = "## A\n\n|1|\n|2|\n\ntext\n\n## B\n\n|3|\n";
+        let replaced = replace_table(page, "A", "|4|\n");
+        assert_eq!(replaced.unwrap(), "## A\n\n|4|\n\ntext\n\n## B\n\n|3|\n");
+        assert_eq!(replace_table(page, "C", ""), None);
+    }
+}

@@ -1,0 +1,167 @@
+//! Starts fresh servers on loopback for each run.
+
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use tempfile::TempDir;
+
+use crate::Result;
+use crate::client::REALM;
+use crate::load::System;
+use crate::process::{Process, STARTUP};
+
+/// The builds of the `tidings` command.
+pub(crate) struct Programs {
+    pub(crate) tidings: PathBuf,
+    baseline: Option<PathBuf>,
+}
+
+impl Programs {
+    pub(crate) fn new(tidings: Option<PathBuf>, baseline: Option<PathBuf>) -> Result<Self> {
+        let tidings = tidings.map_or_else(build_command, Ok)?;
+        Ok(Self { tidings, baseline })
+    }
+}
+
+/// Returns the command beside this program. Under `cargo run`, builds it first.
+fn build_command() -> Result<PathBuf> {
+    let command = env::current_exe()?.with_file_name("tidings");
+    if let Some(cargo) = env::var_os("CARGO") {
+        let folder = command.parent().and_then(|folder| folder.file_name());
+        let profile = folder.filter(|name| *name != "debug");
+        let mut build = Command::new(cargo);
+        build.args(["build", "-p", "tidings-cli", "--profile"]);
+        build.arg(profile.ok_or("this build is not optimised. add --release")?);
+        if !build.status()?.success() {
+            return Err("cannot build the tidings command. name one with --tidings".into());
+        }
+    }
+    Ok(command)
+}
+
+/// Fails if the system needs a server that is missing.
+pub(crate) fn check_installed(system: System) -> Result<()> {
+    broker(system).map(drop)
+}
+
+/// Finds the third-party server of a system, if it has one.
+fn broker(system: System) -> Result<Option<PathBuf>> {
+    let name = match system {
+        System::Mosquitto => "mosquitto",
+        _ if system.has_nats() => "nats-server",
+        _ => return Ok(None),
+    };
+    let path = env::var_os("PATH").unwrap_or_default();
+    // Debian installs both servers outside the path of ordinary users.
+    let folders = env::split_paths(&path).chain(["/usr/sbin".into()]);
+    let found = folders
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file());
+    let missing = || {
+        format!(
+            "{name} is missing. run apt-get install {name}, or select other systems with --only"
+        )
+    };
+    Ok(Some(found.ok_or_else(missing)?))
+}
+
+/// The servers of one run.
+pub(crate) struct Servers {
+    /// Where clients connect.
+    pub(crate) address: String,
+    processes: Vec<Process>,
+    folder: TempDir,
+}
+
+impl Servers {
+    pub(crate) fn new() -> Result<Self> {
+        Ok(Self {
+            address: String::new(),
+            processes: Vec::new(),
+            folder: TempDir::new()?,
+        })
+    }
+
+    /// Returns once the servers accept connections.
+    pub(crate) fn start(&mut self, system: System, programs: &Programs) -> Result<()> {
+        if let Some(program) = broker(system)? {
+            self.address = self.start_broker(system, program)?;
+        }
+        if system.has_station() {
+            self.address = self.start_station(system, programs)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn ids(&self) -> Vec<u32> {
+        self.processes.iter().map(Process::id).collect()
+    }
+
+    /// What the servers have written to standard error.
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    }
+
+    fn start_broker(&mut self, system: System, program: PathBuf) -> Result<String> {
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let file = self.folder.path().join("config");
+        fs::write(&file, self.broker_config(system, address))?;
+        self.spawn(Command::new(program).arg("-c").arg(file))?;
+        let started = Instant::now();
+        while let Err(error) = TcpStream::connect(address) {
+            if started.elapsed() > STARTUP {
+                return Err(format!("the server does not listen: {error}").into());
+            }
+            thread::sleep(Duration::from_millis(10));
+        }
+        Ok(address.to_string())
+    }
+
+    /// The queue limits are lifted, because both servers would drop messages at full speed.
+    fn broker_config(&self, system: System, address: SocketAddr) -> String {
+        let (ip, port, store) = (address.ip(), address.port(), self.folder.path());
+        match system {
+            System::Mosquitto => format!(
+                "listener {port} {ip}\nallow_anonymous true\nset_tcp_nodelay true\n\
+                 max_queued_messages 0\nmax_inflight_messages 1000\nconnection_messages false\n"
+            ),
+            System::Nats => format!("listen: {address}\nmax_pending: 1GB\n"),
+            _ => format!("listen: {address}\njetstream {{ store_dir: {store:?} }}\n"),
+        }
+    }
+
+    fn start_station(&mut self, system: System, programs: &Programs) -> Result<String> {
+        let baseline = programs
+            .baseline
+            .as_ref()
+            .filter(|_| system == System::Baseline);
+        let scheme = if system == System::Tls { "tls" } else { "tcp" };
+        let mut command = Command::new(baseline.unwrap_or(&programs.tidings));
+        command.args(["station", "--listen", &format!("{scheme}://127.0.0.1:0")]);
+        if system == System::Backbone {
+            command.args(["--backbone", &format!("nats://{}", self.address)]);
+            command.args(["--backbone-realm", REALM, "--backbone-batch-signatures"]);
+        }
+        let station = self.spawn(&mut command)?;
+        while let Some(line) = station.line(STARTUP)? {
+            if let Some((_, address)) = line.split_once("--station ") {
+                return Ok(address.to_owned());
+            }
+        }
+        Err("the station printed no address".into())
+    }
+
+    fn spawn(&mut self, command: &mut Command) -> Result<&Process> {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.folder.path().join("log"))?;
+        Ok(self
+            .processes
+            .push_mut(Process::start(command.stderr(log))?))
+    }
+}
