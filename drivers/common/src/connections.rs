@@ -12,13 +12,14 @@ use tidings_tls::{TlsFault, TlsFaults};
 
 use crate::ready_queue::ReadyQueue;
 use crate::{
-    Clock, Connecting, IoCounters, LinkTask, Run, Socket, StationAddress, Transport, timeouts,
+    Clock, Connecting, IoCounters, LinkLog, LinkTask, Run, Socket, StationAddress, Transport,
+    timeouts,
 };
 
 /// A connection.
 #[derive(Debug)]
 enum Connection<S> {
-    Link(Transport<S>, LinkTask),
+    Link(Transport<S>, LinkTask, Box<LinkLog>),
     /// A dialled connection also has its station.
     Connecting(Connecting<S>, Option<StationRef>),
 }
@@ -184,7 +185,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
     /// The socket of a connection's token.
     pub fn socket(&mut self, number: usize) -> Option<&mut S> {
         match self.connections.get_mut(&number)? {
-            Connection::Link(transport, _) => Some(transport.socket()),
+            Connection::Link(transport, ..) => Some(transport.socket()),
             Connection::Connecting(connecting, _) => Some(connecting.wire().socket()),
         }
     }
@@ -368,11 +369,12 @@ impl<M: Run, S: Socket> Connections<M, S> {
 
     /// Polls a link, with at most one read and one write.
     fn poll_link(&mut self, number: usize, now: Now) {
-        let Some(Connection::Link(transport, link)) = self.connections.get_mut(&number) else {
+        let Some(Connection::Link(transport, link, log)) = self.connections.get_mut(&number) else {
             return;
         };
         self.actions_pending = true;
         link.look(&mut self.machine, now, false);
+        log.update(self.machine.peer_of(link.id()));
         if link.is_over(transport, now) {
             return self.end(number, now);
         }
@@ -402,7 +404,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
         if let Some(fault) = connecting.fault() {
             self.tls_faults.count(fault);
         }
-        let (transport, early) = connecting.into_parts();
+        let (mut transport, early) = connecting.into_parts();
         self.actions_pending = true;
         let failure = match opened {
             Ok(None) => "",
@@ -410,7 +412,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
                 self.machine.refresh_entropy();
                 let up = LinkEvent::Up { dialled, binding };
                 if let Ok(link) = self.machine.handle_link(now, up) {
-                    let connection = Connection::Link(transport, LinkTask::new(link, early));
+                    let log = Box::new(LinkLog::new(transport.socket().remote_address()));
+                    let connection = Connection::Link(transport, LinkTask::new(link, early), log);
                     self.connections.insert(number, connection);
                     self.links.insert(link, number);
                     if let Some(station) = dialled {
@@ -462,7 +465,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
 
     /// Starts closing a link. Returns `false` if the token is not a link.
     fn close_link(&mut self, number: usize, now: Now, reason: CloseReason) -> bool {
-        let Some(Connection::Link(_, link)) = self.connections.get_mut(&number) else {
+        let Some(Connection::Link(_, link, _)) = self.connections.get_mut(&number) else {
             return false;
         };
         link.close(now, reason);
@@ -472,7 +475,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
 
     /// Removes a finished link. The socket closes before the core reports the link as down.
     fn end(&mut self, number: usize, now: Now) {
-        if let Some(Connection::Link(transport, link)) = self.remove(number) {
+        if let Some(Connection::Link(transport, link, _)) = self.remove(number) {
             drop(transport);
             if let Some(fault) = link.fault() {
                 self.tls_faults.count(fault);
@@ -488,7 +491,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
     fn remove(&mut self, number: usize) -> Option<Connection<S>> {
         self.ready.forget(number);
         let connection = self.connections.remove(&number)?;
-        if let Connection::Link(_, link) = &connection {
+        if let Connection::Link(_, link, log) = &connection {
+            log.down(link.reason());
             self.links.remove(&link.id());
         }
         if let Connection::Connecting(_, Some(station)) = &connection

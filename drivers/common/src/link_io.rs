@@ -110,10 +110,15 @@ impl LinkTask {
         !self.discards() && self.new_input
     }
 
+    /// The read buffer, if it holds bytes that the core has not seen.
+    pub fn new_input(&mut self) -> Option<&[u8]> {
+        self.is_held().then(|| &self.io.input()[..])
+    }
+
     /// Whether input is waiting for a subscriber or a busy driver. Poll the link again when either
     /// catches up.
     pub fn is_paused(&self) -> bool {
-        !self.discards() && (self.intake == Intake::Paused || self.new_input)
+        !self.input_consumed()
     }
 
     /// When to poll the link even without an event.

@@ -1,7 +1,9 @@
 //! Calls that a driver makes on a client or station, beyond link I/O.
 
 use tidings::pump::Machine;
-use tidings::{Answer, AskId, Client, GroupId, LinkState, NodeId, Now, Station, StationRef};
+use tidings::{
+    Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
+};
 
 use crate::random::top_up;
 
@@ -18,15 +20,24 @@ pub trait Run: Machine {
         None
     }
 
+    /// The proven identity at the other end of a link. `None` during the handshake.
+    fn peer_of(&self, _link: LinkId) -> Option<NodeId> {
+        None
+    }
+
     /// Passes on the answer to an `Action::Ask`.
     fn answered(&mut self, _now: Now, _ask: AskId, _answer: Answer) {}
 
-    /// Mixes fresh system randomness into the machine's entropy. Call it before publishing and
-    /// before `LinkEvent::Up`, so that copies of a cloned process use different nonces.
+    /// Mixes fresh system randomness into the machine's entropy. Call it before `LinkEvent::Up` and
+    /// before a publication that draws entropy, so that clones of a process use different nonces.
     fn refresh_entropy(&mut self) {}
 }
 
 impl Run for Client {
+    fn peer_of(&self, link: LinkId) -> Option<NodeId> {
+        Self::peer_of(self, link)
+    }
+
     fn refresh_entropy(&mut self) {
         top_up(|bytes| self.top_up_entropy(bytes));
     }
@@ -47,6 +58,10 @@ impl Run for Client {
 }
 
 impl Run for Station {
+    fn peer_of(&self, link: LinkId) -> Option<NodeId> {
+        Self::peer_of(self, link)
+    }
+
     fn refresh_entropy(&mut self) {
         top_up(|bytes| self.top_up_entropy(bytes));
     }
@@ -69,6 +84,11 @@ impl Run for Station {
 /// succeed.
 pub fn keys_pending(client: &Client, group: GroupId) -> bool {
     client.group(group).is_some_and(|status| status.pending)
+}
+
+/// Logs the filter and the sources of a new subscription.
+pub fn log_subscription(request: &Subscribe) {
+    tracing::info!(target: "tidings", subscription = ?request.to_string(), "subscribing");
 }
 
 /// The number of established links.

@@ -1,11 +1,12 @@
 //! Node and station settings shared by all drivers.
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings::crypto::Signer;
+use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
-use tidings::{Client, ClientConfig, Station, StationConfig};
+use tidings::{Batches, Client, ClientConfig, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
 use crate::{
@@ -45,10 +46,17 @@ pub struct NodeParts {
 
 impl NodeSettings {
     /// A node that signs with this key.
+    ///
+    /// A [`SecretKey`] signs batches. Any other signer may fail, so it signs each publication
+    /// before a number is used. [`ClientConfig::batches`] overrides this choice.
     pub fn new(signer: impl Signer + 'static) -> Self {
+        let batches = match (&signer as &dyn Any).is::<SecretKey>() {
+            true => Batches::Sign,
+            false => Batches::Accept,
+        };
         let key = NodeKey::new(signer);
         Self {
-            config: ClientConfig::new(key.clone()),
+            config: ClientConfig::new(key.clone()).batches(batches),
             key,
             epoch_file: None,
             targets: Vec::new(),
@@ -170,11 +178,11 @@ pub struct StationParts {
 }
 
 impl StationSettings {
-    /// A station whose identity is this key.
+    /// A station whose identity is this key. It accepts batch signatures.
     pub fn new(signer: impl Signer + 'static) -> Self {
         let key = NodeKey::new(signer);
         Self {
-            config: StationConfig::new(key.clone()),
+            config: StationConfig::new(key.clone()).batch_signatures(true),
             key,
             listen: None,
             peers: Vec::new(),

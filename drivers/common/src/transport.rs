@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Write};
+use std::net::SocketAddr;
 
 use bytes::BytesMut;
 use tidings::Binding;
@@ -42,6 +43,11 @@ pub trait Socket {
     /// Makes the next write reach the operating system even without a readiness event. Only a
     /// socket that caches its readiness needs to implement this.
     fn assume_writable(&mut self) {}
+
+    /// The remote address, for logs.
+    fn remote_address(&self) -> Option<SocketAddr> {
+        None
+    }
 
     /// Shuts down the sending half.
     ///

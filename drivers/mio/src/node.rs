@@ -10,7 +10,7 @@ use tidings::{
 };
 use tidings_common::{
     EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
-    timeouts,
+    log_subscription, timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -119,6 +119,7 @@ impl Node {
     /// # Errors
     /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
+        log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription::new(self.clone(), id))
     }
@@ -195,14 +196,16 @@ impl Node {
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
-        let publish = |request, kept: Option<u64>| {
+        let publish = |request: Publish, kept: Option<u64>| {
             let mut state = self.shared().lock();
             let now = state.driver.connections.now();
             let publish = |client: &mut Client| {
                 if let Some(upto) = kept {
                     client.epochs_kept(upto);
                 }
-                client.refresh_entropy();
+                if request.draws_entropy() {
+                    client.refresh_entropy();
+                }
                 client.publish(now, request)
             };
             // A full window must not wake the event loop, because each turn causes a retry.

@@ -1,7 +1,7 @@
 //! Adapts a mio socket to the shared transport.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 
 use mio::event::Event;
 use mio::net::TcpStream;
@@ -46,6 +46,10 @@ impl Socket for EdgeTriggered {
 
     fn assume_writable(&mut self) {
         self.writable = true;
+    }
+
+    fn remote_address(&self) -> Option<SocketAddr> {
+        self.stream.peer_addr().ok()
     }
 
     fn shut(&mut self) -> io::Result<()> {

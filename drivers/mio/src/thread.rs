@@ -32,6 +32,23 @@ pub(crate) struct State<M> {
     pub(crate) ended: bool,
 }
 
+impl<M: Run> State<M> {
+    /// Takes one step. Outcomes arrive by the hundred and are cheap, so they do not count as steps.
+    fn step(&mut self) -> Step {
+        loop {
+            match self.driver.step() {
+                Step::Hand(Action::Settle { ticket, outcome }) => {
+                    if let Some(waiting) = self.tickets.get_mut(&ticket) {
+                        *waiting = Some(outcome);
+                    }
+                }
+                Step::Hand(Action::Progress { .. }) => {}
+                other => return other,
+            }
+        }
+    }
+}
+
 /// The state shared by the thread and its handles.
 pub(crate) struct Shared<M> {
     state: Mutex<State<M>>,
@@ -195,13 +212,8 @@ impl<M: Run + Send + 'static> Shared<M> {
     fn turn(self: &Arc<Self>) -> Option<Option<Duration>> {
         for _ in 0..STEPS {
             let mut state = self.lock();
-            match state.driver.step() {
+            match state.step() {
                 Step::Hand(Action::Ready(Ready::Subscription(_))) => self.items.notify_all(),
-                Step::Hand(Action::Settle { ticket, outcome }) => {
-                    if let Some(waiting) = state.tickets.get_mut(&ticket) {
-                        *waiting = Some(outcome);
-                    }
-                }
                 Step::Hand(Action::Ask { ask, question, .. }) => {
                     drop(state);
                     self.ask(ask, question);

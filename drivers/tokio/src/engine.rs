@@ -11,8 +11,10 @@ use std::time::Duration;
 use tidings::code::CloseReason;
 use tidings::diagnostic::Diagnostic;
 use tidings::pump::Machine;
-use tidings::{Action, Instant, LinkEvent, LinkId, Misuse, Now, Outcome, Ready, StationRef, Turn};
-use tidings_common::{Clock, IoCounters, Reporter, Run, timeouts};
+use tidings::{
+    Action, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready, StationRef, Turn,
+};
+use tidings_common::{Clock, IoCounters, LinkTask, Reporter, Run, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -54,8 +56,18 @@ pub(crate) trait Host: Send + Sized + 'static {
     /// Handles an action that the engine does not handle itself.
     fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut AfterUnlock);
 
-    /// Called after the last action of a call.
-    fn after_actions(&mut self, _engine: &Arc<Engine<Self>>) {}
+    /// Called after the last action of a call. Returns whether it has caused further actions.
+    fn after_actions(&mut self, _engine: &Arc<Engine<Self>>) -> bool {
+        false
+    }
+
+    /// Calls [`LinkTask::look`]. A station creates and uses the link's verifier.
+    fn look(
+        &mut self,
+        link: &mut LinkTask,
+        verifier: &mut Option<Box<LinkVerifier>>,
+        now: Now,
+    ) -> bool;
 
     /// Lets a paused link task do some of the worker threads' work. Returns `false` if there is
     /// none.
@@ -65,11 +77,6 @@ pub(crate) trait Host: Send + Sized + 'static {
 
     /// Called after input, a closed link or a timeout. Each may have made room to publish.
     fn moved(&mut self) {}
-
-    /// Whether all links must stop reading until [`State::wake_paused`].
-    fn is_busy(&self) -> bool {
-        false
-    }
 
     /// Whether the worker threads have unfinished work.
     fn has_pending_work(&self) -> bool {
@@ -173,7 +180,6 @@ impl<H: Host> State<H> {
                 other => self.host.act(engine, other, after),
             }
         }
-        self.host.after_actions(engine);
     }
 }
 
@@ -232,7 +238,7 @@ impl<H: Host> Engine<H> {
 
     /// Calls the core, dispatches its actions and notifies waiters.
     pub(crate) fn with<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>, Now) -> R) -> R {
-        let result = self.call(None, |state, now, _| call(state, now));
+        let result = self.call(None, |state, _| call(state, self.clock.now()));
         self.changed.notify_waiters();
         result
     }
@@ -243,14 +249,14 @@ impl<H: Host> Engine<H> {
         own: LinkId,
         call: impl FnOnce(&mut State<H>, Now) -> R,
     ) -> R {
-        let result = self.call(Some(own), |state, now, _| call(state, now));
+        let result = self.call(Some(own), |state, _| call(state, self.clock.now()));
         self.changed.notify_waiters();
         result
     }
 
     /// Like `with`, but does not notify waiters.
     pub(crate) fn read<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>) -> R) -> R {
-        self.call(None, |state, _, _| call(state))
+        self.call(None, |state, _| call(state))
     }
 
     /// Makes the timer task check its deadline and whether to exit.
@@ -261,13 +267,15 @@ impl<H: Host> Engine<H> {
     fn call<R>(
         self: &Arc<Self>,
         own: Option<LinkId>,
-        call: impl FnOnce(&mut State<H>, Now, &mut AfterUnlock) -> R,
+        call: impl FnOnce(&mut State<H>, &mut AfterUnlock) -> R,
     ) -> R {
         let mut after = AfterUnlock::default();
         let mut state = self.lock();
-        let now = self.clock.now();
-        let result = call(&mut state, now, &mut after);
+        let result = call(&mut state, &mut after);
         state.dispatch(self, own, &mut after);
+        while state.host.after_actions(self) {
+            state.dispatch(self, None, &mut after);
+        }
         let deadline = state.host.machine().poll_timeout();
         let earlier = deadline.is_some_and(|at| state.armed.is_none_or(|armed| at < armed));
         if earlier {
@@ -334,12 +342,12 @@ impl<H: Host> Engine<H> {
         lifecycle: Lifecycle,
         call: impl FnOnce(&mut State<H>, Now, &mut AfterUnlock),
     ) {
-        self.call(None, |state, now, after| {
+        self.call(None, |state, after| {
             if state.lifecycle != Lifecycle::Running {
                 return;
             }
             state.lifecycle = lifecycle;
-            call(state, now, after);
+            call(state, self.clock.now(), after);
             for entry in state.links.values_mut() {
                 // This also closes links that are still in their handshake.
                 entry.closing.get_or_insert(CloseReason::Normal);

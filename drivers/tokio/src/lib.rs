@@ -1,9 +1,11 @@
 //! The tokio driver of tidings: nodes and stations over TLS 1.3, or over TCP on loopback.
 //!
 //! A [`Node`] or [`StationServer`] keeps the core's state machine behind a mutex, with one task per
-//! link and one timer task. A node also uses threads to verify signatures
+//! link and one timer task. A station's link tasks verify single signatures outside the lock, so it
+//! uses all threads of the runtime. A node uses its own threads to verify signatures
 //! ([`NodeBuilder::verify_threads`]) and to call its [`Resolver`]. Subscriptions read directly from
-//! the core's bounded queues. Diagnostics are logged with `tracing` under the target `tidings`.
+//! the core's bounded queues. Links and diagnostics are logged with `tracing` under the target
+//! `tidings`.
 //!
 //! ```
 #![doc = include_str!("../examples/hello.rs")]

@@ -4,8 +4,8 @@ use std::future::pending;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tidings::Now;
-use tidings_common::{IoCounters, LinkTask, Transport};
+use tidings::{LinkVerifier, Now};
+use tidings_common::{IoCounters, LinkLog, LinkTask, Run, Socket, Transport};
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -22,6 +22,9 @@ struct Task<H: Host> {
     transport: Transport<Stream>,
     handle: LinkHandle<H>,
     link: LinkTask,
+    log: LinkLog,
+    /// At a station, checks this link's signatures outside the lock.
+    verifier: Option<Box<LinkVerifier>>,
     /// When an artificially delayed write may go.
     write_at: Option<Instant>,
     /// Socket statistics not yet added to the engine's.
@@ -31,12 +34,14 @@ struct Task<H: Host> {
 /// Runs a link until it ends. `early` holds data already received.
 pub(crate) async fn run<H: Host>(
     handle: LinkHandle<H>,
-    transport: Transport<Stream>,
+    mut transport: Transport<Stream>,
     early: BytesMut,
     wake: Arc<Notify>,
 ) {
     let link = LinkTask::new(handle.link, early);
     let mut task = Task {
+        log: LinkLog::new(transport.socket().remote_address()),
+        verifier: None,
         transport,
         handle,
         link,
@@ -64,34 +69,38 @@ pub(crate) async fn run<H: Host>(
         }
     }
     task.handle.reason = task.link.reason();
+    task.log.down(task.handle.reason);
     if let Some(fault) = task.link.fault() {
         task.handle.engine.lock().tls_faults.count(fault);
     }
 }
 
 impl<H: Host> Task<H> {
-    /// Under the lock: reports the last write, passes the last read and gathers the next write.
+    /// Reports the last write, passes the last read and gathers the next write.
     fn look(&mut self) -> (Lifecycle, Now) {
-        let engine = Arc::clone(&self.handle.engine);
+        if let (Some(verifier), Some(input)) = (&mut self.verifier, self.link.new_input()) {
+            verifier.verify(input);
+        }
+        let engine = &self.handle.engine;
         let id = self.handle.link;
-        let looked = engine.with_own(id, |state, now| {
+        let (lifecycle, now, peer) = engine.with_own(id, |state, now| {
             state.io.add(std::mem::take(&mut self.counters));
             if let Some(reason) = state.closing(id) {
                 self.link.close(now, reason);
             }
-            let busy = state.host.is_busy();
-            if self.link.look(state.host.machine(), now, busy) {
+            if state.host.look(&mut self.link, &mut self.verifier, now) {
                 state.host.moved();
             }
             state.set_paused(id, self.link.is_paused());
-            (state.lifecycle, now)
+            (state.lifecycle, now, state.host.machine().peer_of(id))
         });
+        self.log.update(peer);
         self.handle.reason = self.link.reason();
         if self.write_at.is_none() && self.link.writes(&self.transport) {
             let delay = engine.tuning.delay_writes;
             self.write_at = delay.map(|delay| Instant::now() + delay);
         }
-        looked
+        (lifecycle, now)
     }
 
     /// Writes once unless the write is delayed. Returns whether it made progress.

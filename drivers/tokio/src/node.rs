@@ -11,10 +11,14 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
-    Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, MemoryReport, NodeId, Now,
-    Outcome, Question, Ready, Refused, Subscribe, SubscriptionId, Ticket, Verification,
+    Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, LinkVerifier, MemoryReport,
+    NodeId, Now, Outcome, Question, Ready, Refused, Subscribe, SubscriptionId, Ticket,
+    Verification,
 };
-use tidings_common::{NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up};
+use tidings_common::{
+    LinkTask, NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up,
+    log_subscription,
+};
 use tidings_tls::TlsFaults;
 use tokio::sync::oneshot;
 
@@ -49,9 +53,11 @@ impl NodeHost {
         self.pool.as_ref()
     }
 
-    /// Records a finished check of `bytes` bytes. Returns whether links may resume reading.
-    pub(crate) fn verified(&mut self, bytes: usize) -> bool {
-        self.pool.as_mut().is_some_and(|pool| pool.answered(bytes))
+    /// Whether links must stop reading until the verification threads catch up.
+    pub(crate) fn is_busy(&mut self) -> bool {
+        self.pool
+            .as_mut()
+            .is_some_and(|pool| pool.is_busy(&self.client))
     }
 }
 
@@ -100,10 +106,15 @@ impl Host for NodeHost {
         }
     }
 
-    fn after_actions(&mut self, engine: &Arc<Engine<Self>>) {
-        if let Some(pool) = &mut self.pool {
-            pool.submit(engine);
-        }
+    fn after_actions(&mut self, engine: &Arc<Engine<Self>>) -> bool {
+        self.pool
+            .as_mut()
+            .is_some_and(|pool| pool.run(engine, &mut self.client))
+    }
+
+    fn look(&mut self, link: &mut LinkTask, _: &mut Option<Box<LinkVerifier>>, now: Now) -> bool {
+        let busy = self.is_busy();
+        link.look(&mut self.client, now, busy)
     }
 
     fn help(engine: &Arc<Engine<Self>>) -> bool {
@@ -114,12 +125,8 @@ impl Host for NodeHost {
         self.blocked = false;
     }
 
-    fn is_busy(&self) -> bool {
-        self.pool.as_ref().is_some_and(Pool::is_busy)
-    }
-
     fn has_pending_work(&self) -> bool {
-        self.pool.as_ref().is_some_and(Pool::is_open)
+        self.client.unverified().0 > 0
     }
 
     fn close(&mut self, now: Now, after: &mut AfterUnlock) {
@@ -222,7 +229,8 @@ impl NodeBuilder {
     }
 
     /// Sets the number of threads that verify signatures. They start on demand, and one link task
-    /// helps when they fall behind. With 0, link tasks verify inline.
+    /// helps when they fall behind. A link task verifies a lone publication itself. With 0, it
+    /// verifies all of them.
     ///
     /// Default: the number of cores minus one, at most 4. No threads are used if
     /// `ClientLimits::pending_verifications` is below 512 or `held_bytes` is below 1 MiB.
@@ -318,12 +326,13 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that signs with `key`.
+    /// A node that signs with `key`. Publications that are ready together share one signature,
+    /// unless [`ClientConfig::batches`] turns that off.
     pub fn builder(key: SecretKey) -> NodeBuilder {
         NodeBuilder::new(key)
     }
 
-    /// A node that uses an external signer.
+    /// A node that uses an external signer. By default it signs each publication singly.
     pub fn builder_with_signer(signer: impl Signer + 'static) -> NodeBuilder {
         NodeBuilder::new(signer)
     }
@@ -364,6 +373,7 @@ impl Node {
     /// # Errors
     /// Returns the request with the reason for its refusal.
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
+        log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription::new(self.clone(), id))
     }

@@ -71,13 +71,15 @@ impl Node {
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);
-        let publish = |request, kept: Option<u64>| {
+        let publish = |request: Publish, kept: Option<u64>| {
             self.engine().with(|state, now| {
                 let host = &mut state.host;
                 if let Some(upto) = kept {
                     host.client.epochs_kept(upto);
                 }
-                host.client.refresh_entropy();
+                if request.draws_entropy() {
+                    host.client.refresh_entropy();
+                }
                 match host.client.publish(now, request) {
                     Ok(ticket) => {
                         host.tickets

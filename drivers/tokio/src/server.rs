@@ -1,6 +1,7 @@
 //! A station server: the core's `Station` with a listening socket.
 
 mod handle;
+mod verified;
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -11,11 +12,11 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
-    Action, DeadLetter, MemoryReport, NodeId, Now, Publish, RealmId, RealmInfo, Refused, Station,
-    StationConfig, StationLimits, StationStatus, TopicInfo,
+    Action, DeadLetter, LinkVerifier, MemoryReport, NodeId, Now, Publish, RealmId, RealmInfo,
+    Refused, Station, StationConfig, StationLimits, StationStatus, TopicInfo,
 };
 use tidings_common::{
-    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, PeerAddress,
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, LinkTask, PeerAddress,
     PeerError, PeerTable, RejectedConnections, Run, StationSettings, tcp, timeouts,
 };
 use tidings_tls::{Tls, TlsFaults};
@@ -27,6 +28,7 @@ use crate::engine::{AfterUnlock, Engine, Host, Tuning};
 use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
 pub use handle::StationHandle;
+use verified::Verified;
 
 #[derive(Debug)]
 struct StationHost {
@@ -53,6 +55,20 @@ impl Host for StationHost {
                     .dial_failed(engine.clock.now(), station, failure),
             }
         }
+    }
+
+    fn look(
+        &mut self,
+        link: &mut LinkTask,
+        verifier: &mut Option<Box<LinkVerifier>>,
+        now: Now,
+    ) -> bool {
+        let station = &mut self.station;
+        if let Some(verifier) = verifier {
+            return link.look(&mut Verified { station, verifier }, now, false);
+        }
+        *verifier = station.link_verifier(link.id()).map(Box::new);
+        link.look(station, now, false)
     }
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {

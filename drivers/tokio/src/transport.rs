@@ -1,6 +1,7 @@
 //! Adapts a tokio socket to the shared transport and runs its TLS handshake.
 
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
@@ -37,7 +38,17 @@ impl Stream {
 
 impl Socket for Stream {
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.socket.try_read(into)
+        let mut bytes = 0;
+        let result = self.socket.try_io(Interest::READABLE, || {
+            bytes = self.socket.try_read(into)?;
+            // With epoll, a short read shows that the socket is empty. Clearing the readiness now
+            // saves the system call that would find that out.
+            match cfg!(target_os = "linux") && (1..into.len()).contains(&bytes) {
+                true => Err(io::ErrorKind::WouldBlock.into()),
+                false => Ok(bytes),
+            }
+        });
+        if bytes > 0 { Ok(bytes) } else { result }
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
@@ -51,6 +62,10 @@ impl Socket for Stream {
 
     fn assume_writable(&mut self) {
         self.assumed_writable = true;
+    }
+
+    fn remote_address(&self) -> Option<SocketAddr> {
+        self.socket.peer_addr().ok()
     }
 
     fn shut(&mut self) -> io::Result<()> {

@@ -4,13 +4,14 @@
 //! of `ClientLimits::pending_verifications` or an eighth of `held_bytes`, and resume when the
 //! backlog has halved. One paused link task helps in the meantime.
 //!
-//! Checks move in batches, because waking a thread costs as much as one verification.
+//! Checks move in batches, because waking a thread costs as much as one verification. For the same
+//! reason, a lone check stays on the task that received it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
-use tidings::{Answer, AskId, ClientLimits, VerifyJob};
+use tidings::{Answer, AskId, Client, ClientLimits, Now, VerifyJob};
 
 use crate::engine::Engine;
 use crate::node::NodeHost;
@@ -21,6 +22,8 @@ const NAME: &str = "tidings-verify";
 const MAX_DEFAULT_THREADS: usize = 4;
 /// The most signatures in one batch, about a millisecond of work.
 const BATCH: usize = 32;
+/// The most checks that run under the lock, if no others are outstanding.
+const MAX_INLINE: usize = 2;
 /// The most events that one read can return. The pool needs room for twice as many checks.
 const PER_READ: usize = tidings_common::MOST_READ / 256;
 
@@ -44,18 +47,23 @@ struct Job {
 /// Verifies a batch and reports the results in one call.
 fn answer(engine: &Arc<Engine<NodeHost>>, batch: &[Job]) {
     // Overdue jobs run too, because the engine waits for them after a suspend.
-    let answers = VerifyJob::run_all(batch.iter().map(|job| &job.job));
+    let verdicts = verify(batch);
     engine.with(|state, now| {
-        let mut eased = false;
-        for (job, verified) in batch.iter().zip(answers) {
-            let answer = Answer::Verified(verified);
-            state.host.client.answer(now, job.ask, answer).ok();
-            eased |= state.host.verified(job.job.object().len());
-        }
-        if eased {
+        report(&mut state.host.client, now, batch, verdicts);
+        if !state.host.is_busy() {
             state.wake_paused();
         }
     });
+}
+
+fn verify(batch: &[Job]) -> Vec<bool> {
+    VerifyJob::run_all(batch.iter().map(|job| &job.job))
+}
+
+fn report(client: &mut Client, now: Now, batch: &[Job], verdicts: Vec<bool>) {
+    for (job, valid) in batch.iter().zip(verdicts) {
+        client.answer(now, job.ask, Answer::Verified(valid)).ok();
+    }
 }
 
 /// Verifies one batch on the calling task. Returns `false` if none is queued or another task is
@@ -161,18 +169,30 @@ impl Pool {
         }
     }
 
-    /// Adds a job. Call [`Self::submit`] before unlocking the engine.
+    /// Adds a job. Call [`Self::run`] before unlocking the engine.
     pub(crate) fn push(&mut self, ask: AskId, job: VerifyJob) {
-        self.backlog.add(job.object().len());
         self.asked.push(Job { ask, job });
     }
 
-    /// Passes the added jobs to the threads.
-    pub(crate) fn submit(&mut self, engine: &Arc<Engine<NodeHost>>) {
-        let asked = self.asked.len();
-        if asked == 0 {
-            return;
+    /// Starts the added jobs. Returns `true` if it has answered them already.
+    pub(crate) fn run(&mut self, engine: &Arc<Engine<NodeHost>>, client: &mut Client) -> bool {
+        if self.asked.is_empty() {
+            return false;
         }
+        let (open, _) = client.unverified();
+        if open > MAX_INLINE || open > self.asked.len() {
+            self.submit(engine, open);
+            return false;
+        }
+        let verdicts = verify(&self.asked);
+        report(client, engine.clock.now(), &self.asked, verdicts);
+        self.asked.clear();
+        true
+    }
+
+    /// Passes the added jobs to the threads. `open` publications wait for a check.
+    fn submit(&mut self, engine: &Arc<Engine<NodeHost>>, open: usize) {
+        let asked = self.asked.len();
         let idle = {
             let mut queue = self.shared.lock();
             if queue.closed {
@@ -182,7 +202,7 @@ impl Pool {
             queue.idle
         };
         // New threads check the queue without a notification.
-        while self.threads.len() < self.most.min(self.backlog.open) && self.start_thread(engine) {}
+        while self.threads.len() < self.most.min(open) && self.start_thread(engine) {}
         if self.threads.is_empty() {
             // No thread could be started, so fall back to the runtime.
             let (engine, shared) = (Arc::clone(engine), Arc::clone(&self.shared));
@@ -216,19 +236,10 @@ impl Pool {
         some
     }
 
-    /// Records a finished check. Returns whether links may resume reading.
-    pub(crate) fn answered(&mut self, bytes: usize) -> bool {
-        self.backlog.remove(bytes)
-    }
-
-    /// Whether any check is outstanding.
-    pub(crate) fn is_open(&self) -> bool {
-        self.backlog.open > 0
-    }
-
     /// Whether links must stop reading.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.backlog.busy
+    pub(crate) fn is_busy(&mut self, client: &Client) -> bool {
+        let (open, bytes) = client.unverified();
+        self.backlog.update(open, bytes)
     }
 
     /// Stops the threads after their current batch and returns their join handles.
@@ -259,11 +270,9 @@ impl std::fmt::Debug for Pool {
     }
 }
 
-/// Counts outstanding checks against their limits.
+/// Compares the unverified publications with their limits.
 #[derive(Debug)]
 struct Backlog {
-    open: usize,
-    bytes: usize,
     most_open: usize,
     most_bytes: usize,
     busy: bool,
@@ -272,28 +281,17 @@ struct Backlog {
 impl Backlog {
     fn new(limits: &ClientLimits) -> Self {
         Self {
-            open: 0,
-            bytes: 0,
             most_open: limits.pending_verifications / 2,
             most_bytes: limits.held_bytes / 8,
             busy: false,
         }
     }
 
-    fn add(&mut self, bytes: usize) {
-        self.open += 1;
-        self.bytes += bytes;
-        self.busy |= self.open >= self.most_open || self.bytes >= self.most_bytes;
-    }
-
-    /// Returns `true` when a full backlog has halved.
-    fn remove(&mut self, bytes: usize) -> bool {
-        self.open = self.open.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(bytes);
-        let eased = self.open <= self.most_open / 2 && self.bytes <= self.most_bytes / 2;
-        let was_busy = self.busy;
-        self.busy &= !eased;
-        was_busy && !self.busy
+    /// Returns `true` from when a limit is reached until the backlog has halved.
+    fn update(&mut self, open: usize, bytes: usize) -> bool {
+        self.busy |= open >= self.most_open || bytes >= self.most_bytes;
+        self.busy &= open > self.most_open / 2 || bytes > self.most_bytes / 2;
+        self.busy
     }
 }
 
@@ -306,11 +304,10 @@ mod tests {
         let limits = ClientLimits::default();
         let mut backlog = Backlog::new(&limits);
         for open in 1..=512 {
-            backlog.add(300);
-            assert_eq!(backlog.busy, open == 512);
+            assert_eq!(backlog.update(open, open * 300), open == 512);
         }
         for left in (256..512).rev() {
-            assert_eq!(backlog.remove(300), left == 256, "{left}");
+            assert_eq!(backlog.update(left, left * 300), left > 256, "{left}");
         }
         assert!(!backlog.busy);
     }
@@ -332,14 +329,8 @@ mod tests {
     #[test]
     fn reading_stops_for_bytes_as_well() {
         let mut backlog = Backlog::new(&ClientLimits::default());
-        for _ in 0..7 {
-            backlog.add(1 << 20);
-        }
-        assert!(!backlog.busy);
-        backlog.add(1 << 20);
-        assert!(backlog.busy);
-        let freed = (0..4).filter(|_| backlog.remove(1 << 20)).count();
-        assert_eq!((freed, backlog.busy), (1, false));
+        let busy = [7, 8, 5, 4].map(|open| backlog.update(open, open << 20));
+        assert_eq!(busy, [false, true, true, false]);
     }
 
     #[test]

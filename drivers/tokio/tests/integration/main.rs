@@ -1,5 +1,6 @@
 //! The driver's integration tests. They share one binary, so that their waits overlap.
 
+mod batches;
 mod cancel;
 mod chaos;
 mod churn;

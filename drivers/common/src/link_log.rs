@@ -1,0 +1,43 @@
+//! Logs links as they come up and go down.
+
+use std::net::SocketAddr;
+
+use tidings::NodeId;
+use tidings::code::CloseReason;
+use tracing::field::display;
+
+/// Logs the life of one link under the target `tidings`.
+#[derive(Debug)]
+pub struct LinkLog {
+    address: Option<SocketAddr>,
+    peer: Option<NodeId>,
+}
+
+impl LinkLog {
+    /// Starts the log of a link to `address`.
+    pub fn new(address: Option<SocketAddr>) -> Self {
+        Self {
+            address,
+            peer: None,
+        }
+    }
+
+    /// Takes the result of [`Run::peer_of`](crate::Run::peer_of), and logs the first identity.
+    pub fn update(&mut self, peer: Option<NodeId>) {
+        if let (None, Some(peer)) = (self.peer, peer) {
+            self.peer = Some(peer);
+            let address = self.address.map(display);
+            tracing::info!(target: "tidings", %peer, address, "link up");
+        }
+    }
+
+    /// Logs the end of the link.
+    pub fn down(&self, reason: CloseReason) {
+        let (address, reason) = (self.address.map(display), reason.text());
+        match self.peer {
+            Some(peer) => tracing::info!(target: "tidings", %peer, address, reason, "link down"),
+            // The core reports failed handshakes at a limited rate.
+            None => tracing::debug!(target: "tidings", address, reason, "handshake ended"),
+        }
+    }
+}
