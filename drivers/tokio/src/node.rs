@@ -41,7 +41,7 @@ pub(crate) struct NodeHost {
     pub(crate) pending: BTreeSet<GroupId>,
     answers: ResolverThread,
     /// Verification threads. `None` if the core verifies signatures itself.
-    pool: Option<Pool>,
+    pub(crate) pool: Option<Pool>,
     targets: Vec<StationAddress>,
     dialler: Dialler,
     /// Verification threads that are exiting and have not been joined.
@@ -49,10 +49,6 @@ pub(crate) struct NodeHost {
 }
 
 impl NodeHost {
-    pub(crate) fn pool(&self) -> Option<&Pool> {
-        self.pool.as_ref()
-    }
-
     /// Whether links must stop reading until the verification threads catch up.
     pub(crate) fn is_busy(&mut self) -> bool {
         self.pool

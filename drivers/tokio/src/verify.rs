@@ -1,11 +1,14 @@
 //! A thread pool that verifies signatures outside the lock.
 //!
-//! The core drops facts when too many checks are outstanding. Links therefore stop reading at half
-//! of `ClientLimits::pending_verifications` or an eighth of `held_bytes`, and resume when the
-//! backlog has halved. One paused link task helps in the meantime.
+//! The core drops facts when too many checks are outstanding, and answers can release all of them
+//! into one subscriber's queue. Links therefore stop reading at a quarter of
+//! `ClientLimits::pending_verifications` or an eighth of `held_bytes`, and resume when the backlog
+//! has halved. One paused link task helps in the meantime.
 //!
 //! Checks move in batches, because waking a thread costs as much as one verification. For the same
 //! reason, a lone check stays on the task that received it.
+
+mod verdicts;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
@@ -15,6 +18,7 @@ use tidings::{Answer, AskId, Client, ClientLimits, Now, VerifyJob};
 
 use crate::engine::Engine;
 use crate::node::NodeHost;
+use verdicts::Verdicts;
 
 /// The threads' name. Linux keeps 15 bytes.
 const NAME: &str = "tidings-verify";
@@ -22,8 +26,8 @@ const NAME: &str = "tidings-verify";
 const MAX_DEFAULT_THREADS: usize = 4;
 /// The most signatures in one batch, about a millisecond of work.
 const BATCH: usize = 32;
-/// The most checks that run under the lock, if no others are outstanding.
-const MAX_INLINE: usize = 2;
+/// Checks run under the lock while no more than this many are outstanding.
+const MAX_INLINE: usize = 4;
 /// The most events that one read can return. The pool needs room for twice as many checks.
 const PER_READ: usize = tidings_common::MOST_READ / 256;
 
@@ -40,7 +44,8 @@ pub(crate) fn fits_limits(limits: &ClientLimits) -> bool {
 
 /// One signature to verify.
 struct Job {
-    ask: AskId,
+    /// The job's place in [`Verdicts`].
+    number: u64,
     job: VerifyJob,
 }
 
@@ -49,7 +54,9 @@ fn answer(engine: &Arc<Engine<NodeHost>>, batch: &[Job]) {
     // Overdue jobs run too, because the engine waits for them after a suspend.
     let verdicts = verify(batch);
     engine.with(|state, now| {
-        report(&mut state.host.client, now, batch, verdicts);
+        if let Some(pool) = &mut state.host.pool {
+            pool.report(&mut state.host.client, now, batch, verdicts);
+        }
         if !state.host.is_busy() {
             state.wake_paused();
         }
@@ -60,18 +67,16 @@ fn verify(batch: &[Job]) -> Vec<bool> {
     VerifyJob::run_all(batch.iter().map(|job| &job.job))
 }
 
-fn report(client: &mut Client, now: Now, batch: &[Job], verdicts: Vec<bool>) {
-    for (job, valid) in batch.iter().zip(verdicts) {
-        client.answer(now, job.ask, Answer::Verified(valid)).ok();
-    }
-}
-
 /// Verifies one batch on the calling task. Returns `false` if none is queued or another task is
 /// helping.
 pub(crate) fn help(engine: &Arc<Engine<NodeHost>>) -> bool {
     let found = {
         let state = engine.lock();
-        state.host.pool().map(|pool| Arc::clone(&pool.shared))
+        state
+            .host
+            .pool
+            .as_ref()
+            .map(|pool| Arc::clone(&pool.shared))
     };
     let Some(shared) = found else {
         return false;
@@ -149,6 +154,7 @@ pub(crate) struct Pool {
     threads: Vec<JoinHandle<()>>,
     most: usize,
     backlog: Backlog,
+    verdicts: Verdicts<AskId>,
     /// Jobs from the current call of the core.
     asked: Vec<Job>,
 }
@@ -165,13 +171,15 @@ impl Pool {
             threads: Vec::new(),
             most: threads,
             backlog: Backlog::new(limits),
+            verdicts: Verdicts::new(),
             asked: Vec::new(),
         }
     }
 
     /// Adds a job. Call [`Self::run`] before unlocking the engine.
     pub(crate) fn push(&mut self, ask: AskId, job: VerifyJob) {
-        self.asked.push(Job { ask, job });
+        let number = self.verdicts.expect(ask);
+        self.asked.push(Job { number, job });
     }
 
     /// Starts the added jobs. Returns `true` if it has answered them already.
@@ -179,19 +187,28 @@ impl Pool {
         if self.asked.is_empty() {
             return false;
         }
-        let (open, _) = client.unverified();
-        if open > MAX_INLINE || open > self.asked.len() {
-            self.submit(engine, open);
+        if self.verdicts.len() > MAX_INLINE {
+            self.submit(engine);
             return false;
         }
-        let verdicts = verify(&self.asked);
-        report(client, engine.clock.now(), &self.asked, verdicts);
-        self.asked.clear();
+        let batch = std::mem::take(&mut self.asked);
+        let verdicts = verify(&batch);
+        self.report(client, engine.clock.now(), &batch, verdicts);
         true
     }
 
-    /// Passes the added jobs to the threads. `open` publications wait for a check.
-    fn submit(&mut self, engine: &Arc<Engine<NodeHost>>, open: usize) {
+    /// Records the verdicts on a batch, and passes on those whose turn has come.
+    fn report(&mut self, client: &mut Client, now: Now, batch: &[Job], verdicts: Vec<bool>) {
+        for (job, valid) in batch.iter().zip(verdicts) {
+            self.verdicts.insert(job.number, valid);
+        }
+        while let Some((ask, valid)) = self.verdicts.pop() {
+            client.answer(now, ask, Answer::Verified(valid)).ok();
+        }
+    }
+
+    /// Passes the added jobs to the threads.
+    fn submit(&mut self, engine: &Arc<Engine<NodeHost>>) {
         let asked = self.asked.len();
         let idle = {
             let mut queue = self.shared.lock();
@@ -202,7 +219,8 @@ impl Pool {
             queue.idle
         };
         // New threads check the queue without a notification.
-        while self.threads.len() < self.most.min(open) && self.start_thread(engine) {}
+        while self.threads.len() < self.most.min(self.verdicts.len()) && self.start_thread(engine) {
+        }
         if self.threads.is_empty() {
             // No thread could be started, so fall back to the runtime.
             let (engine, shared) = (Arc::clone(engine), Arc::clone(&self.shared));
@@ -281,7 +299,7 @@ struct Backlog {
 impl Backlog {
     fn new(limits: &ClientLimits) -> Self {
         Self {
-            most_open: limits.pending_verifications / 2,
+            most_open: limits.pending_verifications / 4,
             most_bytes: limits.held_bytes / 8,
             busy: false,
         }
@@ -300,14 +318,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reading_stops_at_half_of_the_bound_and_goes_on_at_a_quarter() {
+    fn reading_stops_at_a_quarter_of_the_limit_and_resumes_at_an_eighth() {
         let limits = ClientLimits::default();
         let mut backlog = Backlog::new(&limits);
-        for open in 1..=512 {
-            assert_eq!(backlog.update(open, open * 300), open == 512);
+        for open in 1..=256 {
+            assert_eq!(backlog.update(open, open * 300), open == 256);
         }
-        for left in (256..512).rev() {
-            assert_eq!(backlog.update(left, left * 300), left > 256, "{left}");
+        for left in (128..256).rev() {
+            assert_eq!(backlog.update(left, left * 300), left > 128, "{left}");
         }
         assert!(!backlog.busy);
     }
@@ -339,6 +357,7 @@ mod tests {
         assert!(fits_limits(&limits));
         let backlog = Backlog::new(&limits);
         assert!(backlog.most_open + PER_READ < limits.pending_verifications);
+        assert!(backlog.most_open + PER_READ <= limits.queue_capacity / 2);
         let most_frame = 0xff_ffff / 16; // the default of `max_frame`
         let in_bytes = backlog.most_bytes + tidings_common::MOST_READ + most_frame;
         assert!(in_bytes < limits.held_bytes / 4);
