@@ -67,7 +67,7 @@ impl Load {
     /// Shortens a full-speed run of Mosquitto, so that it takes about as long as the others.
     pub(crate) fn sized_for(mut self, system: System) -> Self {
         if system == System::Mosquitto && self.rate.is_none() {
-            self.count = self.count.div_ceil(4);
+            self.count = self.count.div_ceil(8);
         }
         self
     }

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use tidings::{LinkVerifier, Now};
@@ -16,6 +17,8 @@ use crate::transport::Stream;
 /// Bytes read before a task yields. Verifying them takes milliseconds, so tokio's own budget of
 /// 128 operations would let one link starve the others.
 const YIELD_AFTER: u64 = 16 * 1024;
+/// Output that follows a write this closely is taken to be part of a burst.
+const BURST_GAP: Duration = Duration::from_micros(200);
 
 struct Task<H: Host> {
     /// Declared first, so that the socket closes before the link is reported as down.
@@ -27,6 +30,7 @@ struct Task<H: Host> {
     verifier: Option<Box<LinkVerifier>>,
     /// When an artificially delayed write may go.
     write_at: Option<Instant>,
+    last_write: Instant,
     /// Socket statistics not yet added to the engine's.
     counters: IoCounters,
 }
@@ -46,6 +50,7 @@ pub(crate) async fn run<H: Host>(
         handle,
         link,
         write_at: None,
+        last_write: Instant::now(),
         counters: IoCounters::default(),
     };
     let mut processed = 0;
@@ -113,6 +118,7 @@ impl<H: Host> Task<H> {
             .write(&mut self.transport, now, &mut self.counters);
         if went {
             self.write_at = None;
+            self.last_write = Instant::now();
         }
         went
     }
@@ -148,7 +154,7 @@ impl<H: Host> Task<H> {
         tokio::select! {
             () = wake.notified() => {
                 // The waking task may queue more output, which can then share one write.
-                if !writes {
+                if !writes && self.last_write.elapsed() < BURST_GAP {
                     tokio::task::yield_now().await;
                 }
                 true

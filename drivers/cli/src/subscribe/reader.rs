@@ -139,13 +139,7 @@ impl<'a> Reader<'a> {
                 }
                 item = self.subscription.next(), if may_read => {
                     let Some(item) = item else { break };
-                    if matches!(item, Item::Notice(_)) {
-                        self.log_status();
-                    }
-                    self.handle(item);
-                    if !self.output.is_file() && self.checkpoints.is_due(self.output.produced()) {
-                        self.checkpoint();
-                    }
+                    self.handle_queued(item);
                 }
                 open = self.output.flush(), if !self.output.is_empty() => {
                     if !open {
@@ -156,6 +150,23 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Handles `first` and the items that follow it without a wait, while the output has room.
+    fn handle_queued(&mut self, first: Item) {
+        let mut next = Some(first);
+        while let Some(item) = next.take() {
+            if matches!(item, Item::Notice(_)) {
+                self.log_status();
+            }
+            self.handle(item);
+            if !self.output.is_file() && self.checkpoints.is_due(self.output.produced()) {
+                self.checkpoint();
+            }
+            if !(self.needs_start || self.count_reached() || self.output.is_full()) {
+                next = ready(self.subscription.next()).flatten();
+            }
+        }
     }
 
     /// Saves the position at which a station accepts the subscription. Without it, the next run
