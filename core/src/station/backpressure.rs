@@ -44,6 +44,8 @@ pub(super) struct Answer {
 pub(super) struct Released {
     pub(super) answers: Vec<Answer>,
     pub(super) links: Vec<LinkId>,
+    /// The queue whose reader has stalled, and which may therefore overflow.
+    pub(super) stalled: Option<Queue>,
 }
 
 /// The waiting publishers of one queue. Each entry has the time at which its wait began.
@@ -88,6 +90,7 @@ impl Congestion {
         Released {
             answers: self.delayed.drain(..).map(|(_, answer)| answer).collect(),
             links: self.deferred.iter().map(|(_, link)| *link).collect(),
+            stalled: None,
         }
     }
 
@@ -246,6 +249,7 @@ impl Backpressure {
         congestion.deadline = None;
         if congestion.is_stalled(now, lag.slowest_position(queue)) {
             released = self.remove_queue(queue);
+            released.stalled = Some(queue);
             self.exempt_until
                 .insert(queue, now.saturating_add(EXEMPTION));
             return released;

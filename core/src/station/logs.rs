@@ -128,8 +128,6 @@ impl TopicLogs {
     }
 
     /// Appends a publication, and calls `wake` for each cursor that now needs a turn on its link.
-    ///
-    /// Returns whether it raised a [`RingWarning`].
     pub(super) fn append(
         &mut self,
         now: Now,
@@ -138,12 +136,12 @@ impl TopicLogs {
         publication: &Publication<'_>,
         via: Via,
         mut wake: impl FnMut(LinkId, CursorId),
-    ) -> bool {
+    ) {
         let horizon = self.horizon.unwrap_or(now);
         let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.scratch);
         let position = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
-            return false;
+            return;
         };
         for (slot, reader) in log.readers.iter().enumerate() {
             if reader.next == position
@@ -155,9 +153,7 @@ impl TopicLogs {
                 }
             }
         }
-        let warning = log.check_capacity(now);
-        let warned = warning.is_some();
-        if let Some(warning) = warning {
+        if let Some(warning) = log.check_capacity(now) {
             self.counts.ring_warnings += 1;
             if self.warnings.len() == MAX_WARNINGS {
                 self.warnings.pop_front();
@@ -169,7 +165,6 @@ impl TopicLogs {
         {
             self.update(largest, |log, counts| log.evict(SkipReason::Budget, counts));
         }
-        warned
     }
 
     /// Evicts the expired publications at the start of every log.

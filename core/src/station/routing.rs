@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::Station;
 use super::publish::{Checked, Submission};
 use super::types::{CursorId, Queue, Rejection, TopicId};
-use crate::code::{DiagnosticCode, PublishRefusal};
+use crate::code::PublishRefusal;
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId, StationRef};
@@ -87,13 +87,8 @@ impl Station {
         }
         let offset = self.realms.next_offset(realm);
         let wake = |link, cursor| self.links.wake(link, cursor);
-        let warned = self
-            .logs
+        self.logs
             .append(now, topic, offset, publication, input.via, wake);
-        if warned {
-            self.reports
-                .record(now, DiagnosticCode::NearLimit, "ring_items");
-        }
         Some(topic)
     }
 

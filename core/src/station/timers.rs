@@ -1,7 +1,9 @@
 //! Merges the deadlines of the parts, and dispatches the ones that are due.
 
 use super::Station;
+use super::types::Queue;
 use crate::action::Turn;
+use crate::code::DiagnosticCode;
 use crate::link::connection::Ending;
 use crate::time::{Duration, Instant, Now};
 
@@ -80,6 +82,13 @@ impl Station {
     fn backpressure_timeout(&mut self, now: Now) {
         let lag = &mut (&mut self.logs, &mut self.mesh);
         let released = self.backpressure.handle_timeout(now.mono, lag);
+        if let Some(queue) = released.stalled {
+            let limit = match queue {
+                Queue::Topic(_) => "ring_items",
+                Queue::Feed(_) => "peer_ring_items",
+            };
+            self.reports.record(now, DiagnosticCode::NearLimit, limit);
+        }
         self.resume_publishers(released);
     }
 

@@ -158,6 +158,15 @@ fn a_peer_without_the_capability_gets_single_signatures() {
 }
 
 #[test]
+fn a_publication_that_is_too_long_only_by_its_path_is_signed_singly() {
+    let mut world = limited(1, |limits| limits.publication_bytes = 400);
+    let (publisher, reader) = (world.node(&[0]), world.reader(&[0]));
+    world.publish(publisher, 64);
+    assert_eq!(world.words(reader), facts(1..=64));
+    assert_eq!(world.count(0, "turned_back"), 64);
+}
+
+#[test]
 fn an_old_worker_gets_its_share_of_anycasts() {
     let mut world = world(2);
     let (publisher, old) = (world.node(&[0]), old_reader(&mut world, &[1]));

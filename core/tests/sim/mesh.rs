@@ -31,9 +31,14 @@ fn first_seeds_pass_and_contain_every_mesh_fault() {
 fn first_seeds_pass_with_batches_and_readers_that_cannot_verify_them() {
     let mut options = mesh(None);
     options.batches = true;
+    let mut tally = Tally::default();
     for seed in 0..40 {
-        assert_eq!(run(seed, &options).broken, [], "seed {seed}");
+        let outcome = run(seed, &options);
+        assert_eq!(outcome.broken, [], "seed {seed}");
+        tally.add(&outcome.tally);
     }
+    let turned_back = |(_, name, count)| name == "single signature demanded" && count > 0;
+    assert!(tally.lines().into_iter().any(turned_back));
 }
 
 #[test]

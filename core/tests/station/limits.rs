@@ -263,3 +263,28 @@ fn refused_connections_and_handshakes_are_reported() {
     assert!(far.frame(&mut rig.station, at(10_000), &early).is_err());
     assert_eq!(rig.reports(), ["handshake_failed unexpected_frame 1"]);
 }
+
+#[test]
+fn the_operator_is_warned_at_nine_tenths_of_the_topics() {
+    let mut rig = Rig::new(|limits| limits.topics = 10);
+    rig.subscribe(1, "**");
+    for n in 1..=9 {
+        assert!(rig.reports().is_empty());
+        assert_eq!(rig.publish(2, on(&format!("t{n}"))), "routed 1");
+    }
+    assert_eq!(rig.reports(), ["near_limit topics 1"]);
+}
+
+#[test]
+fn the_operator_is_warned_of_a_ring_only_when_its_reader_stalls() {
+    let mut rig = Rig::new(|limits| limits.ring_items = 4);
+    rig.subscribe(1, "**");
+    for seq in 1..=3 {
+        rig.publish(2, Fact::numbered(seq));
+    }
+    assert!(rig.reports().is_empty());
+    rig.wait(1000);
+    assert_eq!(rig.reports(), ["near_limit ring_items 1"]);
+    let topic = rig.station.topics(crate::realm()).pop().expect("a ring");
+    assert_eq!((topic.published, topic.retained, topic.lag), (3, 3, 3));
+}

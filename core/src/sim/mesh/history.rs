@@ -3,11 +3,11 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::sim::Tally;
 use crate::sim::frame_log::{FrameSummary, number_of};
 use crate::sim::hash::Hash;
 use crate::sim::net::{Net, Observation};
 use crate::sim::trace::{Name, Trace, describe_frame, describe_notice, hash_frame};
+use crate::sim::{Fault, Tally};
 use crate::{Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
 
 #[derive(Debug)]
@@ -155,6 +155,7 @@ impl History {
                     .admitted
                     .push((station, now));
             }
+            (_, FrameSummary::SignSingly { .. }) => self.tally.fault(Fault::TurnedBack, 1),
             (Name::Node(_), FrameSummary::Subscribed { id, .. }) => {
                 if let Some(sub) = self.wire_ids.get(&(conn, id)) {
                     self.subs[*sub].accepted.get_or_insert(written);
