@@ -228,9 +228,12 @@ impl Client {
             Frame::Records(frame) => self.handle_records(self.now, link, frame),
             Frame::RecordStored(frame) => self.handle_record_stored(self.now, link, frame),
             Frame::Goodbye(goodbye) => self.end_link(link, Ending::Remote(goodbye.reason)),
-            Frame::Interest(_)
+            Frame::FindRecords(_)
+            | Frame::Interest(_)
+            | Frame::InterestSingle(_)
             | Frame::InterestWanted
             | Frame::Publish(_)
+            | Frame::PutRecord(_)
             | Frame::Subscribe(_)
             | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
             _ => self
