@@ -35,8 +35,8 @@ pub struct ClientLimits {
     /// Unanswered publications per link. Default 256. At the limit, publishing is refused with
     /// `WouldBlock`.
     pub publish_window: usize,
-    /// Extends `publish_window` for batch-signed publications of up to 16 KiB. Default 1024. It has
-    /// no effect if `publish_window` is below its default.
+    /// Extends `publish_window` for batch-signed publications of up to 16 KiB. Default 1000, which
+    /// fits a reader's default queue. It has no effect if `publish_window` is below its default.
     pub batch_window: usize,
     /// Unsettled publications. Default 1024. At the limit, publishing would block.
     pub tickets: usize,
@@ -83,7 +83,7 @@ impl Default for ClientLimits {
             queue_capacity: 1024,
             order_max_buffer: 1024,
             publish_window: PUBLISH_WINDOW,
-            batch_window: 1024,
+            batch_window: 1000,
             tickets: 1024,
             open_publishers: 256,
             counters: 65_536,

@@ -227,7 +227,7 @@ fn a_replacement_link_without_the_capability_gets_single_signatures() {
 #[test]
 fn only_small_batched_publications_extend_the_window() {
     for (bits, window, bytes, expected) in [
-        (BATCH, 256, 1, 1024),
+        (BATCH, 256, 1, 1000),
         (BATCH, 256, 17_000, 256),
         (BATCH, 4, 1, 4),
         (0, 256, 1, 256),
