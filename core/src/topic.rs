@@ -58,7 +58,7 @@ impl core::error::Error for TopicFault {}
 /// Returns the first violation, in WIRE.md's order.
 pub fn check_topic(topic: &str) -> Result<(), TopicFault> {
     check_shape(topic)?;
-    if topic.contains('*') {
+    if count(topic, b'*') > 0 {
         return Err(TopicFault::Wildcard);
     }
     Ok(())
@@ -97,9 +97,7 @@ fn check_shape(text: &str) -> Result<(), TopicFault> {
         return Err(TopicFault::TooLong);
     }
     let bytes = text.as_bytes();
-    // Every publication passes here. Both loops vectorise because they have no early exit.
-    let slashes: u16 = bytes.iter().map(|byte| u16::from(*byte == b'/')).sum();
-    if usize::from(slashes) >= MAX_SEGMENTS {
+    if usize::from(count(text, b'/')) >= MAX_SEGMENTS {
         return Err(TopicFault::TooManySegments);
     }
     let pairs = bytes.iter().zip(&bytes[1..]);
@@ -108,6 +106,12 @@ fn check_shape(text: &str) -> Result<(), TopicFault> {
         return Err(TopicFault::EmptySegment);
     }
     Ok(())
+}
+
+/// Counts a byte in a text of at most [`MAX_TOPIC_BYTES`].
+// Every publication passes here. A narrow sum without an early exit vectorises.
+fn count(text: &str, wanted: u8) -> u16 {
+    text.bytes().map(|byte| u16::from(byte == wanted)).sum()
 }
 
 /// Returns whether a valid `filter` matches a valid `topic`.

@@ -65,7 +65,6 @@ impl Verifier {
     }
 
     /// Checks the key's form, its id and the signature.
-    #[allow(dead_code, reason = "unwired")]
     pub(crate) fn verify(&mut self, publication: &Publication<'_>) -> Result<(), ObjectFault> {
         match publication.batch {
             Some(_) => self.verify_hashed(publication, &publication.hash()),

@@ -21,8 +21,6 @@ use crate::crypto::Signer;
 use crate::error::LinkError;
 use crate::link::{HandshakeStep, Link, Peer};
 use crate::time::{Duration, Instant, Now};
-#[allow(unused_imports, reason = "unwired")]
-pub(crate) use crate::wire::capability::MESH;
 use crate::wire::{Frame, FrameSplit, Goodbye, next_frame};
 
 /// The largest capacity that an empty priority queue retains, in bytes.

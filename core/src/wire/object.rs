@@ -60,7 +60,7 @@ impl<'a> Object<'a> {
     }
 
     /// Returns whether anything follows the 64 bytes of the signature.
-    #[allow(dead_code, reason = "unwired")]
+    #[cfg(feature = "alloc")]
     pub(crate) fn is_batch_signed(&self) -> bool {
         self.signature.len() > 64
     }
@@ -69,7 +69,7 @@ impl<'a> Object<'a> {
     ///
     /// # Errors
     /// `bad_key_form` for the key, `malformed` for the signature.
-    #[allow(dead_code, reason = "unwired")]
+    #[cfg(feature = "alloc")]
     #[inline]
     pub(crate) fn key_and_signature_id(&self) -> Result<(&'a [u8; 32], [u8; 64]), ObjectFault> {
         let key = self.key_bytes()?;
@@ -92,17 +92,6 @@ impl<'a> Object<'a> {
             (signature, []) => Ok((signature, None)),
             (signature, proof) => Ok((signature, Some(BatchProof::parse(proof).ok_or(Malformed)?))),
         }
-    }
-
-    /// Checks the lengths of the key and the signature.
-    ///
-    /// # Errors
-    /// `bad_key_form` for the key, `malformed` for the signature.
-    #[allow(dead_code, reason = "unwired")]
-    pub(crate) fn key_and_signature(&self) -> Result<(&'a [u8; 32], &'a [u8; 64]), ObjectFault> {
-        let key = self.key.try_into().ok().ok_or(ObjectFault::BadKeyForm)?;
-        let signature = self.signature.try_into().ok();
-        Ok((key, signature.ok_or(ObjectFault::Malformed)?))
     }
 
     /// Decodes the signer's key.
@@ -187,14 +176,14 @@ pub fn write_object<S: Sink + ?Sized>(
 }
 
 /// Appends an object up to the contents of `tbs`.
-pub(crate) fn write_front<S: Sink + ?Sized>(out: &mut S, key: &[u8; 32], tbs_len: usize) {
+pub(super) fn write_front<S: Sink + ?Sized>(out: &mut S, key: &[u8; 32], tbs_len: usize) {
     let w = &mut Writer::new(out);
     w.map(3).text("key").bytes(key);
     w.text("tbs").bytes_head(tbs_len);
 }
 
 /// Returns the length of an object whose `tbs` and `signature` have these lengths.
-pub(crate) fn object_len(tbs_len: usize, signature_len: usize) -> usize {
+pub(super) fn object_len(tbs_len: usize, signature_len: usize) -> usize {
     let mut length = Counter(tbs_len.saturating_add(signature_len));
     write_front(&mut length, &[0; 32], tbs_len);
     Writer::new(&mut length)

@@ -141,6 +141,14 @@ impl<'a> Fields<'a> {
         read(&mut self.reader).map(Some)
     }
 
+    /// Reads an entry whose value must be `text`.
+    #[inline(always)]
+    pub(crate) fn constant(&mut self, key: &str, text: &str) -> Option<()> {
+        self.left = self.left.checked_sub(1)?;
+        self.reader.literal(key)?;
+        self.reader.literal(text)
+    }
+
     /// Checks that no entry and no byte remains.
     #[inline]
     pub(crate) fn finish(self) -> Option<()> {

@@ -65,7 +65,7 @@ fn published(body: &[u8]) -> Option<Published> {
 #[inline(always)]
 fn version_and_type(fields: &mut Fields<'_>, frame_type: &str) -> Option<()> {
     let version = fields.required("version", Strict::uint)?;
-    fields.required("frame_type", |value| value.literal(frame_type))?;
+    fields.constant("frame_type", frame_type)?;
     (version == u64::from(VERSION)).then_some(())
 }
 
