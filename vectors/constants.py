@@ -136,6 +136,28 @@ class K:
     outcome_order = "unknown refused no_subscriber routed"
     outcome_taken = "no_subscriber routed"
 
+    # Section 6.4: batch signatures.
+    batches_label = b"TIDINGS-BATCH-V1"
+    batches_leaf = b"\x00"
+    batches_node = b"\x01"
+    batches_min = 2
+    batches_max = 128
+
+    # Section 12: records.
+    records_key_label = b"TIDINGS-STORAGE-KEY-V1"
+    records_bytes = 4096
+    records_org_max = 255
+    records_member_ms = 30 * 86_400_000
+    records_directory_ms = 6 * 3_600_000
+    records_delegation_ms = 1_800_000
+    records_advertisement_ms = 300_000
+    records_tombstone_ms = 31 * 86_400_000
+
+    # Section 13.3: grants.
+    grants_bytes = 4096
+    grants_depth = 2
+    grants_life_ms = 30 * 86_400_000
+
     # Machines: dedup, order, guess, ring, resume, continuity.
     dedup_half = 2
     dedup_quarter = 4

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
-"""Writes every family of vectors, and the worked bytes of WIRE.md section 12. Running it twice changes nothing."""
+"""Writes every family of vectors, and the worked bytes of WIRE.md section 14. Running it twice changes nothing."""
 
 import gen_backlog
+import gen_batches
+import gen_calls
 import gen_cbor
 import gen_continuity
+import gen_extensions
 import gen_flow
 import gen_frames
+import gen_grants
 import gen_guess
 import gen_handshake
 import gen_hub
@@ -15,6 +19,7 @@ import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
+import gen_records
 import gen_resume
 import gen_rfc
 import gen_seal
@@ -31,8 +36,12 @@ FAMILIES = (
     gen_objects.publications,
     gen_seal.family,
     gen_keys.family,
+    gen_batches.family,
+    gen_records.family,
+    gen_grants.family,
+    gen_calls.family,
     gen_topics.topics,
-    gen_frames.family,
+    gen_extensions.family,
     gen_frames.links,
     gen_handshake.family,
     gen_links.liveness,

@@ -4,11 +4,15 @@ An outcome is {"expect": …} or {"refuse": reason, …}. Plain lists and linear
 """
 
 import ed25519
+import model_batches
+import model_calls
 import model_continuity
 import model_flow
+import model_grants
 import model_guess
 import model_hub
 import model_keys
+import model_records
 import model_resume
 import model_frames as frames
 import model_links
@@ -121,7 +125,7 @@ def read_frames(entry):
         found, left = frames.split_stream(bytes.fromhex(entry["hex"]), most)
         return {"frames": [one.hex() for one in found], "left": left}
     phase = "open" if entry["phase"] == "open" else tuple(entry["phase"].split("|"))
-    kind, fields = frames.read_frame(bytes.fromhex(entry["hex"]), phase)
+    kind, fields = frames.read_frame(bytes.fromhex(entry["hex"]), phase, entry.get("capabilities", 0))
     if fields is None:
         return {"frame_type": kind, "known": False}
     out = {"frame_type": kind, "known": True, "fields": {}}
@@ -174,6 +178,10 @@ FAMILIES = {
     "seal": model_seal.family,
     "seal_limits": model_seal_limits.family,
     "keys": model_keys.family,
+    "batches": model_batches.family,
+    "records": model_records.family,
+    "grants": model_grants.family,
+    "calls": model_calls.family,
     "topics": topics,
     "frames": read_frames,
     "links": links,

@@ -187,7 +187,21 @@ FRAMES = {
     "interest_idle": {"entries": (YES, interests)},
     "feed_open": {"mesh": (NO, bytes_of("mesh_bytes")), "resume": (NO, is_position)},
     "feed_sync": {"offset": (YES, uint)},
+    "sign_singly": {"id": (YES, an_id)},
+    "put_record": {"id": (YES, an_id), "record": (YES, lambda v: type(v) is bytes)},
+    "record_stored": {"id": (YES, an_id), "reason": (NO, one_of("10.17"))},
+    "find_records": {"id": (YES, an_id), "key": (YES, bytes_of("id_bytes"))},
+    "records": {
+        "id": (YES, an_id),
+        "reason": (NO, one_of("10.17")),
+        "records": (YES, lambda v: type(v) is bytes),
+    },
+    "checkpoint": {"id": (YES, an_id), "position": (YES, is_position)},
 }
+FRAMES["interest_single"] = dict(FRAMES["interest"])
+
+CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32}
+CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 
 
 def tied(kind, body):
@@ -206,7 +220,7 @@ def tied(kind, body):
     return True
 
 
-def read_frame(data, phase):
+def read_frame(data, phase, capabilities=0):
     """(frame type, fields) of a body; fields is None for a type that is read past.
 
     `phase` is `open`, or the handshake frames that may come next.
@@ -226,7 +240,7 @@ def read_frame(data, phase):
     if phase == "open":
         if kind in HANDSHAKE:
             raise Refused("unexpected_frame")
-        if kind not in FRAMES:
+        if kind not in FRAMES or CAPABILITY.get(kind, 0) & ~capabilities:
             return kind, None
         table = FRAMES[kind]
     else:

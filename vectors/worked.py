@@ -1,4 +1,4 @@
-"""Section 12 of WIRE.md: one frame, one publication, one handshake and one seal, byte by byte, written between two markers."""
+"""Section 14 of WIRE.md: one frame, one publication, one handshake and one seal, byte by byte, written between two markers."""
 
 import hashlib
 from pathlib import Path
@@ -62,7 +62,7 @@ def sha384(data):
 
 
 def the_cast():
-    lines = ["### 12.1 The keys", "", "Each secret seed is one byte, thirty-two times. Times are near 1,790,000,000,000 (Unix ms).", ""]
+    lines = ["### 14.1 The keys", "", "Each secret seed is one byte, thirty-two times. Times are near 1,790,000,000,000 (Unix ms).", ""]
     lines += ["| | seed | key | node id |", "|---|---|---|---|"]
     for name, who in (("publisher, dialler", ALICE), ("another node", BOB), ("station, answerer", STATION), ("another station", OTHER)):
         lines.append(f"| {name} | `{who.seed[:1].hex()}` × 32 | `{who.key.hex()}` | `{who.id.hex()}` |")
@@ -74,7 +74,7 @@ def the_cast():
 
 def the_frame():
     body = enc(frame("subscribe", **GOOD["subscribe"]))
-    lines = ["### 12.2 A frame", "", "`subscribe`, the entry `subscribe` of `frames.json`, with its length in front:"]
+    lines = ["### 14.2 A frame", "", "`subscribe`, the entry `subscribe` of `frames.json`, with its length in front:"]
     return lines + block(*row(len(body).to_bytes(4, "big"), f"length {len(body)}"), *item(frame("subscribe", **GOOD["subscribe"]), 0))
 
 
@@ -83,7 +83,7 @@ def the_publication():
     tbs, signature = value["tbs"], value["signature"]
     fields = walk(tbs, "payload")[0]
     signed = signed_bytes(K.publication_label, ALICE.key, tbs)
-    lines = ["### 12.3 A publication", "", f"The entry `plain` of `publications.json`. Its `tbs` is {len(tbs)} bytes:"]
+    lines = ["### 14.3 A publication", "", f"The entry `plain` of `publications.json`. Its `tbs` is {len(tbs)} bytes:"]
     lines += block(*item(fields, 0))
     lines += [f"What is signed is {len(signed)} bytes:"]
     lines += block(
@@ -99,7 +99,7 @@ def the_publication():
 
 def the_handshake():
     talk = Talk()
-    lines = ["### 12.4 A handshake", "", "The entries `dialler_plain` and `answerer_plain` of `handshake.json`. The binding is"]
+    lines = ["### 14.4 A handshake", "", "The entries `dialler_plain` and `answerer_plain` of `handshake.json`. The binding is"]
     lines += block(*row(BINDING, "binding"))
     fields = {
         "opener": frame("opener", first=1, last=1),
@@ -154,7 +154,7 @@ def the_seal():
     fields = walk(publication["tbs"])[0]
     sealed = fields["sealed"]
     info, aad = model_seal.info_of(ALICE.id), model_seal.aad_of(place)
-    lines = ["### 12.5 A sealed publication", "", "The entries `seal` and `event` of `seal.json`. The key period and its key:"]
+    lines = ["### 14.5 A sealed publication", "", "The entries `seal` and `event` of `seal.json`. The key period and its key:"]
     lines += block(*parts([("id", gen_seal.PERIOD_ID), ("key", key)]))
     lines += ["The publisher's subkey in that period:"]
     lines += block(

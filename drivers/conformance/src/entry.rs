@@ -205,7 +205,7 @@ pub(crate) fn key(byte: u8) -> SecretKey {
     SecretKey::from_seed([byte; 32])
 }
 
-/// Finds the secret key of one of the four parties in WIRE.md section 12.1.
+/// Finds the secret key of one of the four parties in WIRE.md section 14.1.
 pub(crate) fn key_of(id: NodeId) -> Result<SecretKey> {
     let key = (1..=4).map(key).find(|key| key.node_id() == id);
     key.map_or_else(|| unknown("signer", id), Ok)

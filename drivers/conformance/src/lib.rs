@@ -31,11 +31,14 @@ macro_rules! families {
 
 families![
     ("backoff", traces::backoff::run),
+    ("batches", wire::batches::run),
+    ("calls", wire::calls::run),
     ("cbor", wire::cbor::run),
     ("codes", wire::codes::run),
     ("continuity", traces::continuity::run),
     ("dedup", traces::dedup::run),
     ("frames", wire::frames::run),
+    ("grants", wire::grants::run),
     ("guess", traces::order::guess),
     ("handshake", wire::handshake::run),
     ("hub", traces::hub::run),
@@ -50,6 +53,7 @@ families![
     ("outcomes", traces::outcomes::run),
     ("positions", wire::positions::run),
     ("publications", wire::objects::publication),
+    ("records", wire::records::run),
     ("resume", traces::resume::run),
     ("rfc/rfc8032", wire::objects::signature),
     ("rfc/rfc8949", wire::cbor::run),

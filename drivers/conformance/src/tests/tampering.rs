@@ -8,6 +8,7 @@ use tidings::wire::object::{Object, write_object};
 
 use super::read;
 use crate::entry::{Fields, Result};
+use crate::wire::batches::{Cache, accepts};
 use crate::wire::objects::label;
 
 /// The accepted entries of a family, each with its bytes.
@@ -15,7 +16,7 @@ fn valid(family: &str) -> Result<Vec<(Value, Vec<u8>)>> {
     let file = read(family);
     file.list("entries")?
         .iter()
-        .filter(|entry| entry.has("expect"))
+        .filter(|entry| entry.has("expect") && entry.has("hex"))
         .map(|entry| Ok((entry.clone(), entry.bytes("hex")?)))
         .collect()
 }
@@ -70,5 +71,29 @@ fn swapping_a_field_invalidates_a_publication() -> Result<()> {
         }
     }
     assert!(swaps > 1000, "{swaps}");
+    Ok(())
+}
+
+#[test]
+fn changing_a_byte_invalidates_a_batch_member_with_a_cold_or_a_warm_cache() -> Result<()> {
+    let mut changes = 0;
+    for (entry, bytes) in valid("batches")? {
+        let proof_start = bytes.len() - Object::parse(&bytes)?.signature.len() + 64;
+        let (cold, warm) = (&mut Cache::default(), &mut Cache::default());
+        assert!(accepts(warm, &bytes));
+        for at in 0..bytes.len() {
+            // The index and the count take every other value.
+            let exhaustive = (proof_start..proof_start + 2).contains(&at);
+            for mask in 1..=if exhaustive { 255 } else { 1 } {
+                let mut changed = bytes.clone();
+                changed[at] ^= mask;
+                let accepted = accepts(cold, &changed) || accepts(warm, &changed);
+                assert!(!accepted, "{} at {at}", entry["name"]);
+                changes += 1;
+            }
+        }
+        assert!(accepts(cold, &bytes) && accepts(warm, &bytes));
+    }
+    assert!(changes > 10_000, "{changes}");
     Ok(())
 }

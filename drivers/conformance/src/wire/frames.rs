@@ -15,7 +15,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     match entry.text("kind")? {
         "stream" if entry.flag("handshake_ended")? => stream(&bytes, entry.int("max_frame")?),
         "stream" => stream(&bytes, HANDSHAKE_CAP),
-        "body" => body(&bytes, entry.text("phase")?),
+        "body" => body(&bytes, entry),
         other => unknown("kind", other),
     }
 }
@@ -34,8 +34,8 @@ fn stream(mut rest: &[u8], max_frame: u32) -> Result<Value> {
     }
 }
 
-fn body(bytes: &[u8], phase: &str) -> Result<Value> {
-    let phase = match phase {
+fn body(bytes: &[u8], entry: &Value) -> Result<Value> {
+    let phase = match entry.text("phase")? {
         "open" => Phase::Established,
         "opener" => Phase::Opener,
         "challenge" | "challenge|hello" => Phase::Challenge,
@@ -43,7 +43,11 @@ fn body(bytes: &[u8], phase: &str) -> Result<Value> {
         "hello" => Phase::Hello,
         other => return unknown("phase", other),
     };
-    let frame = Frame::decode(bytes, phase).map_err(|error| refused(error.text()))?;
+    let decoded = match entry.optional_int("capabilities")? {
+        Some(capabilities) => Frame::decode_with(bytes, capabilities),
+        None => Frame::decode(bytes, phase),
+    };
+    let frame = decoded.map_err(|error| refused(error.text()))?;
     if let Frame::Unknown(frame_type) = frame {
         return Ok(json!({ "frame_type": frame_type, "known": false }));
     }
@@ -80,7 +84,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         Frame::Refused(frame) => json!({
             "id": frame.id, "limit": frame.limit, "reason": frame.reason.text(),
         }),
-        Frame::Unsubscribe(id) => json!({ "id": id }),
+        Frame::Unsubscribe(id) | Frame::SignSingly(id) => json!({ "id": id }),
         Frame::Publish(frame) => json!({
             "id": frame.id, "route": frame.route.text(), "publication": object(frame.publication),
         }),
@@ -101,7 +105,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         }),
         Frame::Ping(nonce) | Frame::Pong(nonce) => json!({ "nonce": hex(*nonce) }),
         Frame::Goodbye(frame) => json!({ "detail": frame.detail, "reason": frame.reason.text() }),
-        Frame::Interest(frame) => json!({
+        Frame::Interest(frame) | Frame::InterestSingle(frame) => json!({
             "add": interests(frame.add)?, "remove": interests(frame.remove)?,
             "to_version": frame.to_version, "from_version": frame.from_version,
         }),
@@ -114,6 +118,16 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "mesh": frame.mesh.map(|id| hex(id)), "resume": frame.resume.map(position),
         }),
         Frame::FeedSync(offset) => json!({ "offset": offset }),
+        Frame::PutRecord(frame) => json!({ "id": frame.id, "record": hex(frame.record) }),
+        Frame::RecordStored(frame) => json!({
+            "id": frame.id, "reason": frame.reason.map(|reason| reason.text()),
+        }),
+        Frame::FindRecords(frame) => json!({ "id": frame.id, "key": hex(&frame.key) }),
+        Frame::Records(frame) => json!({
+            "id": frame.id, "reason": frame.reason.map(|reason| reason.text()),
+            "records": hex(frame.records),
+        }),
+        Frame::Checkpoint(frame) => json!({ "id": frame.id, "position": position(frame.position) }),
         other => return unknown("frame", other),
     }))
 }
