@@ -6,6 +6,7 @@ import json
 import pathlib
 import sys
 
+import seed_extensions
 import seed_mesh
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -65,7 +66,7 @@ def positions():
 
 
 def publication():
-    for entry in entries("publications"):
+    for entry in entries("publications") + [one for one in entries("batches") if "hex" in one]:
         yield b"\0" + bytes.fromhex(entry["hex"])
     for entry in entries("cbor"):
         if "expect" in entry and "hex" in entry:
@@ -186,6 +187,7 @@ def guarded():
 
 def client():
     yield from guarded()
+    yield from seed_extensions.frames(b"\xe0" + words((SUBSCRIBED, 0)))
     carried = [(SUBSCRIBED, 0)]
     events = [(EVENT, 0, 0, seq) for seq in (0, 2, 1, 1, 5)] + [(EVENT, 0, 4, 1), (EVENT, 0, 8, 3)]
     for cuts in (b"\0", b"\2\1\5", b"\x08"):
@@ -216,6 +218,7 @@ def station():
         if entry["kind"] == "body" and entry["phase"] == "open" and len(data) < 256:
             yield b"\0" + bytes([0, len(data), 0, 0]) + data
     yield from seed_mesh.inputs()
+    yield from seed_extensions.frames(b"\xe0", b"\xf0" + seed_mesh.both(seed_mesh.OPEN))
 
 
 def seal():
@@ -226,7 +229,8 @@ def seal():
 
 def main():
     into = pathlib.Path(sys.argv[1])
-    for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic):
+    for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic,
+                   seed_extensions.batch, seed_extensions.call, seed_extensions.record):
         name = target.__name__
         folder = into / name
         folder.mkdir(parents=True, exist_ok=True)

@@ -15,8 +15,8 @@
 use libfuzzer_sys::fuzz_target;
 use tidings::sim::{entropy, fake_signer};
 use tidings::{
-    Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish, Refusal,
-    Seed, Sources, Subscribe,
+    Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
+    Refusal, Seed, Sources, Subscribe,
 };
 use tidings_fuzz::accounts::Reader;
 use tidings_fuzz::asks::{Bounds, ORG};
@@ -66,6 +66,7 @@ const MAX_FRAME: u32 = 1024;
 fn client(setup: Options, limits: ClientLimits) -> Client {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
+        .batches(Batches::Accept)
         .station(None)
         .station(None)
         .station(None);

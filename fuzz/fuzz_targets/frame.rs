@@ -34,7 +34,10 @@ fuzz_target!(|data: &[u8]| {
     let whole = split(&[stream], cap);
     assert_eq!(whole, split(&cuts::pieces(stream, recipe), cap));
     for body in &whole.0 {
-        decode(body, phase);
+        check(body, phase, Frame::decode(body, phase));
+        if phase == Phase::Established {
+            check(body, phase, Frame::decode_with(body, u64::MAX));
+        }
     }
 });
 
@@ -62,8 +65,7 @@ fn split(pieces: &[&[u8]], cap: u32) -> (Vec<Vec<u8>>, Result<usize, FrameFault>
     (bodies, Ok(buffered.len()))
 }
 
-fn decode(body: &[u8], phase: Phase) {
-    let decoded = Frame::decode(body, phase);
+fn check(body: &[u8], phase: Phase, decoded: Result<Frame<'_>, LinkError>) {
     if let Err(reason) = cbor::parse(body, false) {
         let Err(LinkError::Cbor(fault)) = decoded else {
             panic!("{reason} was not seen: {decoded:?}");

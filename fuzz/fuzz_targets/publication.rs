@@ -10,7 +10,7 @@ use tidings::crypto::{Profile, PublicKey, Signer};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, Publication};
 use tidings::{NodeId, RealmId, WallMs};
-use tidings_fuzz::{cbor, publication as model};
+use tidings_fuzz::{batch, cbor, publication as model};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&mode, bytes)) = data.split_first() else {
@@ -39,12 +39,13 @@ fn received(bytes: &[u8], profile: Profile) {
         }
     };
     let key = decode(&decoded.key).expect("the model saw a key");
-    let signature = decoded.signature[..]
+    let signature = decoded.signature[..64]
         .try_into()
         .expect("the model saw 64 bytes");
+    let (label, message) = batch::signed(&decoded.tbs, &decoded.signature).expect("well formed");
     let late = if decoded.publisher != key.node_id().as_bytes() {
         Some("key_id_mismatch")
-    } else if !key.verify("TIDINGS-PUBLICATION-V1", &decoded.tbs, signature) {
+    } else if !key.verify(label, &message, signature) {
         Some("signature_invalid")
     } else {
         None
@@ -53,7 +54,8 @@ fn received(bytes: &[u8], profile: Profile) {
     let parsed = Publication::parse(bytes, profile).expect("what opens parses");
     assert_eq!(parsed.key[..], decoded.key);
     assert_eq!(parsed.tbs, decoded.tbs);
-    assert_eq!(parsed.signature[..], decoded.signature);
+    assert_eq!(parsed.signature, signature);
+    assert_eq!(parsed.batch.is_some(), decoded.signature.len() > 64);
     assert_eq!(parsed.publisher.as_bytes()[..], decoded.publisher);
     assert_eq!(parsed.realm.as_bytes()[..], decoded.realm);
     assert_eq!(parsed.topic, decoded.topic);

@@ -42,6 +42,7 @@ fn station(Options { tight, mesh, .. }: Options) -> Station {
     limits.dead_letters = 2;
     let mut config = StationConfig::new(fake_signer(6))
         .allow_local(true)
+        .batch_signatures(true)
         .limits(limits);
     if mesh {
         let peers = (0..PEERS).map(|at| node(key_of(at)));

@@ -10,6 +10,7 @@ use std::fmt::Write;
 use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::START;
+use tidings::wire::capability::{BATCH, CALLS, CHECKED_POSITIONS, RECORDS};
 use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, Role, next_frame};
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
@@ -34,7 +35,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    fn machine(&mut self) -> &mut dyn Machine {
+    pub fn machine(&mut self) -> &mut dyn Machine {
         match self {
             Self::Client(client) => client.as_mut(),
             Self::Station(station) => station.as_mut(),
@@ -83,6 +84,8 @@ pub struct Options {
     pub answered: bool,
     /// Gives a station peers.
     pub mesh: bool,
+    /// Negotiates batch signatures, records, calls and checked positions.
+    pub extended: bool,
 }
 
 #[derive(Debug)]
@@ -132,7 +135,8 @@ pub fn compare(
         tight: first & 8 == 0,
         guarded: matches!(first >> 4, 1 | 4),
         answered: first >> 4 == 4,
-        mesh: first >> 3 == 0x10,
+        mesh: matches!(first, 0x80..=0x87 | 0xf0..=0xf7),
+        extended: matches!(first, 0xe0..=0xe7 | 0xf0..=0xf7),
     };
     if setup.tight {
         let whole = harness(eager, steps, setup);
@@ -255,7 +259,11 @@ impl<'a> Harness<'a> {
         } else {
             Role::Node
         };
-        let wire = PeerLink::new(id, self.connections, at, role, dialled.is_some(), now);
+        let bits = match self.setup.extended {
+            true => BATCH | RECORDS | CALLS | CHECKED_POSITIONS,
+            false => 0,
+        };
+        let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for _ in 0..6 {
             let mut bytes = Vec::new();

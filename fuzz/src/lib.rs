@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod asks;
+pub mod batch;
 pub mod cbor;
 pub mod cuts;
 pub mod draft;
@@ -12,6 +13,7 @@ pub mod mesh;
 pub mod peer;
 pub mod positions;
 pub mod publication;
+pub mod receiver;
 pub mod script;
 pub mod steps;
 pub mod topic;

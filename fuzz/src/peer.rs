@@ -5,18 +5,16 @@ use tidings::crypto::Signer;
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::pump::{LinkIo, Machine};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
+use tidings::wire::capability::MESH;
 use tidings::wire::{
-    Event, Frame, FrameSplit, MAX_MAX_FRAME, Phase, Position, Published, Refused, ResumeOutcome,
-    Role, Skipped, Subscribed, next_frame,
+    Event, Frame, FrameSplit, MAX_MAX_FRAME, Position, Published, Refused, ResumeOutcome, Role,
+    Skipped, Subscribed, next_frame,
 };
 use tidings::{Binding, Intake, LinkId, Now};
 
 /// Tag bits that give anycast events and publish answers their own stream ids.
 pub const ONES: u64 = 1 << 61;
 const ANSWERS: u64 = 1 << 60;
-
-/// The capability bit `mesh`.
-const MESH: u64 = 2;
 
 /// One link: the driver's half, and the peer.
 #[derive(Debug)]
@@ -41,11 +39,13 @@ impl PeerLink {
         connection: u32,
         at: usize,
         role: Role,
+        capabilities: u64,
         dialled: bool,
         now: Now,
     ) -> Self {
         let mut settings = LinkSettings {
             allow_local: true,
+            capabilities,
             ..LinkSettings::new(FAKE_PROFILE, fake_signer(key_of(at)).public_key(), role)
         };
         if role == Role::Station && !dialled {
@@ -92,8 +92,8 @@ impl PeerLink {
         let mut rest = &written[..];
         while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
             if self.peer.is_up() {
-                let frame =
-                    Frame::decode(body, Phase::Established).expect("a machine writes frames");
+                let frame = Frame::decode_with(body, self.peer.capabilities())
+                    .expect("a machine writes frames");
                 shown(&frame, &mut self.replies);
             } else {
                 let signer = fake_signer(key_of(at));

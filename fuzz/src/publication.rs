@@ -43,7 +43,7 @@ pub fn read(
     if key.len() != 32 || !key_form(&key) {
         return Err("bad_key_form");
     }
-    if signature.len() != 64 {
+    if crate::batch::signed(&tbs, &signature).is_none() {
         return Err(MALFORMED);
     }
     let Ok(Tree::Map(entries)) = parse_tbs(&tbs) else {

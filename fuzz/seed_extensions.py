@@ -1,0 +1,64 @@
+"""Inputs for batch signatures, records, grants and calls."""
+
+import json
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+VECTORS = Path(__file__).resolve().parent.parent / "vectors"
+sys.path.append(str(VECTORS))
+
+from cast import Who
+from model_cbor import Refused, enc, walk
+
+
+def entries(family: str) -> Any:
+    return json.loads((VECTORS / f"{family}.json").read_text())["entries"]
+
+
+def batch() -> Iterator[bytes]:
+    """Sends each forgery before its original, with a cold cache and a warm one."""
+    for receiver in (66, 67, 68):
+        for change in range(13):
+            steps = [
+                (0, 2, change, 99, 5),
+                (0, 2, 0, 0, 0),
+                (12, 0, 0, 0, 0),
+                (4, 4, change, 97, 6),
+                (0, 4, 0, 0, 0),
+                (3, 1, 0, 0, 0),
+                (1, 1, 0, 0, 0),
+                (2, 2, 0, 0, 0),
+            ]
+            yield bytes([receiver, 5, 3 if change else 126]) + b"".join(map(bytes, steps))
+
+
+def record() -> Iterator[bytes]:
+    seeds = {Who(number).key: number for number in range(1, 5)}
+    for entry in entries("records") + entries("grants"):
+        try:
+            value, _ = walk(bytes.fromhex(entry["hex"]))
+        except Refused:
+            continue
+        yield bytes([seeds.get(value["key"], 0), 3, 0]) + value["tbs"]
+
+
+def call() -> Iterator[bytes]:
+    for entry in entries("calls"):
+        if "hex" in entry:
+            yield bytes(104) + bytes.fromhex(entry["hex"])
+        elif entry["name"] in ("suite_1", "suite_2"):
+            request = {key: entry[key] for key in ("suite", "procedure")}
+            request |= {key: bytes.fromhex(entry[key]) for key in ("id", "enc", "ct")}
+            request |= {"kind": "request", "key_id": b"abcdefgh"}
+            parties = bytes.fromhex(entry["realm"] + entry["caller"] + entry["target"])
+            yield parties + entry["deadline"].to_bytes(8) + enc(request)
+
+
+def frames(*starts: bytes) -> Iterator[bytes]:
+    """Sends each frame that needs a capability to a client or station that has negotiated it."""
+    for entry in entries("frames"):
+        if entry.get("capabilities") == 63:
+            body = bytes.fromhex(entry["hex"])
+            yield from (start + bytes([0, len(body), 0, 0]) + body for start in starts)
