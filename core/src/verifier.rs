@@ -8,7 +8,7 @@ use crate::collections::cache::{Cache, CacheSlot, Links};
 use crate::collections::growth::Growth;
 use crate::crypto::{Profile, PublicKey};
 use crate::rng::Rng;
-use crate::wire::{Object, Publication, RootCache, RootSlot, SignedRoot};
+use crate::wire::{Object, PathMemo, Publication, RootCache, RootSlot, SignedRoot};
 use crate::{NodeId, PublicationHash};
 
 /// The number of sweeps that an unused key survives.
@@ -52,6 +52,7 @@ pub(crate) struct Verifier {
     keys: Cache<KeySlot, Vec<KeySlot>, 3>,
     /// Allocated with the first valid batch.
     roots: RootCache<Vec<RootSlot>>,
+    paths: PathMemo,
 }
 
 impl Verifier {
@@ -61,6 +62,7 @@ impl Verifier {
             profile,
             keys,
             roots: RootCache::default(),
+            paths: PathMemo::default(),
         }
     }
 
@@ -78,7 +80,7 @@ impl Verifier {
         publication: &Publication<'_>,
         hash: &PublicationHash,
     ) -> Result<(), ObjectFault> {
-        let Some(root) = publication.signed_root(hash) else {
+        let Some(root) = self.signed_root(publication, hash) else {
             return self.verify_with(publication, |key| publication.verify(key));
         };
         let known = self.has_root(&root);
@@ -87,6 +89,15 @@ impl Verifier {
             self.cache_root(root);
         }
         Ok(())
+    }
+
+    /// Computes the root of a batch-signed publication, which is not verified yet.
+    pub(crate) fn signed_root(
+        &mut self,
+        publication: &Publication<'_>,
+        hash: &PublicationHash,
+    ) -> Option<SignedRoot> {
+        self.paths.signed_root(publication, hash)
     }
 
     /// Whether this batch signature is known to be valid.

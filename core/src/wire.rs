@@ -17,11 +17,11 @@ mod payload;
 mod positions;
 mod publication;
 
-#[cfg(feature = "alloc")]
-pub(crate) use batch::SignedRoot;
 pub use batch::{BatchProof, MAX_BATCH, MAX_BATCH_OVERHEAD, RootCache, RootSlot};
 #[cfg(feature = "alloc")]
 pub use batch::{BatchTree, SignedBatch};
+#[cfg(feature = "alloc")]
+pub(crate) use batch::{PathMemo, SignedRoot};
 #[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{

@@ -4,10 +4,14 @@
 //! leaf to that root, so a receiver can verify it without the rest of the batch.
 
 #[cfg(feature = "alloc")]
+mod memo;
+#[cfg(feature = "alloc")]
 mod tree;
 
 use sha2::{Digest, Sha256};
 
+#[cfg(feature = "alloc")]
+pub(crate) use self::memo::PathMemo;
 #[cfg(feature = "alloc")]
 pub use self::tree::{BatchTree, SignedBatch};
 use super::object::BATCH_LABEL;
@@ -19,7 +23,9 @@ pub const MAX_BATCH: usize = 128;
 
 /// The maximum number of bytes by which a batch-signed object exceeds the singly signed one.
 // The index, the count, the longest path, and one more byte for the head of `signature`.
-pub const MAX_BATCH_OVERHEAD: usize = 2 + MAX_BATCH.ilog2() as usize * size_of::<Node>() + 1;
+pub const MAX_BATCH_OVERHEAD: usize = 2 + MAX_PATH * size_of::<Node>() + 1;
+
+const MAX_PATH: usize = MAX_BATCH.ilog2() as usize;
 
 type Node = [u8; 32];
 
@@ -56,21 +62,35 @@ impl<'a> BatchProof<'a> {
 
     /// Computes the root that the path leads to from the publication with this hash.
     pub fn root(&self, hash: &PublicationHash) -> [u8; 32] {
-        let steps = siblings(self.index.into(), self.count.into()).zip(self.path);
-        steps.fold(leaf(hash), |node, (sibling, other)| match sibling.is_left {
-            true => parent(other, &node),
-            false => parent(&node, other),
-        })
+        self.root_with(hash, |_, left, right| parent(left, right))
     }
 
+    /// Follows the path. `parent` gets the number of each step and its two nodes.
+    fn root_with(
+        &self,
+        hash: &PublicationHash,
+        mut parent: impl FnMut(usize, &Node, &Node) -> Node,
+    ) -> Node {
+        let steps = siblings(self.index.into(), self.count.into()).zip(self.path);
+        let mut node = leaf(hash);
+        for (step, (sibling, other)) in steps.enumerate() {
+            node = match sibling.is_left {
+                true => parent(step, other, &node),
+                false => parent(step, &node, other),
+            };
+        }
+        node
+    }
+
+    /// Pairs a signature with the `root` that this path leads to.
     pub(super) fn signed_root(
         &self,
         key: &[u8; 32],
         signature: &[u8; 64],
-        hash: &PublicationHash,
+        root: Node,
     ) -> SignedRoot {
         SignedRoot {
-            root: self.root(hash),
+            root,
             count: self.count,
             key: *key,
             signature: *signature,

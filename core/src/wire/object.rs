@@ -119,9 +119,9 @@ impl<'a> Object<'a> {
         let valid = match self.signature_parts()? {
             (signature, None) => key.verify(label, self.tbs, signature),
             (signature, Some(proof)) if label == PUBLICATION_LABEL => {
-                let hash = PublicationHash::of_tbs(self.tbs);
+                let root = proof.root(&PublicationHash::of_tbs(self.tbs));
                 proof
-                    .signed_root(key.as_bytes(), signature, &hash)
+                    .signed_root(key.as_bytes(), signature, root)
                     .verify(key)
             }
             (_, Some(_)) => return Err(ObjectFault::Malformed),

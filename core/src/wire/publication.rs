@@ -156,7 +156,8 @@ impl<'a> Publication<'a> {
 
     /// Computes the root of a batch-signed publication from its `hash` and its own path.
     pub(crate) fn signed_root(&self, hash: &PublicationHash) -> Option<SignedRoot> {
-        Some(self.batch?.signed_root(self.key, self.signature, hash))
+        let proof = self.batch?;
+        Some(proof.signed_root(self.key, self.signature, proof.root(hash)))
     }
 
     /// Returns a value for recognising copies by their signature.

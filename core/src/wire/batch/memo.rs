@@ -1,0 +1,29 @@
+//! Reuses node hashes between the paths of neighbouring publications.
+
+use super::{MAX_PATH, Node, SignedRoot, parent};
+use crate::PublicationHash;
+use crate::wire::Publication;
+
+/// The inputs and the result of the last hash at each step of a path.
+///
+/// A batch that arrives in order costs about one node hash per publication. A result is reused only
+/// for identical inputs, so unverified paths cannot change a root.
+#[derive(Debug, Default)]
+pub(crate) struct PathMemo([Option<[Node; 3]>; MAX_PATH]);
+
+impl PathMemo {
+    /// Returns the same as [`Publication::signed_root`].
+    pub(crate) fn signed_root(
+        &mut self,
+        publication: &Publication<'_>,
+        hash: &PublicationHash,
+    ) -> Option<SignedRoot> {
+        let proof = publication.batch?;
+        let root = proof.root_with(hash, |step, left, right| match self.0.get_mut(step) {
+            Some(Some([a, b, known])) if a == left && b == right => *known,
+            Some(slot) => slot.insert([*left, *right, parent(left, right)])[2],
+            None => parent(left, right),
+        });
+        Some(proof.signed_root(publication.key, publication.signature, root))
+    }
+}
