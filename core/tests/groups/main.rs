@@ -1,7 +1,9 @@
-//! Sealed groups in the client: decryption, its notices, and sealing.
+//! Sealed groups: sealing, decryption, and the calls that fetch keys from a distributor.
 
+mod calls;
 #[path = "../common/mod.rs"]
 mod common;
+mod distributor;
 mod opening;
 mod publishing;
 mod rig;
