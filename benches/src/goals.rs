@@ -15,6 +15,7 @@ pub(crate) mod order;
 pub(crate) mod publish;
 pub(crate) mod receive;
 pub(crate) mod replay;
+pub(crate) mod rotation;
 pub(crate) mod seal;
 
 use crate::harness::Group;
@@ -127,5 +128,9 @@ pub const COUNTED: &[Counted] = &[
     Counted {
         goals: &[21],
         lines: members::lines,
+    },
+    Counted {
+        goals: &[21],
+        lines: rotation::lines,
     },
 ];
