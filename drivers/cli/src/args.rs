@@ -10,6 +10,7 @@ use tidings::{KeyId, NodeId, RealmId, Sources, topic};
 
 use crate::config::{Config, NodePart};
 use crate::exit::Failure;
+use crate::sealing::PullArgs;
 use crate::template::Template;
 use crate::{keyfile, parse, realm};
 
@@ -108,6 +109,8 @@ pub(crate) struct SealArgs {
     /// The group to use [default: the longest prefix that covers the topic or filter]
     #[arg(long, value_name = "PREFIX")]
     pub(crate) group: Option<String>,
+    #[command(flatten)]
+    pub(crate) pull: PullArgs,
 }
 
 #[derive(Clone, Debug, Args)]

@@ -9,6 +9,7 @@ use crate::args::{
     BenchCommand, ConfigCommand, DemoArgs, GroupCommand, NodeArgs, PubArgs, SubArgs, path,
 };
 use crate::conformance::ConformanceArgs;
+use crate::distributor::DistributorCommand;
 use crate::exit::{Exit, Failure, print};
 use crate::logging::{self, LogArgs};
 use crate::membership::{OrgCommand, RealmCommand, RecordCommand};
@@ -48,6 +49,9 @@ pub(crate) enum Command {
     Conformance(ConformanceArgs),
     /// Run three stations, a publisher and three subscribers through a series of outages
     Demo(DemoArgs),
+    /// Run an organisation's key distributor, or remove nodes from its groups
+    #[command(subcommand)]
+    Distributor(DistributorCommand),
     /// Explain a notice, refusal or reason code; without a code, list them all
     Explain {
         /// The code's name or number
@@ -96,7 +100,7 @@ pub(crate) enum Command {
 impl Command {
     /// Whether this subcommand runs unattended, so that it logs warnings by default.
     fn is_service(&self) -> bool {
-        matches!(self, Self::Station(_))
+        matches!(self, Self::Distributor(_) | Self::Station(_))
     }
 
     /// The node options, if this subcommand runs a node.
@@ -105,6 +109,7 @@ impl Command {
             Self::Bench(BenchCommand::Pub { node, .. } | BenchCommand::Sub { node, .. }) => {
                 Some(node)
             }
+            Self::Distributor(DistributorCommand::Run(args)) => Some(&mut args.node),
             Self::Pub(args) => Some(&mut args.node),
             Self::Sub(args) => Some(&mut args.node),
             _ => None,

@@ -9,6 +9,7 @@ mod command;
 mod config;
 mod conformance;
 mod demo;
+mod distributor;
 mod exit;
 mod explain;
 mod format;
@@ -72,6 +73,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Config(ConfigCommand::Example) => config::print_example(),
         Command::Conformance(args) => block_on(conformance::run(args)),
         Command::Demo(args) => block_on(demo::run(args)),
+        Command::Distributor(command) => block_on(distributor::run(command)),
         Command::Explain { code } => explain::run(code.as_deref()),
         Command::Group(GroupCommand::Keygen {
             prefix,

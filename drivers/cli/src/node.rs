@@ -3,8 +3,8 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use tidings::LinkError;
 use tidings::code::HandshakeRefusal;
-use tidings::{Group, GroupId, LinkError, RealmId};
 use tidings_tokio::{Node, StartError, StaticResolver, TlsFault, WaitError};
 
 use crate::args::NodeArgs;
@@ -16,7 +16,7 @@ use crate::{format, keyfile};
 /// The default of `--wait` for the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `--wait` for a publisher that has lost all stations.
-const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for the links to close after a signal.
 const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
@@ -105,23 +105,6 @@ pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
     }
 }
 
-/// Joins the sealed group with this prefix, if there is one.
-pub(crate) fn join(
-    node: &Node,
-    realm: RealmId,
-    prefix: Option<&str>,
-) -> Result<Option<GroupId>, Failure> {
-    let Some(prefix) = prefix else {
-        return Ok(None);
-    };
-    let joined = node.join_group(Group::new(realm, prefix));
-    joined.map(Some).map_err(|refused| {
-        Failure::usage(format!(
-            "cannot join group {prefix:?}: {refused}. choose another"
-        ))
-    })
-}
-
 /// Describes why a node or station did not start.
 pub(crate) fn start_failure(error: &StartError) -> Failure {
     match error {
@@ -172,7 +155,11 @@ pub(crate) fn has_connected(node: &Node) -> bool {
     node.status().links.iter().any(|link| link.links > 0)
 }
 
-async fn wait_for_station(node: &Node, args: &NodeArgs, timeout: Duration) -> Result<(), Failure> {
+pub(crate) async fn wait_for_station(
+    node: &Node,
+    args: &NodeArgs,
+    timeout: Duration,
+) -> Result<(), Failure> {
     let why = match node.connected(1, timeout).await {
         Ok(_) => return Ok(()),
         Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::args::{OnInvalid, PubArgs};
 use crate::exit::{Exit, Failure};
 use crate::format::count;
+use crate::sealing::KeyWait;
 use crate::signals::Shutdown;
 use crate::stderr::log;
 use crate::{keyfile, node, payload, realm, sealing};
@@ -33,16 +34,11 @@ const MAX_CATCH_UP: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     check(&args)?;
     let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
-    let sealing = sealing::choose(
-        &args.seal,
-        args.node.file.keys.as_deref(),
-        realm,
-        &args.topic,
-    )?;
+    let sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
     let start = async {
         let source = Source::open(&args).await?;
         let node = node::start(&args.node, true, sealing.resolver())?;
-        let group = node::join(&node, realm, sealing.prefix.as_deref())?;
+        let group = sealing.join(&node, &args.node, realm).await?;
         node::connected(&node, &args.node).await?;
         Ok::<_, Failure>((source, node, group))
     };
@@ -177,7 +173,7 @@ impl Sender<'_> {
             request = request.one();
         }
         self.pace().await;
-        match self.outbox.send(request).await {
+        match self.send(request).await? {
             Ok(()) => {
                 if let Some(why) = invalid {
                     add_one(&self.ledger.sent_as_bytes);
@@ -197,6 +193,23 @@ impl Sender<'_> {
                 )),
                 (reason, _) => self.failure(&reason.to_string()),
             }),
+        }
+    }
+
+    /// Sends a publication, and waits through an outage of the group's distributor.
+    async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
+        if self.args.seal.pull.grant.is_none() {
+            return Ok(self.outbox.send(request).await);
+        }
+        let mut wait = KeyWait::new(self.args.node.wait.unwrap_or(node::OUTAGE_TIMEOUT));
+        loop {
+            match self.outbox.send(request.clone()).await {
+                Err(Unsent::Refused(Refusal::Group { reason, .. })) => {
+                    wait.pause(Some(reason)).await?
+                }
+                Err(Unsent::Refused(Refusal::GroupPending { .. })) => wait.pause(None).await?,
+                sent => return Ok(sent),
+            }
         }
     }
 

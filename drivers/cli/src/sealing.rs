@@ -1,11 +1,13 @@
 //! Selects the sealed group of a `pub` or `sub` run.
 
-use std::path::Path;
+mod pulled;
 
-use tidings::RealmId;
-use tidings_tokio::{SharedKeys, StaticResolver};
+use tidings::{Group, GroupId, RealmId};
+use tidings_tokio::{Node, SharedKeys, StaticResolver};
 
-use crate::args::SealArgs;
+use self::pulled::PulledGroup;
+pub(crate) use self::pulled::{KeyWait, PullArgs};
+use crate::args::{NodeArgs, SealArgs};
 use crate::exit::Failure;
 use crate::groupfile;
 
@@ -15,6 +17,7 @@ pub(crate) struct Sealing {
     pub(crate) keys: Vec<SharedKeys>,
     /// The group's prefix. `None` means that nothing is sealed.
     pub(crate) prefix: Option<String>,
+    pulled: Option<PulledGroup>,
 }
 
 impl Sealing {
@@ -23,21 +26,52 @@ impl Sealing {
         let keys = self.keys.iter().cloned();
         keys.fold(StaticResolver::new(), StaticResolver::group)
     }
+
+    /// Joins the group, if there is one. With a distributor, this waits for the first keys.
+    pub(crate) async fn join(
+        &self,
+        node: &Node,
+        args: &NodeArgs,
+        realm: RealmId,
+    ) -> Result<Option<GroupId>, Failure> {
+        match (&self.prefix, &self.pulled) {
+            (None, _) => Ok(None),
+            (Some(prefix), None) => join(node, Group::new(realm, prefix), prefix).map(Some),
+            (Some(prefix), Some(pulled)) => pulled.join(node, args, prefix).await.map(Some),
+        }
+    }
+}
+
+fn join(node: &Node, group: Group, prefix: &str) -> Result<GroupId, Failure> {
+    node.join_group(group).map_err(|refused| {
+        Failure::usage(format!(
+            "cannot join group {prefix:?}: {refused}. choose another"
+        ))
+    })
 }
 
 /// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
-/// prefix. A file named on the command line must contain a match. A `configured` file need not.
+/// prefix. A file named on the command line must contain a match. A configured file need not.
 pub(crate) fn choose(
     args: &SealArgs,
-    configured: Option<&Path>,
+    node: &NodeArgs,
     realm: RealmId,
     name: &str,
 ) -> Result<Sealing, Failure> {
     let (named, wanted) = (args.keys.as_deref(), args.group.as_deref());
-    let Some(file) = named.or(configured) else {
+    if let Some(prefix) = wanted
+        && let Some(pulled) = PulledGroup::choose(&args.pull, node, realm, prefix, name)?
+    {
+        return Ok(Sealing {
+            keys: Vec::new(),
+            prefix: Some(prefix.to_owned()),
+            pulled: Some(pulled),
+        });
+    }
+    let Some(file) = named.or(node.file.keys.as_deref()) else {
         return match wanted {
             Some(prefix) => Err(Failure::usage(format!(
-                "cannot use group {prefix:?}: its keys are missing. give --keys FILE; tidings group keygen makes one"
+                "cannot use group {prefix:?}: its keys are missing. give --keys FILE; tidings group keygen makes one. with a distributor, give --grant FILE"
             ))),
             None => Ok(Sealing::default()),
         };
@@ -67,5 +101,9 @@ pub(crate) fn choose(
             file.display()
         )));
     }
-    Ok(Sealing { keys, prefix })
+    Ok(Sealing {
+        keys,
+        prefix,
+        pulled: None,
+    })
 }

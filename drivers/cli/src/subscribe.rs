@@ -42,7 +42,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .as_ref()
         .map(|path| PositionFile::open(path, realm, filter))
         .transpose()?;
-    let sealing = sealing::choose(&args.seal, args.node.file.keys.as_deref(), realm, filter)?;
+    let sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
     let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
     let node = node::start(&args.node, false, resolver)?;
 
@@ -58,7 +58,10 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
             None => request.committing(),
         };
     }
-    if let Some(group) = node::join(&node, realm, sealing.prefix.as_deref())? {
+    let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
+        return Ok(stopped_early(&args));
+    };
+    if let Some(group) = joined? {
         request = request.group(group);
     }
     // Subscribing before the first link is up sends the request with the least delay.
@@ -67,14 +70,19 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .map_err(|refused| refuse(&format!("{refused}. correct the filter or the sources")))?;
     let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;
     if connected.transpose()?.is_none() && !node::has_connected(&node) {
-        log(Audit::default().close(args.mode.into(), None, 0).0);
-        return Ok(Exit::NoStation);
+        return Ok(stopped_early(&args));
     }
     keyfile::log_identity(node.id(), args.node.key.as_deref());
     log(summary);
     Reader::new(&args, node, subscription, position_file)
         .run()
         .await
+}
+
+/// Ends a run that a signal stopped before it could subscribe.
+fn stopped_early(args: &SubArgs) -> Exit {
+    log(Audit::default().close(args.mode.into(), None, 0).0);
+    Exit::NoStation
 }
 
 const WILDCARDS: &str = "* matches one whole segment, and a final ** matches one or more";

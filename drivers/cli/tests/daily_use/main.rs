@@ -5,6 +5,7 @@
 mod common;
 
 mod clocks;
+mod distributor;
 mod files;
 mod first_steps;
 mod input;

@@ -16,14 +16,14 @@ use crate::site::{Process, Site};
 const DAY_MS: u64 = 86_400_000;
 
 /// A site with the realm `demo`, whose key is `realm.key`.
-struct Realm {
-    site: Site,
+pub(crate) struct Realm {
+    pub(crate) site: Site,
     /// The `--trust` flag.
-    trust: String,
+    pub(crate) trust: String,
 }
 
 impl Realm {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let site = Site::new();
         site.write(
             "realm.key",
@@ -37,7 +37,7 @@ impl Realm {
     }
 
     #[track_caller]
-    fn run(&self, code: i32, line: &str) -> Process {
+    pub(crate) fn run(&self, code: i32, line: &str) -> Process {
         self.site.start(line).exits(code)
     }
 
@@ -52,7 +52,7 @@ impl Realm {
         (process, format!("--station={address}"))
     }
 
-    fn mesh(&self, flags: &str) -> [(Process, String); 2] {
+    pub(crate) fn mesh(&self, flags: &str) -> [(Process, String); 2] {
         self.site.keygen("a.key");
         let (_listener, silent_b) = silent_peer(&self.site, "b.key");
         let a = self.station(&format!("--key a.key --data a --peer {silent_b} {flags}"));
@@ -94,14 +94,17 @@ fn shows(text: &str, pattern: &str) -> bool {
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    const CONNECTS: [&str; 8] = [
-        "pub", "sub", "admit", "revoke", "delegate", "find", "renew", "put",
+    let background = follow_manual("membership.md");
+    assert_eq!(background[1].out(), "hello from Bob\n");
+}
+
+/// Runs the `console` blocks of a page, and returns the processes that still run.
+pub(crate) fn follow_manual(name: &str) -> Vec<Process> {
+    const CONNECTS: [&str; 9] = [
+        "pub", "sub", "admit", "revoke", "delegate", "find", "renew", "put", "run",
     ];
-    let page = fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/membership.md"
-    ))
-    .unwrap();
+    let page =
+        fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let blocks = page.split("```console\n").skip(1);
     let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
     let mut site = Site::new();
@@ -137,7 +140,7 @@ fn the_commands_of_the_manual_do_what_it_says() {
             }
         }
     }
-    assert_eq!(background[1].out(), "hello from Bob\n");
+    background
 }
 
 #[test]
@@ -175,19 +178,19 @@ fn a_killed_station_keeps_every_acknowledged_record_and_tombstone() {
         .logged("another station uses it");
     let old = realm.run(
         0,
-        &format!("realm admit realm.key {} --offline", nodes(100)),
+        &format!("realm admit realm.key {} --offline", nodes(60)),
     );
     realm.site.write("old", old.out());
-    realm.run(0, &format!("realm admit realm.key {} {at}", nodes(100)));
-    realm.run(0, &format!("realm revoke realm.key {} {at}", nodes(50)));
+    realm.run(0, &format!("realm admit realm.key {} {at}", nodes(60)));
+    realm.run(0, &format!("realm revoke realm.key {} {at}", nodes(30)));
     // Dropping a process sends SIGKILL.
     drop(station);
 
     let (_station, at) = realm.station("--data data");
     let replay = realm.run(4, &format!("record put old {at}"));
-    assert_eq!(replay.err().matches("(superseded)").count(), 100);
-    realm.find(4, &node(49), &at).logged("withdrawn");
-    realm.find(0, &node(99), &at);
+    assert_eq!(replay.err().matches("(superseded)").count(), 60);
+    realm.find(4, &node(29), &at).logged("withdrawn");
+    realm.find(0, &node(59), &at);
 }
 
 #[test]

@@ -1,0 +1,232 @@
+//! Running a key distributor, and pulling keys from it across a mesh.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::common::wait_until;
+use crate::membership::{Realm, follow_manual};
+use crate::site::{Process, utf16, windows};
+
+/// Two meshed stations, an organisation, and its members `alice` and `bob`.
+struct Org {
+    realm: Realm,
+    stations: [(Process, String); 2],
+    bob: String,
+}
+
+impl Org {
+    fn new() -> Self {
+        let realm = Realm::new();
+        let stations = realm.mesh("");
+        let run = |line: String| realm.run(0, &line).out();
+        let org = run("org create acme acme.key --realm demo".into());
+        let [alice, bob, keys] =
+            ["alice.key", "bob.key", "keys.key"].map(|key| realm.site.keygen(key));
+        let at = &stations[0].1;
+        run(format!("realm admit realm.key {org} {alice} {bob} {at}"));
+        run(format!("org delegate acme.key {keys} --distributor {at}"));
+        for (file, node) in [("alice.grant", &alice), ("bob.grant", &bob)] {
+            realm
+                .site
+                .write(file, run(format!("org grant acme.key {node}")));
+        }
+        Self {
+            realm,
+            stations,
+            bob,
+        }
+    }
+
+    fn start(&self, station: usize, line: &str) -> Process {
+        let (trust, at) = (&self.realm.trust, &self.stations[station].1);
+        self.realm.site.start(&format!("{line} {trust} {at}"))
+    }
+
+    fn distributor(&self, flags: &str) -> Process {
+        self.start(0, &format!("distributor run acme --key keys.key {flags}"))
+    }
+
+    /// Runs `pub` or `sub` in the group. Alice uses the distributor's station, and Bob the other.
+    fn member(&self, name: &str, line: &str) -> Process {
+        let flags = format!("--key {name}.key --grant {name}.grant --group demo/acme");
+        self.start(usize::from(name == "bob"), &format!("{line} {flags}"))
+    }
+}
+
+#[test]
+fn the_commands_of_the_manual_do_what_it_says() {
+    assert_eq!(follow_manual("distributor.md")[3].out(), "for members\n");
+}
+
+#[test]
+fn members_pull_keys_and_a_removal_survives_a_kill() {
+    let org = Org::new();
+    let (site, bob) = (&org.realm.site, &org.bob);
+    let publish = || org.member("bob", "pub demo/acme/a -m hello");
+    let distributor = org.distributor("--counting demo/acme").awaits("is ready");
+    let alice = org
+        .member("alice", "sub demo/acme/a --from members")
+        .awaits("carried by");
+    let outsider = org.start(1, "sub demo/** --from open").awaits("carried by");
+    publish().exits(0);
+    assert_eq!(outsider.awaits("no_group").out(), "");
+    site.write("alice.grant", site.read("alice.grant").repeat(2));
+    let alice = alice.awaits("hello");
+
+    org.realm
+        .run(0, &format!("distributor remove keys.key.removed {bob}"));
+    let distributor = distributor.awaits("removed nodes: 1");
+    let list = site.read("keys.key.removed");
+    site.write("keys.key.removed", "");
+    let distributor = distributor.awaits("the previous list still applies");
+    publish().exits(4).logged("not_a_member");
+    // Dropping a process sends SIGKILL.
+    drop(distributor);
+    org.distributor("").exits(2).logged("first line");
+    site.write("keys.key.removed", list);
+
+    let distributor = org.distributor("--counting demo/acme").awaits("is ready");
+    publish().exits(4).logged("not_a_member");
+    org.realm
+        .run(0, &format!("distributor restore keys.key.removed {bob}"));
+    let distributor = distributor.awaits("removed nodes: 0");
+    publish().exits(0);
+    alice
+        .awaits("hello\nhello")
+        .awaits("loaded the new alice.grant");
+    distributor
+        .stops("-TERM", 0)
+        .logged("under demo/acme: 1 not_a_member, 2 would_refuse");
+}
+
+#[test]
+fn mistakes_name_the_next_step_and_publish_nothing() {
+    let org = Org::new();
+    for (code, flags, message) in [
+        (2, "--key bob.key", "--group"),
+        (2, "--group demo/acme", "--key FILE"),
+        (2, "--group demo/ac --key bob.key", "does not cover"),
+        (2, "--group demo --key bob.key", "cannot join group"),
+        (
+            2,
+            "--group demo/acme --key alice.key",
+            "use that node's --key",
+        ),
+        (
+            2,
+            "--group demo/acme --key bob.key --realm other",
+            "add --trust",
+        ),
+        (
+            4,
+            "--group demo/acme --key bob.key --wait 3s",
+            "(no_distributor)",
+        ),
+    ] {
+        org.start(
+            0,
+            &format!("pub demo/acme/a -m hello --grant bob.grant {flags}"),
+        )
+        .exits(code)
+        .logged(message);
+    }
+    org.distributor("--rotation 5s")
+        .exits(2)
+        .logged("--rotation must be 1 minute");
+    org.distributor("--refusing demo/other")
+        .exits(2)
+        .logged("second segment");
+    org.start(0, "distributor run acme --key bob.key")
+        .awaits("org delegate --distributor");
+}
+
+#[test]
+fn the_removed_file_keeps_comments_and_is_never_read_in_part() {
+    let (realm, node) = (Realm::new(), "ab".repeat(32));
+    let edit = |code, verb| realm.run(code, &format!("distributor {verb} list {node}"));
+    edit(2, "remove").logged("check the path");
+    let text = format!(
+        "tidings-removed-v1\n# left in May\n  {} # Bob",
+        node.to_uppercase()
+    );
+    for variant in [
+        windows(&text),
+        text.replace('\n', "\r"),
+        format!("{text}\n{text}"),
+    ] {
+        realm.site.write("list", variant);
+        edit(0, "remove").logged("already removed");
+        edit(0, "restore").logged("is restored");
+        edit(0, "remove").logged("is removed");
+        assert!(realm.site.read("list").contains("# left in May"));
+    }
+    for (content, message) in [
+        (utf16(&text, u16::to_le_bytes), "UTF-8"),
+        (text[..60].into(), "line 3"),
+    ] {
+        realm.site.write("list", content);
+        edit(2, "restore").logged(message);
+    }
+}
+
+#[test]
+#[ignore = "waits two minutes for key rotations"]
+fn a_member_reads_across_a_rotation_and_opens_no_period_after_its_revocation() {
+    let org = Org::new();
+    let _distributor = org.distributor("--rotation 1m").awaits("is ready");
+    let [alice, bob] = ["alice", "bob"].map(|name| {
+        org.member(name, "sub demo/acme/a --from members --json")
+            .awaits("carried by")
+    });
+    let opened = |reader: &Process| -> Vec<String> {
+        let out = reader.out();
+        let facts = out.lines().filter_map(|line| line.parse::<Value>().ok());
+        facts
+            .filter(|fact| fact.get("payload").is_some())
+            .map(|fact| fact["seal_key_id"].to_string())
+            .collect()
+    };
+    let periods = |reader| BTreeSet::from_iter(opened(reader)).len();
+    let await_period = |count| {
+        let start = Instant::now();
+        while periods(&alice) < count {
+            assert!(
+                start.elapsed() < Duration::from_secs(120),
+                "{}",
+                alice.out()
+            );
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    };
+    let _publisher = org
+        .member("alice", "pub demo/acme/a --rate 5")
+        .feed("tick\n".repeat(2000));
+    let bob_publishing = org
+        .member("bob", "pub demo/acme/b --rate 5")
+        .feed("tick\n".repeat(2000));
+
+    await_period(2);
+    wait_until(|| periods(&bob) == 2);
+    let revoked = Instant::now();
+    org.realm.run(
+        0,
+        &format!("realm revoke realm.key {} {}", org.bob, org.stations[1].1),
+    );
+    org.member("bob", "pub demo/acme/a -m late")
+        .exits(4)
+        .logged("not_a_member");
+    eprintln!("a new pull was refused after {:?}", revoked.elapsed());
+
+    await_period(3);
+    eprintln!(
+        "the publisher left Bob's last period after {:?}",
+        revoked.elapsed()
+    );
+    bob_publishing.exits(4).logged("not_a_member");
+    let bob = bob.awaits("unopened");
+    let (all, readable) = (opened(&alice), opened(&bob));
+    let third = all.iter().position(|id| Some(id) == all.last()).unwrap();
+    assert_eq!(readable, all[..third]);
+}
