@@ -1,5 +1,6 @@
 //! How a station treats slow subscribers, fast publishers and requests beyond its limits.
 
+mod backbone;
 mod backpressure;
 #[path = "../common/mod.rs"]
 mod common;

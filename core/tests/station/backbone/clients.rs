@@ -1,0 +1,185 @@
+//! What real clients receive from three stations.
+
+use tidings::sim::Net;
+use tidings::{ClientConfig, Item, Notice, Outcome, Subscribe, SubscriptionId};
+
+use super::config;
+use super::log::{Driver, Log};
+use crate::common::{ms, open, signer, words};
+use crate::{facts, notices, publish};
+
+const PUBLISHER: usize = 0;
+
+struct World {
+    net: Net,
+    log: Log,
+    /// The driver of each running station.
+    drivers: [Option<Driver>; 3],
+    published: u64,
+}
+
+impl World {
+    fn new(seed: u8, publish_at: &[usize]) -> Self {
+        let mut net = Net::new(seed);
+        let drivers = [100, 101, 102].map(|key| {
+            net.station(config(key));
+            Some(Driver::default())
+        });
+        net.client(ClientConfig::new(signer(1)), publish_at);
+        Self {
+            net,
+            log: Log::new(seed),
+            drivers,
+            published: 0,
+        }
+    }
+
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis / 10 {
+            for (index, driver) in self.drivers.iter_mut().enumerate() {
+                if let Some(driver) = driver {
+                    let now = self.net.now();
+                    driver.step(&mut self.log, self.net.at_station(index), now);
+                }
+            }
+            self.net.run_for(ms(10));
+        }
+    }
+
+    fn reader(&mut self, stations: &[usize], request: Subscribe) -> (usize, SubscriptionId) {
+        let client = self.net.client(ClientConfig::new(signer(2)), stations);
+        let now = self.net.now();
+        let stream = self.net.at(client).subscribe(now, request).unwrap();
+        self.run(2000);
+        (client, stream)
+    }
+
+    fn publish(&mut self, count: u64) {
+        for _ in 0..count {
+            self.published += 1;
+            publish(&mut self.net, PUBLISHER, self.published).unwrap();
+            let pause = 10 * self.log.rng.below(3);
+            self.run(pause);
+        }
+    }
+
+    fn items(&mut self, (client, stream): (usize, SubscriptionId)) -> Vec<Item> {
+        self.run(2000);
+        self.net.items(client, stream)
+    }
+
+    /// Reads 30 publications at station 0, and returns a request that resumes after them.
+    fn read_and_commit(&mut self) -> ((usize, SubscriptionId), Subscribe) {
+        let reader = self.reader(&[0], open().committing());
+        self.publish(30);
+        assert_eq!(self.items(reader).len(), 30);
+        let positions = self.net.at(reader.0).checkpoint(reader.1).unwrap();
+        (reader, open().resume_from(&positions).unwrap())
+    }
+}
+
+#[test]
+fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
+    let seeds = std::env::var("TIDINGS_BACKBONE_SEEDS").map_or(8, |text| text.parse().unwrap());
+    for seed in 0..seeds {
+        let mut world = World::new(seed, &[0, 1]);
+        let readers = [&[2][..], &[1, 2], &[0, 1, 2]].map(|at| world.reader(at, open()));
+        world.log.faults = 10;
+        for round in 0..10 {
+            world.publish(20);
+            let (client, _) = readers[world.log.rng.below(3) as usize];
+            for station in world.log.rng.below(3)..3 {
+                world.net.cut(client, station as usize);
+            }
+            if round == seed % 10 {
+                world.net.kill(1);
+                world.drivers[1] = None;
+            }
+        }
+        world.log.faults = 0;
+        world.run(30_000);
+        for reader in readers {
+            let items = world.items(reader);
+            let context = format!("seed {seed}, client {}: {:?}", reader.0, words(&items));
+            assert!(facts(&items).into_iter().eq(1..=200), "{context}");
+            let is_harmless = |notice: &Notice| {
+                matches!(notice, Notice::Interrupted { .. } | Notice::Resumed { .. })
+            };
+            assert!(notices(&items).iter().all(is_harmless), "{context}");
+        }
+        let outcomes = world.net.settled(PUBLISHER);
+        let routed = outcomes
+            .iter()
+            .filter(|(_, outcome)| matches!(outcome, Outcome::Routed { .. }));
+        assert_eq!(
+            (routed.count(), world.net.faults()),
+            (200, 0),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_committed_position_resumes_at_another_station() {
+    let mut world = World::new(1, &[0]);
+    let (_, resume) = world.read_and_commit();
+    world.publish(70);
+    let reader = world.reader(&[2], resume);
+    let items = world.items(reader);
+    assert!(
+        matches!(notices(&items)[..], [Notice::Resumed { recovered: 70, .. }]),
+        "{:?}",
+        notices(&items)
+    );
+    assert!(facts(&items).into_iter().eq(31..=100));
+    assert!(world.log.reads > 0);
+}
+
+#[test]
+fn a_purged_recreated_or_regrown_log_is_a_gap() {
+    let changes: [fn(&mut Log); 3] = [
+        |log| log.entries.clear(),
+        |log| log.roll_back(0),
+        |log| log.roll_back(log.last - 10),
+    ];
+    for change in changes {
+        let mut world = World::new(1, &[0]);
+        // Station 2 never sees the original log, so only the position's hash can warn it.
+        let late_driver = world.drivers[2].take();
+        let (connected, resume) = world.read_and_commit();
+        change(&mut world.log);
+        world
+            .drivers
+            .iter_mut()
+            .flatten()
+            .for_each(|driver| driver.next = None);
+        world.publish(100);
+        world.drivers[2] = late_driver;
+        for reader in [world.reader(&[2], resume), connected] {
+            let words = words(&world.items(reader));
+            assert_eq!(
+                words.iter().filter(|word| *word == "gap").count(),
+                1,
+                "{words:?}"
+            );
+            assert!(!words.contains(&"resumed".into()), "{words:?}");
+            world.publish(1);
+            assert_eq!(facts(&world.items(reader)), [world.published]);
+        }
+    }
+}
+
+#[test]
+fn a_rollback_is_a_gap_when_two_stations_notice_it_one_after_the_other() {
+    let mut world = World::new(1, &[2]);
+    let reader = world.reader(&[0, 1], open());
+    world.publish(30);
+    assert_eq!(world.items(reader).len(), 30);
+    world.log.roll_back(0);
+    for station in 0..2 {
+        world.drivers[station].as_mut().unwrap().next = None;
+        world.run(1500);
+    }
+    let words = words(&world.items(reader));
+    assert!(words.contains(&"gap".into()), "{words:?}");
+}
