@@ -1,0 +1,104 @@
+//! Carries out the requests of a station.
+
+use std::collections::BTreeMap;
+
+use async_nats::Client;
+use tidings::backbone::{Event, Request};
+use tidings::{RealmId, Station};
+use tidings_tokio::StationHandle;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+use crate::layout::Layout;
+use crate::stream::Stream;
+use crate::{anycast, logs};
+
+pub(crate) struct Requests {
+    pub(crate) station: StationHandle,
+    pub(crate) client: Client,
+    pub(crate) layout: Layout,
+    pub(crate) logs: BTreeMap<RealmId, Stream>,
+    /// Dropping a sender ends the subscription to its anycast subject.
+    pub(crate) interests: BTreeMap<String, oneshot::Sender<()>>,
+    pub(crate) tasks: JoinSet<()>,
+}
+
+impl Requests {
+    /// Runs until the station has closed, and then aborts all tasks.
+    pub(crate) async fn run(mut self) {
+        while let Some(request) = self.station.next(Station::poll_backbone).await {
+            self.start(request).await;
+            while self.tasks.try_join_next().is_some() {}
+        }
+    }
+
+    async fn start(&mut self, request: Request) {
+        match request {
+            Request::Append { realm, bytes } => {
+                let stream = self.logs[&realm].clone();
+                self.answer(async move {
+                    let stored = stream.append(bytes).await;
+                    Event::Appended { realm, stored }
+                });
+            }
+            Request::Read { realm, from } => {
+                let stream = self.logs[&realm].clone();
+                self.answer(async move {
+                    let entries = logs::read(&stream, from).await;
+                    Event::Read { realm, entries }
+                });
+            }
+            Request::Interest {
+                realm,
+                filter,
+                active,
+            } => {
+                let subject = self.layout.anycast_subject(realm, &filter);
+                self.interests.remove(&subject);
+                if active {
+                    self.subscribe(subject).await;
+                }
+            }
+            Request::Forward {
+                id,
+                realm,
+                topic,
+                bytes,
+            } => {
+                let (client, subject) = (
+                    self.client.clone(),
+                    self.layout.anycast_subject(realm, &topic),
+                );
+                self.answer(async move {
+                    let result = anycast::forward(&client, subject, bytes).await;
+                    Event::Forwarded { id, result }
+                });
+            }
+            _ => tracing::error!("the station made an unknown request; upgrade tidings-nats"),
+        }
+    }
+
+    fn answer(&mut self, work: impl Future<Output = Event> + Send + 'static) {
+        let station = self.station.clone();
+        self.tasks.spawn(async move {
+            let event = work.await;
+            station.with(|station, now| station.handle_backbone(now, event));
+        });
+    }
+
+    async fn subscribe(&mut self, subject: String) {
+        let (station, client) = (self.station.clone(), self.client.clone());
+        match client
+            .queue_subscribe(subject.clone(), anycast::QUEUE_GROUP.into())
+            .await
+        {
+            Ok(requests) => {
+                let (keep, stop) = oneshot::channel();
+                self.interests.insert(subject, keep);
+                self.tasks
+                    .spawn(anycast::serve(station, client, requests, stop));
+            }
+            Err(error) => tracing::warn!(cause = error.to_string(), "cannot receive anycasts"),
+        }
+    }
+}
