@@ -85,14 +85,15 @@ impl AdmissionSettings {
             Some(folder) => builder.start_with_store(open_store(folder)?).await,
             None => builder.start().await,
         };
-        let station = started.map_err(|error| start_failure(&error))?;
-        let address = station.local_addr();
+        started.map_err(|error| start_failure(&error))
+    }
+
+    pub(crate) fn warn_if_exposed(&self, address: SocketAddr) {
         if self.is_exposed(address) {
             log(format_args!(
                 "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
             ));
         }
-        Ok(station)
     }
 
     /// Whether other hosts can reach a realm that admits everybody.

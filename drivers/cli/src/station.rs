@@ -1,6 +1,7 @@
 //! `tidings station`: runs one station until a signal stops it.
 
 mod args;
+pub(crate) mod backbone;
 mod dead_letters;
 #[cfg(unix)]
 mod open_files;
@@ -53,7 +54,14 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         ));
     }
     let builder = settings.apply(builder).on_report(log_report);
-    let station = settings.admission.start(builder).await?;
+    let station = match settings.backbone.is_requested() {
+        true => Shutdown::cancels(backbone::start(&settings, builder)).await,
+        false => Some(settings.admission.start(builder).await),
+    };
+    let Some(station) = station.transpose()? else {
+        return Ok(Exit::Done);
+    };
+    settings.admission.warn_if_exposed(station.local_addr());
     let station = Arc::new(station);
     let address = address(&station);
     let program = format::program();
@@ -114,6 +122,8 @@ fn log_report(report: Diagnostic) {
         DiagnosticCode::HandshakeFailed => "handshake refused or failed",
         DiagnosticCode::RegistrationRefused => "subscription refused",
         DiagnosticCode::DeliveryGap => "gap reported to subscribers",
+        DiagnosticCode::DeliveryInterrupted => "service interrupted",
+        DiagnosticCode::DeliveryResumed => "service resumed",
         DiagnosticCode::FactsDropped => "publication not admitted",
         DiagnosticCode::RecordRefused => "record refused or not stored",
         DiagnosticCode::NearLimit => "limit nearly reached",

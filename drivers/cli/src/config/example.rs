@@ -21,6 +21,17 @@ interest_interval = "50ms"             # how long subscription changes are gathe
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
 
+[station.backbone]                     # keep publications in NATS JetStream, in place of a mesh
+servers = []                           # one cluster, as "nats://HOST:4222" or "tls://HOST:4222"
+realms = []                            # names of the realms to serve; all others are refused
+#name = "default"                      # stations with the same name share streams
+batch_signatures = false               # faster, but refuses subscribers that cannot verify batches
+#replicas = 3                          # of new streams; default: 3 in a cluster, otherwise 1
+#creds_file = "nats.creds"             # or token_file, nkey_file, or user with password_file
+#tls_ca = "nats-ca.pem"                # default: the system's authorities
+#tls_cert = "station.pem"              # a client certificate for NATS
+#tls_key = "station-key.pem"           # its private key
+
 [station.limits]                       # at a limit, the station refuses the request or reports the loss
 links = 16384                          # concurrent links
 subscribed_realms = 1000               # one node may use a quarter of them
@@ -73,7 +84,7 @@ held_bytes = "256MiB"                  # publications waiting to be reordered or
 queue_capacity = 1024                  # items queued per subscription
 order_max_buffer = 10000               # facts of one publisher held behind a missing one
 publish_window = 256                   # unanswered publications per link
-batch_window = 1024                    # the same for batch-signed publications of up to 16 KiB
+batch_window = 1000                    # the same for batch-signed publications of up to 16 KiB
 tickets = 1024                         # publications without an outcome
 open_publishers = 256
 counters = 65536                       # topics that this node publishes to

@@ -14,6 +14,7 @@ use super::values::{
     Limit, addresses, bounds, frame, key, placeholder_key, report_error, report_setting,
 };
 use crate::admission::AdmissionSettings;
+use crate::station::backbone::{self, BackboneSettings};
 use crate::{monitor, parse, realm};
 
 pub(super) const STATION_LIMITS: &[Limit<StationLimits>] = &[
@@ -66,6 +67,7 @@ pub(crate) struct StationPart {
     pub(crate) mesh_name: Option<String>,
     pub(super) interest_interval: Option<Duration>,
     pub(crate) admission: AdmissionSettings,
+    pub(crate) backbone: BackboneSettings,
     pub(crate) limits: StationLimits,
     pub(super) doors: ConnectionLimits,
 }
@@ -84,6 +86,7 @@ impl StationPart {
             mesh_name: section.text("mesh_name", context),
             interest_interval: section.duration("interest_interval", context),
             admission: AdmissionSettings::read(&mut section, folder, context),
+            backbone: BackboneSettings::read(&mut section, folder, context),
             limits: bounds(
                 section.section("limits", context),
                 context,
@@ -100,6 +103,7 @@ impl StationPart {
                 .err();
             report_error(context, &section.key("listen"), refused);
         }
+        report_error(context, &section.key("backbone"), backbone::conflict(&part));
         section.end(context);
         // One address may be the station's own, which does not count towards `limits.peers`.
         let peers = part.peers.iter().skip(usize::from(part.peers.len() > 1));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
+use super::backbone::BackboneSettings;
 use crate::admission::AdmissionSettings;
 use crate::args::{parse_probe, path};
 use crate::config::{Config, StationPart};
@@ -44,6 +45,8 @@ pub(crate) struct StationArgs {
     metrics: Option<SocketAddr>,
     #[command(flatten)]
     admission: AdmissionSettings,
+    #[command(flatten)]
+    backbone: BackboneSettings,
 }
 
 impl StationArgs {
@@ -62,6 +65,7 @@ impl StationArgs {
             settings.peers = self.peers;
         }
         settings.admission.override_with(self.admission)?;
+        settings.backbone.override_with(self.backbone);
         Ok(settings)
     }
 }

@@ -1,0 +1,60 @@
+//! Nodes in the test's own process.
+
+use std::ops::Range;
+
+use tidings::{Item, OnFull, Outcome, Publish, RealmId, Sources, Subscribe};
+use tidings_tokio::{Node, Subscription, generate_key};
+use tokio::time::timeout;
+
+use crate::common::{Station, TIMEOUT};
+
+pub(crate) fn realm() -> RealmId {
+    RealmId::of_name("demo")
+}
+
+pub(crate) fn fact(number: u64) -> Publish {
+    Publish::new(realm(), "demo/a", &number).unwrap()
+}
+
+pub(crate) fn request(filter: &str) -> Subscribe {
+    Subscribe::new(realm(), filter, Sources::Open)
+        .on_full(OnFull::Pause)
+        .committing()
+}
+
+pub(crate) async fn connect(station: &Station) -> Node {
+    let builder = Node::builder(generate_key().unwrap());
+    let node = builder.station(&station.address).unwrap().start().unwrap();
+    node.connected(1, TIMEOUT).await.unwrap();
+    node
+}
+
+pub(crate) async fn subscribe(station: &Station, request: Subscribe) -> Subscription {
+    let mut subscription = connect(station).await.subscribe(request).unwrap();
+    subscription.carried(1, TIMEOUT).await.unwrap();
+    subscription
+}
+
+/// Publishes each number in an entry of its own.
+pub(crate) async fn publish(node: &Node, numbers: Range<u64>) {
+    for number in numbers {
+        let outcome = node.publish(fact(number)).await.unwrap();
+        assert!(
+            matches!(outcome, Outcome::Routed { .. }),
+            "{number}: {outcome:?}"
+        );
+    }
+}
+
+/// Reads up to the word `last`. A fact appears as its number, and a notice as its code.
+pub(crate) async fn read_until(subscription: &mut Subscription, last: &str) -> String {
+    let mut words = Vec::new();
+    while words.last().is_none_or(|word| word != last) {
+        words.push(match timeout(TIMEOUT, subscription.next()).await {
+            Ok(Some(Item::Fact(fact))) => fact.decode::<u64>().unwrap().to_string(),
+            Ok(Some(Item::Notice(notice))) => notice.code().to_string(),
+            other => panic!("{other:?} after {words:?}"),
+        });
+    }
+    words.join(" ")
+}

@@ -1,0 +1,181 @@
+//! Addresses, credentials, TLS and limits.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use crate::common::{folder, publish, run, stderr};
+use crate::nats::{Nats, log_stream, program};
+
+const SECRET: &str = "hunter2";
+
+/// Asserts that a station fails with one line, which contains `part` and no secret.
+#[track_caller]
+fn fails(flags: &[&str], part: &str) {
+    let output = run(&[&["station", "--listen", "tcp://127.0.0.1:0"], flags].concat());
+    let log = stderr(&output);
+    assert!(
+        !output.status.success() && log.lines().count() == 1,
+        "{log}"
+    );
+    assert!(log.contains(part) && !log.contains(SECRET), "{log}");
+}
+
+#[track_caller]
+fn fails_at(url: &str, flags: &[&str], part: &str) {
+    fails(
+        &[&["--backbone", url, "--backbone-realm", "demo"], flags].concat(),
+        part,
+    );
+}
+
+/// Writes `[station.backbone]` beside the secrets `right` and `wrong`, and returns the flag for it.
+fn config(keys: &str) -> String {
+    let folder = folder("backbone");
+    for (name, text) in [
+        ("right", format!("\u{feff}{SECRET}\r\n")),
+        ("wrong", format!("{SECRET}!")),
+    ] {
+        fs::write(folder.join(name), text).unwrap();
+        fs::set_permissions(folder.join(name), fs::Permissions::from_mode(0o600)).unwrap();
+    }
+    let file = folder.join("station.toml");
+    fs::write(&file, format!("[station.backbone]\n{keys}")).unwrap();
+    format!("--config={}", file.display())
+}
+
+#[test]
+fn mistakes_in_the_settings_name_the_next_step() {
+    // This server hangs up at once.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let host = listener.local_addr().unwrap();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let url = &format!("nats://{host}");
+    fails_at(url, &[], &format!("NATS does not answer at {host}"));
+    fails_at(&format!("http://{host}"), &[], "nats://HOST:PORT");
+    fails_at(
+        &format!("nats://me:{SECRET}@{host}"),
+        &[],
+        "must not contain credentials",
+    );
+    fails(&["--backbone", url], "add --backbone-realm");
+    fails(&["--backbone-realm", "demo"], "add --backbone nats://");
+    for (flag, part) in [
+        ("--backbone-name=a.b".into(), "a-z, 0-9 and -"),
+        ("--mesh-name=a".into(), "replaces the mesh"),
+        ("--data=records".into(), "stores the records itself"),
+        (config("replicas = 6"), "1 to 5 replicas"),
+        (config("user = 'me'"), "both user and password_file"),
+        (config("tls_key = 'right'"), "both tls_cert and tls_key"),
+        (config("token_file = 'absent'"), "absent"),
+        (
+            config("token_file = 'right'\nnkey_file = 'right'"),
+            "keep only one",
+        ),
+        (config("creds_file = 'right'"), "a JWT and an NKey seed"),
+        (
+            config(&format!("password = '{SECRET}'")),
+            "station.backbone.password",
+        ),
+        (
+            config(&format!("servers = ['{SECRET}@{host}']")),
+            "must not contain credentials",
+        ),
+    ] {
+        fails_at(url, &[&flag], part);
+    }
+}
+
+#[test]
+fn only_the_right_credentials_log_in() {
+    for (server, keys) in [
+        ("user: me, password", "user = 'me'\npassword_file"),
+        ("token", "token_file"),
+    ] {
+        let Some(nats) = Nats::start(&format!("authorization {{ {server}: {SECRET} }}")) else {
+            return;
+        };
+        fails_at(&nats.url(), &[], "refused the login");
+        fails_at(
+            &nats.url(),
+            &[&config(&format!("{keys} = 'wrong'"))],
+            "refused the login",
+        );
+        let station = nats.station(&[&config(&format!("{keys} = 'right'"))]);
+        assert_eq!(publish(&station, &[], "hello").0, 0);
+    }
+}
+
+#[test]
+fn tls_verifies_both_sides() {
+    let Some(openssl) = program("openssl") else {
+        return;
+    };
+    let folder = folder("certificates");
+    let [(cert, key), (other, _)] = ["ours", "other"].map(|name| {
+        let [cert, key] = ["pem", "key"].map(|extension| folder.join(name).with_extension(extension));
+        let flags = "req -x509 -newkey ed25519 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -config /dev/null";
+        let mut command = Command::new(&openssl);
+        command.args(flags.split(' ')).arg("-out").arg(&cert).arg("-keyout").arg(&key);
+        assert!(command.output().unwrap().status.success());
+        (cert, key)
+    });
+    let tls = format!(
+        "tls {{ cert_file: {cert:?}, key_file: {key:?}, ca_file: {cert:?}, verify: true, timeout: 60 }}"
+    );
+    let Some(nats) = Nats::start(&tls) else {
+        return;
+    };
+    let trusting = |ca| {
+        config(&format!(
+            "tls_ca = {ca:?}\ntls_cert = {cert:?}\ntls_key = {key:?}"
+        ))
+    };
+    fails_at(&nats.url(), &[&trusting(&other)], "TLS to NATS failed");
+    fails_at(
+        &nats.url(),
+        &[&config(&format!("tls_ca = {cert:?}"))],
+        "cannot join the backbone",
+    );
+    assert_eq!(
+        publish(&nats.station(&[&trusting(&cert)]), &[], "hello").0,
+        0
+    );
+}
+
+#[test]
+fn a_server_without_jetstream_is_refused() {
+    let Some(nats) = Nats::start_plain("") else {
+        return;
+    };
+    fails_at(&nats.url(), &[], "JetStream is enabled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_with_other_settings_or_another_layout_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    nats.station(&["--backbone-batch-signatures"]);
+    fails_at(&nats.url(), &[], "has batch signatures on");
+    let jetstream = nats.jetstream().await;
+    let stream = jetstream.get_stream(log_stream()).await.unwrap();
+    let mut config = stream.cached_info().config.clone();
+    config.description = Some("tidings layout 2".into());
+    jetstream.update_stream(config).await.unwrap();
+    fails_at(&nats.url(), &[], "upgrade this station");
+}
+
+#[test]
+fn a_publication_above_max_payload_is_refused_with_the_limit() {
+    let Some(nats) = Nats::start("max_payload: 8192") else {
+        return;
+    };
+    let station = nats.station(&[]);
+    assert_eq!(
+        publish(&station, &[], &format!("{:7700}\n", "x").repeat(20)).0,
+        0
+    );
+    let (code, log) = publish(&station, &[], &"x".repeat(8192));
+    // An entry adds 28 bytes.
+    assert!(code != 0 && log.replace(',', "").contains("8164"), "{log}");
+}

@@ -1,0 +1,132 @@
+//! What subscribers see when a stream is kept, damaged or replaced.
+
+use std::path::Path;
+use std::process::Command;
+
+use tidings::{Item, Publish, Subscribe};
+use tidings_tokio::Subscription;
+
+use crate::common::Station;
+use crate::nats::{Nats, log_stream};
+use crate::nodes::{connect, publish, read_until, realm, request, subscribe};
+
+/// Reads three publications, and returns a request that resumes after them.
+async fn read_three(station: &Station) -> (Subscription, Subscribe) {
+    let mut reader = subscribe(station, request("demo/a")).await;
+    publish(&connect(station).await, 0..3).await;
+    assert_eq!(read_until(&mut reader, "2").await, "0 1 2");
+    let resume = request("demo/a").resume_from(&reader.checkpoint().unwrap());
+    (reader, resume.unwrap())
+}
+
+/// Grows the stream past the position, and resumes at a station that knows nothing of the past.
+async fn assert_gap(nats: &Nats, resume: Subscribe) {
+    let station = nats.station(&[]);
+    let publisher = connect(&station).await;
+    publish(&publisher, 10..30).await;
+    let mut reader = subscribe(&station, resume).await;
+    publish(&publisher, 30..31).await;
+    assert_eq!(read_until(&mut reader, "30").await, "gap 30");
+}
+
+async fn assert_live_gap(station: &Station, mut reader: Subscription) {
+    let words = read_until(&mut reader, "gap").await;
+    assert!(
+        words.contains("interrupted") && !words.contains(char::is_numeric),
+        "{words}"
+    );
+    publish(&connect(station).await, 40..41).await;
+    read_until(&mut reader, "40").await;
+}
+
+fn shell(line: &str) -> impl FnOnce(&Path) {
+    move |folder| {
+        let status = Command::new("sh")
+            .args(["-c", line])
+            .current_dir(folder)
+            .status();
+        assert!(status.unwrap().success());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_of_several_pages_survives_the_restart_of_everything() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    let station = nats.station(&[]);
+    let (_, resume) = read_three(&station).await;
+    let publisher = connect(&station).await;
+    for number in 3..7 {
+        let large = Publish::new(realm(), "demo/large", &"x".repeat(1_040_000));
+        publisher.publish(large.unwrap()).await.unwrap();
+        publish(&publisher, number..number + 1).await;
+    }
+    drop((publisher, station));
+    nats.restart(|_| ());
+    let station = nats.station(&[]);
+    let mut reader = subscribe(&station, resume).await;
+    assert_eq!(read_until(&mut reader, "6").await, "resumed 3 4 5 6");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purged_stream_is_a_gap() {
+    let Some(nats) = Nats::start("") else { return };
+    let (_, resume) = read_three(&nats.station(&[])).await;
+    let stream = nats.jetstream().await.get_stream(log_stream()).await;
+    stream.unwrap().purge().await.unwrap();
+    assert_gap(&nats, resume).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_stream_is_created_again_and_is_a_gap() {
+    let Some(nats) = Nats::start("") else { return };
+    let station = nats.station(&[]);
+    let (reader, resume) = read_three(&station).await;
+    nats.jetstream()
+        .await
+        .delete_stream(log_stream())
+        .await
+        .unwrap();
+    assert_live_gap(&station, reader).await;
+    assert_gap(&nats, resume).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_was_rolled_back_and_has_regrown_is_a_gap() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    read_three(&nats.station(&[])).await;
+    nats.restart(shell("cp -R store backup"));
+    let station = nats.station(&[]);
+    let (reader, resume) = read_three(&station).await;
+    station.process.signal("-STOP");
+    nats.restart(shell("rm -r store && mv backup store"));
+    assert_gap(&nats, resume).await;
+    station.process.signal("-CONT");
+    assert_live_gap(&station, reader).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn junk_is_reported_and_never_delivered() {
+    let Some(nats) = Nats::start("") else { return };
+    let (station, jetstream) = (nats.station(&[]), nats.jetstream().await);
+    let (mut reader, publisher) = (
+        subscribe(&station, request("demo/a")).await,
+        connect(&station).await,
+    );
+    publish(&publisher, 0..1).await;
+    let Some(Item::Fact(fact)) = reader.next().await else {
+        panic!("a fact is expected")
+    };
+    let length = (fact.bytes().len() as u32).to_be_bytes();
+    let mut forged = [&b"TIDINGS\x01"[..], &[0; 16], &length, fact.bytes()].concat();
+    *forged.last_mut().unwrap() ^= 1;
+    for junk in [Vec::new(), b"junk".to_vec(), forged] {
+        let sent = jetstream.publish(format!("tidings.default.log.{}", realm()), junk.into());
+        sent.await.unwrap().await.unwrap();
+        publish(&publisher, 1..2).await;
+        assert_eq!(read_until(&mut reader, "1").await, "gap 1");
+    }
+}
