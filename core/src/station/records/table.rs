@@ -2,11 +2,13 @@
 
 use alloc::collections::BTreeMap;
 
+use sha2::{Digest, Sha256};
+
 use crate::KeyId;
 use crate::code::RecordRefusal;
 use crate::deadlines::Deadlines;
 use crate::limits::MemoryReport;
-use crate::record::{self, MAX_PER_KEY, Record, RecordKey, RecordSlot, Subject};
+use crate::record::{self, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject};
 use crate::time::{Instant, Now, WallMs};
 
 /// The estimated memory for a record with its index entries, in bytes.
@@ -28,8 +30,8 @@ pub(super) enum Priority {
     Acknowledged,
 }
 
-/// The end of an encoded record, which is part of its signature.
-type Fingerprint = [u8; 16];
+/// The hash of an encoded record.
+type Fingerprint = [u8; 32];
 
 #[derive(Debug)]
 struct Entry {
@@ -127,8 +129,10 @@ impl Table {
 
     /// Returns the held record with exactly these bytes, which then need no verification.
     pub(super) fn find_copy(&self, bytes: &[u8]) -> Option<&Record> {
-        let held = self.record(self.fingerprints.get(&fingerprint(bytes))?);
-        held.filter(|held| held.as_bytes() == bytes)
+        if bytes.len() > MAX_RECORD {
+            return None;
+        }
+        self.record(self.fingerprints.get(&fingerprint(bytes))?)
     }
 
     pub(super) fn under(&self, key: &RecordKey) -> impl Iterator<Item = &Record> {
@@ -191,7 +195,7 @@ fn cost(record: &Record) -> usize {
 }
 
 fn fingerprint(bytes: &[u8]) -> Fingerprint {
-    bytes.last_chunk().copied().unwrap_or_default()
+    Sha256::digest(bytes).into()
 }
 
 /// Converts a wall time to the monotonic clock. A past time becomes `now`.
