@@ -3,6 +3,8 @@
 //! That release's command wrote the files in `v1/`, except `sources.toml`, which it only reads. The
 //! expected values are the ones it printed. Never regenerate these files. Their keys are public
 //! test data. `scripts/compatibility.py` also runs the released command against this one.
+//!
+//! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then revoked.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -18,6 +20,7 @@ use serde_json::Value;
 use tidings_tokio::EpochFile;
 
 const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
+const REALM_KEY: &str = "8508cedccf05536191f6c15b5561c8e497896a7984677ee221ea4174a53f6b58";
 const LAST_EPOCH: u64 = 1_798_159_476_998_000;
 
 /// A writable copy of the fixtures, with the file mode that secrets need.
@@ -25,8 +28,14 @@ struct Files(PathBuf);
 
 impl Files {
     fn new() -> Self {
-        let copy = folder("v1");
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility/v1");
+        Self::of("v1")
+    }
+
+    fn of(set: &str) -> Self {
+        let copy = folder(set);
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/compatibility")
+            .join(set);
         for entry in fs::read_dir(fixtures).unwrap().map(Result::unwrap) {
             let path = copy.join(entry.file_name());
             fs::copy(entry.path(), &path).unwrap();
@@ -102,4 +111,35 @@ fn a_position_file_restores_its_station_and_its_publisher() {
     assert_eq!(items[1]["notice"], "restarted");
     assert_eq!(items[1]["publisher"], NODE);
     assert!(items[2]["epoch"].as_u64().unwrap() > LAST_EPOCH);
+}
+
+#[test]
+fn a_record_store_keeps_its_tombstone() {
+    let station = Station::start(&["--data", &Files::of("records-v1").path("")]);
+    let (trust, at) = (format!("demo={REALM_KEY}"), &station.address);
+    let log = stderr(&run(&[
+        "record",
+        "find",
+        NODE,
+        "--trust",
+        &trust,
+        "--station",
+        at,
+    ]));
+    assert!(log.contains("(withdrawn)"), "{log}");
+}
+
+#[test]
+fn an_issuers_list_and_a_file_of_signed_objects_keep_their_contents() {
+    let files = Files::of("records-v1");
+    let listed = stdout(&run(&["record", "list", &files.path("realm.key")]));
+    assert_eq!(
+        listed,
+        format!("member {NODE}: revoked at 2026-12-25T06:02:00.271Z\n")
+    );
+    let shown = stdout(&run(&["record", "show", &files.path("signed"), "--json"]));
+    let objects: Vec<Value> = shown.lines().map(|line| line.parse().unwrap()).collect();
+    assert_eq!(objects[0]["node"], NODE);
+    assert_eq!(objects[1]["prefix"], "demo/acme");
+    assert_eq!(objects[1]["signer"], REALM_KEY);
 }

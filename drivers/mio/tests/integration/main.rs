@@ -8,6 +8,7 @@ mod driver;
 mod event_loops;
 mod mesh;
 mod mixed;
+mod records;
 mod shortcuts;
 mod sockets;
 mod tls;
