@@ -99,7 +99,7 @@ pub struct Client {
 impl Client {
     /// Creates a client and queues an [`Action::Dial`] for each configured station.
     pub fn new(config: ValidClientConfig, seed: Seed, entropy: Entropy, now: Now) -> Self {
-        let config = config.0;
+        let config = config.0.fit_to_resolver();
         let (signer, limits) = (&config.signer.0, &config.limits);
         let id = NodeId::of_key(signer.profile().name(), &signer.public_key());
         let (mut actions, mut tables) = (Actions::new(), seed.fork("tables"));
@@ -166,6 +166,7 @@ impl Client {
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
+        self.fit_queue_to_resolver(&mut request);
         let id = self.subscriptions.add(now, &request);
         let upstream = self.upstream.attach(now, id, &request);
         self.admission.add(id, request.realm, request.sources);

@@ -96,6 +96,22 @@ fn a_failed_lookup_is_reported_as_a_drop_and_is_not_cached() {
 }
 
 #[test]
+fn a_burst_that_arrives_before_the_verdict_is_delivered_whole() {
+    let mut world = islands(1);
+    let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
+    world.issue(node, REALM_KEY, membership(publisher));
+    let reader = subscribe(&mut world, node, Sources::Members);
+    world.stalled.insert((node, 0));
+    for _ in 0..10 {
+        world.publish(publisher, 200);
+    }
+    world.stalled.clear();
+    world.run(1000);
+    let expected: Vec<_> = (1..=2000).map(|seq| seq.to_string()).collect();
+    assert_eq!(world.words(reader), expected);
+}
+
+#[test]
 fn traffic_does_not_keep_a_revoked_publisher_admitted() {
     let mut world = islands(1);
     let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
