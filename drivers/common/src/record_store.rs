@@ -38,7 +38,16 @@ impl RecordStore {
         if !path.try_exists().map_err(RecordStoreError::Io)? {
             create(folder, &path).map_err(RecordStoreError::of)?;
         }
-        let database = open(&path).map_err(RecordStoreError::of)?;
+        // redb panics on some damaged pages before it has compared their checksums.
+        std::panic::catch_unwind(|| Self::load(path))
+            .unwrap_or_else(|_| Err(RecordStoreError::Damaged("a page is invalid".into())))
+    }
+
+    fn load(path: PathBuf) -> Result<Self, RecordStoreError> {
+        let mut database = open(&path).map_err(RecordStoreError::of)?;
+        if !database.check_integrity().map_err(RecordStoreError::of)? {
+            tracing::warn!(target: "tidings", "repaired {}. it may lack recent records", path.display());
+        }
         match read_format(&database).map_err(RecordStoreError::of)? {
             Some(FORMAT) => {}
             Some(other) => return Err(RecordStoreError::Format(other)),
@@ -131,9 +140,9 @@ pub enum RecordStoreError {
 }
 
 impl RecordStoreError {
-    fn of(error: redb::Error) -> Self {
+    fn of(error: impl Into<redb::Error>) -> Self {
         use io::ErrorKind::{InvalidData, UnexpectedEof};
-        match error {
+        match error.into() {
             redb::Error::DatabaseAlreadyOpen => Self::InUse,
             redb::Error::Io(error) if !matches!(error.kind(), InvalidData | UnexpectedEof) => {
                 Self::Io(error)

@@ -7,7 +7,7 @@ use tidings_tokio::{Node, StaticResolver};
 
 use crate::args::NodeArgs;
 use crate::exit::{Exit, Failure};
-use crate::format::count;
+use crate::format::{count, stderr_is_terminal};
 use crate::node;
 use crate::signals::Shutdown;
 use crate::stderr::{log, progress};
@@ -86,7 +86,7 @@ impl Stations {
         let mut all = Vec::new();
         while let Some(answers) = pending.next().await {
             all.push(answers);
-            if all.len() % WINDOW == 0 {
+            if all.len() % WINDOW == 0 && stderr_is_terminal() {
                 progress(format_args!(
                     "sent {} of {total} records",
                     count(all.len() as u64)

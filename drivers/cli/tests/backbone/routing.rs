@@ -18,10 +18,18 @@ async fn each_anycast_reaches_one_worker_whatever_their_filters() {
     let [a, b] = [(); 2].map(|()| nats.station(&[]));
     let publisher = connect(&a).await;
     let _other = subscribe(&b, request("demo/a/**")).await;
-    assert_eq!(publisher.publish(fact(0).one()).await.unwrap(), Outcome::NoSubscriber);
+    assert_eq!(
+        publisher.publish(fact(0).one()).await.unwrap(),
+        Outcome::NoSubscriber
+    );
 
-    let workers = [subscribe(&a, request("*/a")).await, subscribe(&b, request("demo/**")).await];
-    let pending: Vec<_> = (0..100).map(|job| publisher.try_publish(fact(job).one()).unwrap()).collect();
+    let workers = [
+        subscribe(&a, request("*/a")).await,
+        subscribe(&b, request("demo/**")).await,
+    ];
+    let pending: Vec<_> = (0..100)
+        .map(|job| publisher.try_publish(fact(job).one()).unwrap())
+        .collect();
     for outcome in pending {
         assert_eq!(outcome.await, Outcome::Routed { subscribers: 1 });
     }
@@ -67,9 +75,17 @@ async fn records_reach_every_station_and_a_replayed_one_loses_to_its_tombstone()
     let statements = [
         Statement::Member { node },
         Statement::Tombstone(Subject::Member(node)),
-        Statement::Delegation { org: "acme".into(), node, distributor: false },
+        Statement::Delegation {
+            org: "acme".into(),
+            node,
+            distributor: false,
+        },
     ];
-    let records = statements.map(|statement| RecordDraft::new(realm(), statement, now).sign(&key).unwrap());
+    let records = statements.map(|statement| {
+        RecordDraft::new(realm(), statement, now)
+            .sign(&key)
+            .unwrap()
+    });
     for record in &records {
         assert_eq!(issuer.put_record(record).await.unwrap()[0].1, Ok(()));
         let arrival = async {
@@ -89,6 +105,9 @@ async fn records_reach_every_station_and_a_replayed_one_loses_to_its_tombstone()
     let station = nats.station(&[]);
     let reader = connect(&station).await;
     for record in &records[1..] {
-        assert_eq!(reader.find_records(Query::Key(record.key())).await, Ok(vec![record.clone()]));
+        assert_eq!(
+            reader.find_records(Query::Key(record.key())).await,
+            Ok(vec![record.clone()])
+        );
     }
 }

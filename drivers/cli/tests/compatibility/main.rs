@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use common::{Station, Subscriber, folder, run, stderr, stdout};
 use serde_json::Value;
-use tidings_tokio::EpochFile;
+use tidings_tokio::{EpochFile, RecordStore, RecordStoreError};
 
 const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
 const REALM_KEY: &str = "8508cedccf05536191f6c15b5561c8e497896a7984677ee221ea4174a53f6b58";
@@ -127,6 +127,21 @@ fn a_record_store_keeps_its_tombstone() {
         at,
     ]));
     assert!(log.contains("(withdrawn)"), "{log}");
+}
+
+#[test]
+fn a_record_store_with_damaged_pages_is_an_error() {
+    let files = Files::of("records-v1");
+    let mut bytes = fs::read(files.path("records.redb")).unwrap();
+    for page in bytes.chunks_mut(4096).skip(1) {
+        page[0] ^= 0x55;
+    }
+    fs::write(files.path("records.redb"), bytes).unwrap();
+    let opened = RecordStore::open(&files.0);
+    assert!(
+        matches!(opened, Err(RecordStoreError::Damaged(_))),
+        "{opened:?}"
+    );
 }
 
 #[test]

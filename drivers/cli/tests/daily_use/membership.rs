@@ -176,10 +176,7 @@ fn a_killed_station_keeps_every_acknowledged_record_and_tombstone() {
     realm
         .run(2, "station --listen tcp://127.0.0.1:0 --data data")
         .logged("another station uses it");
-    let old = realm.run(
-        0,
-        &format!("realm admit realm.key {} --offline", nodes(60)),
-    );
+    let old = realm.run(0, &format!("realm admit realm.key {} --offline", nodes(60)));
     realm.site.write("old", old.out());
     realm.run(0, &format!("realm admit realm.key {} {at}", nodes(60)));
     realm.run(0, &format!("realm revoke realm.key {} {at}", nodes(30)));
