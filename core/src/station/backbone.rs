@@ -26,13 +26,13 @@ use self::log::Log;
 pub(super) use self::types::{Effect, Output, Subscriber};
 use super::round_robin::RoundRobin;
 use super::types::CursorId;
-use crate::RealmId;
 use crate::backbone::Request;
 use crate::error::ConfigError;
 use crate::limits::{MemoryReport, StationLimits};
 use crate::rng::Entropy;
 use crate::time::Instant;
 use crate::wire::{Position, Publication};
+use crate::{RealmId, TopicInfo};
 
 #[derive(Debug)]
 pub(super) struct BackboneConfig {
@@ -196,6 +196,12 @@ impl Backbone {
             log.handle_timeout(now, &mut effects);
         }
         effects
+    }
+
+    pub(super) fn describe(&self, realm: &RealmId, topics: &mut [TopicInfo]) {
+        if let Some(log) = self.logs.get(realm) {
+            log.subscriptions.describe(topics);
+        }
     }
 
     pub(super) fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {

@@ -15,7 +15,7 @@ pub struct RealmInfo {
     pub id: RealmId,
     /// Whether the realm stays open without subscriptions.
     pub pinned: bool,
-    /// The current run and offset.
+    /// The current run and offset. They have no meaning on a backbone.
     pub position: Position,
     /// The number of distinct filters, including lingering ones.
     pub filters: usize,
@@ -32,6 +32,7 @@ pub struct TopicInfo {
     /// The subscriptions at this station that match the topic, or that have this wildcard filter.
     pub subscribers: usize,
     /// The publications appended since the topic's ring was created. 0 without a ring.
+    /// On a backbone, those that have matched the oldest subscription to this filter.
     pub published: u64,
     /// The publications in the ring.
     pub retained: usize,
@@ -71,6 +72,7 @@ impl Station {
                 log.describe(info);
             }
         }
+        self.backbone.describe(&realm, &mut topics);
         topics
     }
 }

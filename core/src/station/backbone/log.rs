@@ -171,6 +171,9 @@ impl Log {
             self.deadline = now.saturating_add(OUTAGE);
             self.subscriptions
                 .handle_synced(now, own.number, &self.cache, &mut effects);
+            if self.subscriptions.is_syncing(own.number) {
+                self.appends.begin();
+            }
             if !core::mem::replace(&mut self.is_available, true) {
                 effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
             }
@@ -224,7 +227,7 @@ impl Log {
             self.report_invalid(effects);
             if let Some(end) = self.cache.end() {
                 self.subscriptions
-                    .wake_all(effects, |reader| reader.add_unread(end, u64::MAX));
+                    .wake_all(effects, |reader| reader.add_unread(end, u64::MAX, 0));
             }
         }
         let mut place = Place::new(entry, 0);
@@ -232,9 +235,11 @@ impl Log {
         for run in entry.items.chunk_by(|a, b| a.topic == b.topic) {
             let cursors = subscribers(&run[0].topic);
             let until = place.offset() + run.len() as u64;
+            let count = run.iter().filter(|item| !item.is_copy).count() as u64;
             for cursor in &cursors {
-                self.subscriptions
-                    .wake(*cursor, effects, |reader| reader.add_unread(place, until));
+                self.subscriptions.wake(*cursor, effects, |reader| {
+                    reader.add_unread(place, until, count)
+                });
             }
             // Other stations may have subscribers.
             let subscribers = cursors.len().max(1) as u64;

@@ -45,6 +45,10 @@ pub(super) struct Reader {
     progress_at: Option<u64>,
     pub(super) progress_due: bool,
     loss: Option<Loss>,
+    /// The matching publications since the subscription was accepted.
+    pub(super) published: u64,
+    /// The publications that are known to be unsent.
+    pub(super) lag: u64,
 }
 
 impl Reader {
@@ -60,13 +64,16 @@ impl Reader {
     pub(super) fn replaying(replay: &Replay) -> Self {
         Self {
             replayed: Some(Recent::default()),
+            lag: replay.count,
             progress_at: (!replay.is_complete).then_some(replay.until),
             ..Self::new(replay.from)
         }
     }
 
-    /// Records new output between a place and an offset.
-    pub(super) fn add_unread(&mut self, from: Place, until: u64) {
+    /// Records new output with `count` publications between a place and an offset.
+    pub(super) fn add_unread(&mut self, from: Place, until: u64, count: u64) {
+        self.published += count;
+        self.lag += count;
         self.place.get_or_insert(from);
         self.last_wanted = self.last_wanted.max(until);
     }
@@ -123,7 +130,7 @@ impl Reader {
                 Step::End => break,
             }
         }
-        (self.place, self.last_wanted, self.replayed) = (None, 0, None);
+        (self.place, self.last_wanted, self.replayed, self.lag) = (None, 0, None, 0);
         Stop::CaughtUp
     }
 
@@ -132,6 +139,7 @@ impl Reader {
         if replayed.map_or(item.is_copy, |recent| !recent.insert(item.digest)) {
             return;
         }
+        self.lag = self.lag.saturating_sub(1);
         let loss = |reason| Loss {
             since: place.stored_at,
             count: 1,

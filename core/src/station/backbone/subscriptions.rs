@@ -7,10 +7,13 @@ use super::cache::{Cache, Place};
 use super::reader::{Reader, Stop};
 use super::resume::{Resume, Verdict};
 use super::types::{Effect, Output, Subscriber};
-use crate::RunId;
 use crate::station::types::CursorId;
 use crate::time::Instant;
 use crate::wire::{Position, ResumeOutcome, Subscribed};
+use crate::{RunId, TopicInfo};
+
+/// Each resume scans the cache, so a crowd of them must not start in one call.
+const RESUMES_PER_ENTRY: usize = 32;
 
 #[derive(Debug)]
 enum State {
@@ -112,8 +115,15 @@ impl Subscriptions {
         let Some(end) = cache.end() else { return };
         // The head may hold what the node published right after its `subscribe`.
         let live = Place { index: 0, ..end };
-        while let Some(&(_, cursor)) = self.syncing.first().filter(|(sync, _)| *sync <= number) {
-            self.syncing.pop_first();
+        let mut resumes = 0;
+        let starts = |(sync, cursor): &(u64, CursorId)| {
+            let state = self.table.get(cursor).map(|found| &found.state);
+            let is_resume = matches!(state, Some(State::Syncing(_, Some(_))));
+            resumes += usize::from(is_resume);
+            *sync <= number && (!is_resume || resumes <= RESUMES_PER_ENTRY)
+        };
+        let starting: Vec<_> = self.syncing.extract_if(.., starts).collect();
+        for (_, cursor) in starting {
             let Some(Subscription { to, state, .. }) = self.table.get_mut(&cursor) else {
                 continue;
             };
@@ -137,6 +147,13 @@ impl Subscriptions {
                 self.expire(cursor, live, effects);
             }
         }
+    }
+
+    /// Whether subscriptions that waited for the entry `number` need a further one.
+    pub(super) fn is_syncing(&self, number: u64) -> bool {
+        self.syncing
+            .first()
+            .is_some_and(|(sync, _)| *sync <= number)
     }
 
     fn resume(
@@ -269,6 +286,19 @@ impl Subscriptions {
     /// Invalidates the unchecked positions, and with a `floor` all that lie before that entry.
     pub(super) fn restart(&mut self, run: RunId, floor: Option<u64>) {
         (self.run, self.floor) = (run, floor.unwrap_or(self.floor));
+    }
+
+    /// Fills in the figures of each subscribed filter. `topics` is sorted by name.
+    pub(super) fn describe(&self, topics: &mut [TopicInfo]) {
+        for Subscription { to, state, .. } in self.table.values() {
+            if let State::Reading(reader) = state
+                && let Ok(index) = topics.binary_search_by_key(&&*to.filter, |info| &info.name)
+            {
+                let info = &mut topics[index];
+                info.published = info.published.max(reader.published);
+                info.lag = info.lag.max(reader.lag);
+            }
+        }
     }
 
     pub(super) fn memory(&self) -> usize {

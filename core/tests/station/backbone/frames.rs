@@ -160,6 +160,8 @@ fn junk_is_reported_and_never_delivered() {
 fn a_slow_reader_gets_what_the_log_still_has_and_costs_no_memory() {
     let (mut site, _) = Site::with_reader();
     (1..=100).for_each(|seq| site.store(Fact::numbered(seq)));
+    let topic = site.rig.station.topics(realm()).remove(0);
+    assert_eq!((topic.published, topic.lag), (100, 100));
     let memory = site.rig.station.memory();
     assert!(
         memory
@@ -197,6 +199,19 @@ fn a_replay_counts_no_copies_and_reports_what_has_expired() {
         site.read(3),
         [vec!["skipped 5 expired".to_owned()], events(8..33)].concat()
     );
+}
+
+#[test]
+fn a_crowd_of_resumes_is_answered_in_turns() {
+    let (mut site, start) = Site::with_reader();
+    for _ in 0..70 {
+        site.rig.send_subscribe(3, TOPIC, Some(start));
+    }
+    site.drive(1);
+    for answers in [32, 32, 6] {
+        site.drive(1);
+        assert_eq!(site.rig.read(3).len(), answers);
+    }
 }
 
 #[test]
