@@ -185,6 +185,7 @@ impl Backbone {
             client,
             layout,
             logs,
+            pages: BTreeMap::new(),
             interests: BTreeMap::new(),
             tasks,
         };

@@ -10,10 +10,11 @@ use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer};
 use async_nats::jetstream::{self, Context};
 use async_nats::{Message, StatusCode, Subject, Subscriber};
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::future::select_ok;
+use futures_util::{FutureExt, StreamExt};
 use tidings::WallMs;
 use tidings::backbone::Entry;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::connection::SUBSCRIPTION_CAPACITY;
 use crate::error::Attempt;
@@ -25,7 +26,9 @@ const PULL_MESSAGES: usize = SUBSCRIPTION_CAPACITY / 2;
 /// A pull asks for this many bytes more than the longest message.
 const PULL_BYTES: usize = 256 * 1024;
 /// The server deletes a consumer that has had no pull for this long.
-const INACTIVE: Duration = Duration::from_secs(10);
+pub(crate) const INACTIVE: Duration = Duration::from_secs(10);
+const CREATE_ATTEMPTS: u32 = 4;
+const CREATE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Consumer {
     context: Context,
@@ -51,10 +54,16 @@ impl Consumer {
             memory_storage: true,
             ..Config::default()
         };
+        // A cluster may place a consumer on a server that has died, and then never answers.
+        let attempts = (0..CREATE_ATTEMPTS).map(|attempt| {
+            let create = context.create_consumer_on_stream(config.clone(), stream);
+            Box::pin(sleep(CREATE_INTERVAL * attempt).then(|()| create))
+        });
+        let created = select_ok(attempts);
         let inbox = Subject::from(context.client().new_inbox());
         Ok(Self {
             messages: context.client().subscribe(inbox.clone()).await?,
-            consumer: context.create_consumer_on_stream(config, stream).await?,
+            consumer: created.await?.0,
             context: context.clone(),
             inbox,
             from,

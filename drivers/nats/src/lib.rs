@@ -25,6 +25,7 @@ mod consumer;
 mod error;
 mod layout;
 mod logs;
+mod pages;
 mod records;
 mod requests;
 mod stream;

@@ -1,20 +1,18 @@
-//! Reads the stream of a realm for the station.
+//! Follows the stream of a realm for the station.
 
 use std::time::Duration;
 
 use tidings::RealmId;
-use tidings::backbone::{Entry, Event};
+use tidings::backbone::Event;
 use tidings_tokio::StationHandle;
 
 use crate::error::Attempt;
-use crate::stream::{REQUEST_TIMEOUT, Stream};
+use crate::stream::Stream;
 
 /// Stations append at least every 5 s, so a longer silence means that the consumer is stuck.
 const STUCK: Duration = Duration::from_secs(7);
 /// A station that has missed more entries than this continues at the end of the stream.
 const MAX_CATCH_UP: u64 = 100_000;
-const PAGE_BYTES: usize = 1 << 20;
-const PAGE_ENTRIES: usize = 4096;
 
 /// Passes every new entry to the station. This never returns.
 pub(crate) async fn follow(station: StationHandle, realm: RealmId, stream: Stream) {
@@ -44,35 +42,4 @@ async fn follow_once(
         tokio::task::yield_now().await;
     }
     Ok(())
-}
-
-/// Reads a page of entries, and retries until that succeeds.
-pub(crate) async fn read(stream: &Stream, from: u64) -> Vec<Entry> {
-    loop {
-        match read_once(stream, from).await {
-            Ok(page) => return page,
-            Err(error) => stream.pause_after("read", &error.to_string()).await,
-        }
-    }
-}
-
-async fn read_once(stream: &Stream, from: u64) -> Attempt<Vec<Entry>> {
-    let state = stream.state().await?;
-    let (mut page, mut bytes) = (Vec::new(), 0);
-    if state.messages == 0 || from > state.last_sequence {
-        return Ok(page);
-    }
-    let mut consumer = stream.consumer(from).await?;
-    while page.len() < 2 || bytes < PAGE_BYTES && page.len() < PAGE_ENTRIES {
-        let entry = consumer.next(REQUEST_TIMEOUT).await?;
-        let entry = entry.ok_or("the consumer stopped before the end of the stream")?;
-        let is_last = entry.sequence >= state.last_sequence;
-        bytes += entry.bytes.len();
-        page.push(entry);
-        if is_last {
-            break;
-        }
-    }
-    consumer.delete();
-    Ok(page)
 }

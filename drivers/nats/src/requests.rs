@@ -1,23 +1,26 @@
 //! Carries out the requests of a station.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_nats::Client;
 use tidings::backbone::{Event, Request};
 use tidings::{RealmId, Station};
 use tidings_tokio::StationHandle;
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinSet;
 
+use crate::anycast;
 use crate::layout::Layout;
+use crate::pages::Pages;
 use crate::stream::Stream;
-use crate::{anycast, logs};
 
 pub(crate) struct Requests {
     pub(crate) station: StationHandle,
     pub(crate) client: Client,
     pub(crate) layout: Layout,
     pub(crate) logs: BTreeMap<RealmId, Stream>,
+    pub(crate) pages: BTreeMap<RealmId, Arc<Mutex<Pages>>>,
     /// Dropping a sender ends the subscription to its anycast subject.
     pub(crate) interests: BTreeMap<String, oneshot::Sender<()>>,
     pub(crate) tasks: JoinSet<()>,
@@ -42,9 +45,10 @@ impl Requests {
                 });
             }
             Request::Read { realm, from } => {
+                let pages = Arc::clone(self.pages.entry(realm).or_default());
                 let stream = self.logs[&realm].clone();
                 self.answer(async move {
-                    let entries = logs::read(&stream, from).await;
+                    let entries = pages.lock().await.read(&stream, from).await;
                     Event::Read { realm, entries }
                 });
             }

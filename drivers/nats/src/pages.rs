@@ -1,0 +1,86 @@
+//! Reads earlier parts of a stream, for subscribers that are behind.
+
+use std::collections::VecDeque;
+
+use tidings::backbone::Entry;
+use tokio::time::Instant;
+
+use crate::consumer::{Consumer, INACTIVE};
+use crate::error::Attempt;
+use crate::stream::{REQUEST_TIMEOUT, Stream};
+
+const PAGE_BYTES: usize = 1 << 20;
+const PAGE_ENTRIES: usize = 4096;
+const MAX_PARKED: usize = 4;
+
+/// A consumer at the end of a page. The next page begins with the same entry.
+struct Parked {
+    consumer: Consumer,
+    last: Entry,
+    since: Instant,
+}
+
+/// Keeps the latest consumers of one stream, because a cluster must agree on each new one.
+#[derive(Default)]
+pub(crate) struct Pages {
+    parked: VecDeque<Parked>,
+}
+
+impl Pages {
+    /// Reads a page of entries, and retries until that succeeds.
+    pub(crate) async fn read(&mut self, stream: &Stream, from: u64) -> Vec<Entry> {
+        loop {
+            match self.read_once(stream, from).await {
+                Ok(page) => return page,
+                Err(error) => stream.pause_after("read", &error.to_string()).await,
+            }
+        }
+    }
+
+    async fn read_once(&mut self, stream: &Stream, from: u64) -> Attempt<Vec<Entry>> {
+        let state = stream.state().await?;
+        if state.messages == 0 || from >= state.last_sequence {
+            return Ok(Vec::new());
+        }
+        let (mut consumer, mut page) = match self.take_parked(from) {
+            Some(parked) => (parked.consumer, vec![parked.last]),
+            None => (stream.consumer(from).await?, Vec::new()),
+        };
+        let mut bytes = 0;
+        loop {
+            let last = consumer.next(REQUEST_TIMEOUT).await?;
+            let last = last.ok_or("the consumer stopped before the end of the stream")?;
+            bytes += last.bytes.len();
+            page.push(last.clone());
+            let is_full = page.len() >= 2 && bytes >= PAGE_BYTES || page.len() == PAGE_ENTRIES;
+            if is_full || last.sequence >= state.last_sequence {
+                self.park(consumer, last);
+                return Ok(page);
+            }
+        }
+    }
+
+    fn take_parked(&mut self, from: u64) -> Option<Parked> {
+        self.parked
+            .retain(|parked| parked.since.elapsed() < INACTIVE / 2);
+        let index = self
+            .parked
+            .iter()
+            .position(|parked| parked.last.sequence == from)?;
+        self.parked.remove(index)
+    }
+
+    fn park(&mut self, consumer: Consumer, last: Entry) {
+        if self.parked.len() == MAX_PARKED
+            && let Some(oldest) = self.parked.pop_front()
+        {
+            oldest.consumer.delete();
+        }
+        let since = Instant::now();
+        self.parked.push_back(Parked {
+            consumer,
+            last,
+            since,
+        });
+    }
+}
