@@ -1,9 +1,10 @@
 //! Goal 21: the cost of handing the next key period to every member.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings::sim::Deployment;
 
+use crate::harness::cpu;
 use crate::line::Line;
 
 const MEMBERS: u64 = 10_000;
@@ -30,11 +31,11 @@ pub(crate) fn lines() -> Vec<Line> {
         site.restart(member - 1, member);
         site.admit(member);
         let grant = site.grant(member).sign(&org).expect("a valid grant");
-        let start = Instant::now();
+        let start = cpu();
         let group = site.join_with(member, PREFIX, grant);
         // The steps above take 2 ms of simulated time.
         site.run_ms(WINDOW_MS / MEMBERS - 2);
-        spent += start.elapsed();
+        spent += cpu() - start;
         let periods = site.with(member, |client, _| Some(client.group(group)?.periods));
         assert_eq!(periods, Some(2), "member {member}");
     }
