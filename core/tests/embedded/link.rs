@@ -36,6 +36,7 @@ fn a_local_link_needs_permission() {
 fn a_silent_station_is_replaced() {
     for (kind, millis) in [(FrameKind::Pong, 89_000), (FrameKind::Progress, 29_000)] {
         let mut rig = Rig::subscribed(0);
+        rig.clients.clear();
         rig.station.set_script(Script::default().withhold(kind));
         assert_eq!(rig.run(millis), NOTHING);
         assert_eq!(rig.run(3000), RECONNECTED);
