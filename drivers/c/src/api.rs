@@ -1,0 +1,328 @@
+//! The exported functions. C sees `Option<&mut T>` as a pointer that may be NULL.
+
+use std::ffi::c_char;
+use std::mem::MaybeUninit;
+
+use tidings::{Binding, Instant, Misuse, NodeId, Publish, Sources, StationRef, Subscribe, Turn};
+
+use crate::boundary::{
+    LAST_ERROR, NULL, TOO_SMALL, array, call, call_into, guard, realm_id, room, text,
+};
+use crate::state::State;
+use crate::{
+    TidingsAction, TidingsBinding, TidingsClient, TidingsConfig, TidingsItem, TidingsNodeId,
+    TidingsNow, TidingsStatus,
+};
+
+/// Creates a client. Its first actions dial the stations.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_client_new(
+    config: Option<&TidingsConfig>,
+    now: TidingsNow,
+    client: Option<&mut MaybeUninit<*mut TidingsClient>>,
+) -> TidingsStatus {
+    guard(|| {
+        let (config, client) = config.zip(client).ok_or(NULL)?;
+        // SAFETY: the header requires valid pointers.
+        let stations = unsafe { array(config.stations, config.station_count)? };
+        let state = State::new(config, stations, now.into())?;
+        client.write(Box::into_raw(TidingsClient::new(state)));
+        Ok(())
+    })
+}
+
+/// Frees a client and wipes its key. The pointer is invalid afterwards. NULL is ignored.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_client_free(client: Option<Box<TidingsClient>>) {
+    guard(|| {
+        drop(client);
+        Ok(())
+    });
+}
+
+/// Copies the description of this thread's last error, cut to fit and followed by a NUL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_last_error(buffer: *mut c_char, capacity: usize) -> TidingsStatus {
+    guard(|| {
+        // SAFETY: the header requires valid pointers.
+        let buffer = unsafe { room(buffer.cast(), capacity)? };
+        let mut error = LAST_ERROR
+            .try_with(|last| last.borrow().to_string())
+            .unwrap_or_default();
+        error.truncate(error.floor_char_boundary(capacity.checked_sub(1).ok_or(TOO_SMALL)?));
+        error.push('\0');
+        buffer[..error.len()].write_copy_of_slice(error.as_bytes());
+        Ok(())
+    })
+}
+
+/// Gets the node's id.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_client_id(
+    client: Option<&mut TidingsClient>,
+    id: Option<&mut MaybeUninit<TidingsNodeId>>,
+) -> TidingsStatus {
+    call_into(client, id, |state| Ok(state.client.id().into()))
+}
+
+/// Ends all subscriptions and links. Keep the loop running until the links are down.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_close(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+) -> TidingsStatus {
+    call(client, |state| {
+        state.client.close(now.into());
+        Ok(())
+    })
+}
+
+/// Gets the next action. Call this on every turn until it returns `TIDINGS_STATUS_EMPTY`.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_poll_action(
+    client: Option<&mut TidingsClient>,
+    action: Option<&mut MaybeUninit<TidingsAction>>,
+) -> TidingsStatus {
+    call_into(client, action, State::poll_action)
+}
+
+/// Gets the monotonic time at which `tidings_handle_timeout` is due, or `UINT64_MAX` for never.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_poll_timeout(
+    client: Option<&mut TidingsClient>,
+    deadline_us: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, deadline_us, |state| {
+        Ok(state
+            .client
+            .poll_timeout()
+            .map_or(u64::MAX, Instant::as_micros))
+    })
+}
+
+/// Handles all due deadlines. It may be called at any time.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_handle_timeout(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+) -> TidingsStatus {
+    call(client, |state| {
+        while state.client.handle_timeout(now.into()) == Turn::More {}
+        Ok(())
+    })
+}
+
+/// Reports a successful dial. `binding` is NULL for a link without TLS, which needs `allow_local`.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_link_up(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    station: u64,
+    binding: Option<&TidingsBinding>,
+    link: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    let binding = binding.map_or(Binding::Local, |tls| Binding::Proved {
+        exporter: tls.exporter,
+        peer: NodeId::new(tls.peer.bytes),
+    });
+    call_into(client, link, |state| {
+        state.link_up(now.into(), station_ref(station)?, binding)
+    })
+}
+
+/// Reports a failed dial. The client dials again later.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_dial_failed(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    station: u64,
+) -> TidingsStatus {
+    call(client, |state| {
+        Ok(state
+            .client
+            .handle_dial_failed(now.into(), station_ref(station)?, "io")?)
+    })
+}
+
+/// Reports that a link's transport has ended. The id is stale afterwards.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_link_down(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    link: u64,
+) -> TidingsStatus {
+    call(client, |state| state.link_down(now.into(), link))
+}
+
+/// Gets whether the link accepts input. If it does not, stop reading and keep writing.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_may_read(
+    client: Option<&mut TidingsClient>,
+    link: u64,
+    may_read: Option<&mut MaybeUninit<bool>>,
+) -> TidingsStatus {
+    call_into(client, may_read, |state| state.may_read(link))
+}
+
+/// Takes all received bytes, or none with `TIDINGS_STATUS_WOULD_BLOCK`. Invalid bytes cause a
+/// `TIDINGS_ACTION_KIND_CLOSE`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_handle_input(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    link: u64,
+    bytes: *const u8,
+    len: usize,
+) -> TidingsStatus {
+    call(client, |state| {
+        // SAFETY: the header requires valid pointers.
+        state.handle_input(now.into(), link, unsafe { array(bytes, len)? })
+    })
+}
+
+/// Copies the start of a link's output, or returns `TIDINGS_STATUS_EMPTY`. The bytes stay queued
+/// until `tidings_handle_written`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_peek_output(
+    client: Option<&mut TidingsClient>,
+    link: u64,
+    buffer: *mut u8,
+    capacity: usize,
+    len: Option<&mut MaybeUninit<usize>>,
+) -> TidingsStatus {
+    call_into(client, len, |state| {
+        // SAFETY: the header requires valid pointers.
+        state.peek_output(link, unsafe { room(buffer, capacity)? })
+    })
+}
+
+/// Reports that the transport accepted the first `len` bytes of the peeked output.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_handle_written(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    link: u64,
+    len: usize,
+) -> TidingsStatus {
+    call(client, |state| state.handle_written(now.into(), link, len))
+}
+
+/// Publishes one value of canonical CBOR. A `TIDINGS_ACTION_KIND_SETTLED` reports the outcome.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_publish(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    realm: *const c_char,
+    topic: *const c_char,
+    payload: *const u8,
+    len: usize,
+    ticket: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, ticket, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (realm, topic, payload) = unsafe { (text(realm)?, text(topic)?, array(payload, len)?) };
+        state.publish(
+            now.into(),
+            Publish::raw(realm_id(realm)?, topic, payload.to_vec()),
+        )
+    })
+}
+
+/// Gets the greatest epoch in use. If a publication has raised it, store it before writing output.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_last_epoch(
+    client: Option<&mut TidingsClient>,
+    epoch: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, epoch, |state| Ok(state.client.last_epoch()))
+}
+
+/// Subscribes to the publications of the listed publishers. An empty list is refused.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_subscribe(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    realm: *const c_char,
+    filter: *const c_char,
+    publishers: *const TidingsNodeId,
+    count: usize,
+    subscription: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, subscription, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (realm, filter, ids) =
+            unsafe { (text(realm)?, text(filter)?, array(publishers, count)?) };
+        let sources = Sources::Nodes(ids.iter().map(|id| NodeId::new(id.bytes)).collect());
+        state.subscribe(
+            now.into(),
+            Subscribe::new(realm_id(realm)?, filter, sources),
+        )
+    })
+}
+
+/// Subscribes to the publications of every publisher.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_subscribe_open(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    realm: *const c_char,
+    filter: *const c_char,
+    subscription: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, subscription, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (realm, filter) = unsafe { (text(realm)?, text(filter)?) };
+        state.subscribe(
+            now.into(),
+            Subscribe::new(realm_id(realm)?, filter, Sources::Open),
+        )
+    })
+}
+
+/// Gets whether a station currently serves the subscription.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_is_subscribed(
+    client: Option<&mut TidingsClient>,
+    subscription: u64,
+    subscribed: Option<&mut MaybeUninit<bool>>,
+) -> TidingsStatus {
+    call_into(client, subscribed, |state| {
+        let status = state.client.subscription(state.subscription(subscription)?);
+        Ok(status.is_some_and(|status| status.carriers > 0))
+    })
+}
+
+/// Ends a subscription. Poll its items up to the notice `ended`, which makes the id stale.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_unsubscribe(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    subscription: u64,
+) -> TidingsStatus {
+    call(client, |state| {
+        Ok(state
+            .client
+            .unsubscribe(now.into(), state.subscription(subscription)?)?)
+    })
+}
+
+/// Gets the next item and copies its data, or returns `TIDINGS_STATUS_EMPTY`. With
+/// `TIDINGS_STATUS_TOO_SMALL` the item stays queued, and `item->data_len` is the required capacity.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_poll_item(
+    client: Option<&mut TidingsClient>,
+    subscription: u64,
+    item: Option<&mut MaybeUninit<TidingsItem>>,
+    data: *mut u8,
+    capacity: usize,
+) -> TidingsStatus {
+    call(client, |state| {
+        // SAFETY: the header requires valid pointers.
+        let data = unsafe { room(data, capacity)? };
+        state.poll_item(subscription, item.ok_or(NULL)?, data)
+    })
+}
+
+fn station_ref(index: u64) -> Result<StationRef, Misuse> {
+    index.try_into().map(StationRef).or(Err(Misuse::NotDialled))
+}

@@ -1,0 +1,18 @@
+//! A C interface to [`tidings::Client`], with caller-owned buffers and no callbacks.
+//!
+//! `include/tidings.h` is generated from these sources. Its first comment states the contract that
+//! makes the `unsafe` functions sound.
+
+#![allow(
+    clippy::missing_safety_doc,
+    reason = "all functions share the header's contract"
+)]
+
+mod api;
+mod boundary;
+mod state;
+mod types;
+
+pub use api::*;
+pub use boundary::TidingsClient;
+pub use types::*;

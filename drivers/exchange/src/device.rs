@@ -1,0 +1,119 @@
+//! The firmware under QEMU, with its stored files and its serial line.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+
+use tempfile::TempDir;
+use tidings::keyring::{KeySelector, write_answer};
+use tidings::{NodeId, WallMs};
+use tidings_tokio::SharedKeys;
+
+use crate::Result;
+use crate::bridge::Bridge;
+use crate::process::Process;
+
+const STACK_BUDGET: usize = 16 * 1024;
+const SOURCES: usize = 4;
+
+pub(crate) struct Device {
+    qemu: Process,
+    bridge: Bridge,
+    files: TempDir,
+}
+
+impl Device {
+    /// Provisions and starts the device, and waits for its subscription.
+    pub(crate) fn start(
+        image: &str,
+        station: NodeId,
+        port: &str,
+        sources: [NodeId; SOURCES],
+        keys: &SharedKeys,
+    ) -> Result<Self> {
+        let files = TempDir::new()?;
+        let store = |name: &str, bytes: &[u8]| fs::write(files.path().join(name), bytes);
+        store("key", &[1; 32])?;
+        store("epoch", &[0; 8])?;
+        store("station", station.as_bytes())?;
+        store("group", &current_keys(keys)?)?;
+        for (index, id) in sources.iter().enumerate() {
+            store(&format!("source-{index}"), id.as_bytes())?;
+        }
+
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let serial = format!("tcp:{},nodelay=on", listener.local_addr()?);
+        let bridge = Bridge::start(listener, format!("127.0.0.1:{port}"));
+        let mut qemu = Process::start(
+            Command::new("qemu-system-arm")
+                .args(["-machine", "mps2-an386", "-nodefaults", "-display", "none"])
+                .args(["-semihosting", "-serial", &serial, "-kernel"])
+                .arg(fs::canonicalize(image)?)
+                .current_dir(&files),
+        )?;
+        qemu.wait_for(1, "subscribed")?;
+        Ok(Self {
+            qemu,
+            bridge,
+            files,
+        })
+    }
+
+    /// Waits until the device has `count` facts from each source, and has published as many.
+    pub(crate) fn wait_for(&mut self, count: usize) -> Result {
+        self.qemu.wait_for(SOURCES * count, "fact ")?;
+        self.qemu.wait_for(count, "settled routed").map(drop)
+    }
+
+    /// Cuts the line until `meanwhile` has run and the device has noticed.
+    pub(crate) fn with_line_cut(&mut self, meanwhile: impl FnOnce() -> Result) -> Result {
+        let outages = self.qemu.after("notice interrupted").count() + 1;
+        self.bridge.set_cut(true);
+        meanwhile()?;
+        self.qemu.wait_for(outages, "notice interrupted")?;
+        self.bridge.set_cut(false);
+        self.qemu.wait_for(outages, "notice resumed")?;
+        println!("firmware: resumed after its line was cut");
+        Ok(())
+    }
+
+    /// Stops the device, checks its stack and epoch, and returns its ledger entries.
+    pub(crate) fn finish(mut self) -> Result<Vec<String>> {
+        self.qemu.stop();
+        let depths = self
+            .qemu
+            .after("stack ")
+            .filter_map(|bytes| bytes.parse().ok());
+        let stack: usize = depths
+            .max()
+            .ok_or("the firmware did not report its stack")?;
+        println!("stack: {stack} of {STACK_BUDGET} bytes");
+        if stack > STACK_BUDGET {
+            return Err("the firmware uses too much stack".into());
+        }
+        if fs::read(self.files.path().join("epoch"))? == [0; 8] {
+            return Err("the firmware did not store its epoch".into());
+        }
+        let losses = self
+            .qemu
+            .after("notice ")
+            .filter(|code| !matches!(*code, "interrupted" | "resumed"));
+        let entries = self
+            .qemu
+            .after("fact ")
+            .chain(losses)
+            .chain(self.qemu.after("panic "));
+        Ok(entries.map(str::to_owned).collect())
+    }
+}
+
+/// The current keys in the format of a distributor's answer.
+fn current_keys(keys: &SharedKeys) -> Result<Vec<u8>> {
+    let wall = WallMs::new(std::time::UNIX_EPOCH.elapsed()?.as_millis().try_into()?);
+    let current = keys
+        .periods(KeySelector::Current, wall)
+        .map_err(|reason| reason.text())?;
+    let mut answer = Vec::new();
+    write_answer(current.policy, keys.prefix(), &current.periods, &mut answer);
+    Ok(answer)
+}

@@ -1,0 +1,38 @@
+# Shared by the `run` scripts of drivers/c, drivers/firmware and drivers/wasm.
+# They source this file from the root of the repository.
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+TIDINGS=${TIDINGS:-$target/debug/tidings}
+
+# require PROGRAM PACKAGES: names the Debian packages if the program is missing.
+require() {
+    command -v "$1" >/dev/null || { echo "$1 is missing: apt-get install $2" >&2; exit 2; }
+}
+
+# The examples make cargo select the features of `cargo test --workspace`, so both share one build.
+build_workspace() {
+    "${CARGO:-cargo}" build --locked --workspace --lib --bins --examples
+}
+
+# cross TRIPLE STD_CRATES CARGO_ARGUMENT...: runs cargo for another target. Without a prebuilt
+# standard library for it, Debian's compiler builds STD_CRATES from source.
+cross() {
+    local command=(cargo "${@:3}" --locked --release --target "$1" --target-dir "$target/cross")
+    if [ -d "$(rustc --print target-libdir --target "$1")" ]; then
+        "${command[@]}"
+        return
+    fi
+    require /usr/bin/rustc "rustc-web rust-web-src, or rustup target add $1"
+    local linker
+    linker=$(dirname "$(rustc --print target-libdir)")/bin/rust-lld
+    RUSTC=/usr/bin/rustc RUSTC_BOOTSTRAP=1 "${command[@]}" -Zbuild-std="$2" \
+        --config "target.$1.linker='$linker'"
+}
+
+# compile_c NAME ARGUMENT...: builds $target/c/NAME with the sanitizers.
+compile_c() {
+    mkdir -p "$target/c"
+    cc -std=c11 -g -Wall -Wextra -Wpedantic -Werror -fsanitize=address,undefined \
+        -fno-sanitize-recover=all -Idrivers/c/include "${@:2}" "$target/debug/libtidings_c.a" \
+        -Wl,--gc-sections -lpthread -ldl -lm -o "$target/c/$1"
+}
