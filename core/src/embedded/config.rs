@@ -8,6 +8,7 @@ use super::inbox::{Held, KeyedLane};
 use crate::crypto::Signer;
 use crate::inbound::lane::LaneConfig;
 use crate::link::LinkSettings;
+use crate::wire::capability::BATCH;
 use crate::wire::{MIN_MAX_FRAME, Role};
 use crate::{Duration, NodeId};
 
@@ -46,6 +47,14 @@ impl<'a> Config<'a> {
     /// Allows [`Binding::Local`](crate::Binding::Local). Off by default.
     pub fn allow_local(mut self, allow: bool) -> Self {
         self.link.allow_local = allow;
+        self
+    }
+
+    /// Accepts batch signatures. Off by default, which makes this node's publishers sign singly.
+    ///
+    /// Add [`MAX_BATCH_OVERHEAD`](crate::wire::MAX_BATCH_OVERHEAD) to the frame size for a proof.
+    pub fn accept_batches(mut self, accept: bool) -> Self {
+        self.link.capabilities = if accept { BATCH } else { 0 };
         self
     }
 
@@ -90,13 +99,13 @@ pub enum Sources<'a> {
     Open,
 }
 
-/// The buffers and tables of a [`Node`](super::Node). Put it in a `static` to keep it off the stack.
+/// The buffers and tables of a [`Node`](super::Node). A `static` keeps them off the stack.
 ///
 /// - `FRAME` is the longest frame in bytes, from 512 to 65,535.
 /// - `LANES` is the number of sequences that the node can follow. Each publisher needs one lane per
 ///   topic and subscription.
-/// - `HELD` is the number of publications that can wait for their turn, from 1 to 255. Restoring the
-///   order of swapped publications needs at least 2.
+/// - `HELD` is the number of publications that can wait for their turn, from 1 to 255. Restoring
+///   the order of swapped publications needs at least 2.
 pub struct Storage<const FRAME: usize, const LANES: usize, const HELD: usize> {
     pub(super) input: [u8; FRAME],
     pub(super) output: [u8; FRAME],

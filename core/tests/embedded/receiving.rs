@@ -109,3 +109,16 @@ fn overlapping_subscriptions_are_independent() {
     assert_eq!(rig.run(200), NOTHING);
     assert!(rig.node.is_subscribed(third));
 }
+
+#[test]
+fn a_batch_arrives_as_it_is_or_signed_singly() {
+    for accept in [true, false] {
+        let mut rig = Rig::new(0, config().accept_batches(accept));
+        rig.subscribe(TOPIC, Sources::Open);
+        rig.client_publishes(0, "a");
+        rig.client_publishes(0, "b");
+        assert_eq!(rig.run(500), ["1", "2"]);
+        let counters = rig.station.station().status().counters;
+        assert_eq!(counters.contains(&("turned_back", 0)), accept);
+    }
+}

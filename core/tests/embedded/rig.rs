@@ -12,8 +12,8 @@ use tidings::pump::Machine;
 use tidings::sim::{ScriptedStation, entropy, fake_signer};
 use tidings::wire::{self, Body, Draft, Frame, Via};
 use tidings::{
-    Action, Binding, Client, ClientConfig, Instant, LinkEvent, LinkId, NodeId, Now, Publish,
-    RealmId, Rng, Seed, StationConfig, StationRef, Turn, WallMs,
+    Action, Batches, Binding, Client, ClientConfig, Instant, LinkEvent, LinkId, NodeId, Now,
+    Publish, RealmId, Rng, Seed, StationConfig, StationRef, Turn, WallMs,
 };
 
 pub(crate) const REALM: RealmId = RealmId::new([7; 32]);
@@ -105,11 +105,16 @@ impl Rig {
 
     pub(crate) fn new(seed: u64, config: Config<'static>) -> Self {
         let now = Now::new(Instant::ORIGIN, START);
-        let station_config = || StationConfig::new(fake_signer(99)).allow_local(true);
+        let station_config = || {
+            StationConfig::new(fake_signer(99))
+                .allow_local(true)
+                .batch_signatures(true)
+        };
         let mut station = ScriptedStation::new(station_config, now).unwrap();
         let client = |key| {
             let config = ClientConfig::new(fake_signer(key))
                 .allow_local(true)
+                .batches(Batches::Sign)
                 .station(None);
             let mut client = Client::new(
                 config.build().unwrap(),
@@ -232,7 +237,7 @@ impl Rig {
         );
     }
 
-    /// Moves a random number of bytes each way and polls one event. Returns whether it did anything.
+    /// Moves a random number of bytes each way and polls one event. Returns false if idle.
     fn turn(&mut self) -> bool {
         let uptime = self.uptime();
         let [read, write] = [700, 200].map(|most| self.rng.between(1, most) as usize);

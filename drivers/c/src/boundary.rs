@@ -74,7 +74,8 @@ impl<T> From<Refused<T>> for Failure {
 }
 
 thread_local! {
-    pub(crate) static LAST_ERROR: RefCell<Cow<'static, str>> = const { RefCell::new(Cow::Borrowed("")) };
+    pub(crate) static LAST_ERROR: RefCell<Cow<'static, str>> =
+        const { RefCell::new(Cow::Borrowed("")) };
 }
 
 /// Runs the body of an exported function.

@@ -1,5 +1,6 @@
 //! The UART, the clock and the stack of QEMU's `mps2-an386` board, a Cortex-M4.
 
+use cortex_m_rt::STACK_PAINT_VALUE;
 use embedded_io::{ErrorKind, ErrorType, Read, ReadReady, Write, WriteReady};
 use tidings::{Instant, Now, WallMs};
 
@@ -131,6 +132,6 @@ pub(crate) fn stack_used() -> usize {
         &raw const _stack_start as usize,
     );
     // SAFETY: the linker reserves these aligned words, and the start-up code has initialised them.
-    let is_used = |at: &usize| unsafe { (*at as *const u32).read_volatile() } != cortex_m_rt::STACK_PAINT_VALUE;
+    let is_used = |at: &usize| unsafe { (*at as *const u32).read_volatile() } != STACK_PAINT_VALUE;
     top - (bottom..top).step_by(4).find(is_used).unwrap_or(top)
 }

@@ -13,6 +13,7 @@ use crate::embedded::subscription::{Arrival, Subscription};
 use crate::embedded::{Event, Fact, Notice};
 use crate::inbound::continuity::Advance;
 use crate::inbound::lane::LaneConfig;
+use crate::wire::capability::BATCH;
 use crate::wire::{self, Body, Frame, Phase, Publication};
 use crate::{LinkError, Now};
 
@@ -119,8 +120,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TO
 
     fn receive(&mut self, index: usize, object: &[u8], replayed: bool) -> Result<(), ObjectFault> {
         let publication = Publication::parse(object, self.config.link.profile)?;
-        // The node announces no capabilities.
-        if publication.batch.is_some() {
+        if publication.batch.is_some() && self.config.link.capabilities & BATCH == 0 {
             return Err(ObjectFault::Malformed);
         }
         self.subscriptions[index].wants(&publication)?;
