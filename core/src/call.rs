@@ -219,17 +219,11 @@ pub(crate) fn answer_topic(caller: NodeId, inbox: &[u8]) -> String {
 }
 
 pub(crate) fn is_call_topic(name: &str) -> bool {
-    is_under(name, ROOT)
+    topic::is_under(name, ROOT)
 }
 
 /// Whether a filter leaves the calls of all other nodes alone.
 pub(crate) fn may_subscribe(node: NodeId, filter: &str) -> bool {
     !is_call_topic(filter)
-        || (is_under(filter, &request_topic(node)) && !topic::has_wildcard(filter))
-}
-
-/// Whether a topic equals `prefix`, or continues it with further segments.
-pub(crate) fn is_under(name: &str, prefix: &str) -> bool {
-    name.strip_prefix(prefix)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        || (topic::is_under(filter, &request_topic(node)) && !topic::has_wildcard(filter))
 }

@@ -6,8 +6,8 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::call::is_under;
 use crate::crypto::{Profile, Signer};
+use crate::topic::is_under;
 use crate::wire::cbor::{Fields, Reader, Strict, Writer};
 use crate::wire::object::{GRANT_LABEL, sign_tbs, write_object};
 use crate::wire::{Object, SKEW_MS};

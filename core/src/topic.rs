@@ -151,6 +151,12 @@ pub fn has_wildcard(filter: &str) -> bool {
     filter.contains('*')
 }
 
+/// Whether a topic equals `prefix`, or continues it with further segments.
+pub(crate) fn is_under(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 /// One of the five segments of a [`TopicName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use super::status::{GroupStatus, RefusedUnsealed};
 use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
-use crate::call::is_under;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
 use crate::crypto::{Profile, Subkey};
@@ -26,6 +25,7 @@ use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
 use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now, soonest};
+use crate::topic::is_under;
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
 
 inner_handle!(/** An open request for keys. */ RequestId);

@@ -4,9 +4,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 
 use super::pull::org_of;
-use crate::call::is_under;
 use crate::code::SealPolicy;
 use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
+use crate::topic::is_under;
 use crate::{ConfigError, Duration, NodeId, RealmId, topic};
 
 /// How a restricted group treats a member that has only the organisation's grant.

@@ -3,6 +3,7 @@
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{SEAL_SCHEME, SubkeySlot};
 use crate::keyring::{KeyLookup, Keyring, PeriodSlot, RequestSlot};
+use crate::topic::is_under;
 use crate::wire::{Body, Publication};
 use crate::{Now, RealmId, Rng};
 
@@ -38,9 +39,8 @@ impl<'a> Group<'a> {
     }
 
     pub(super) fn covers(&self, realm: RealmId, topic: &str) -> bool {
-        let scope = self.scope.filter(|(joined, _)| *joined == realm);
-        let rest = scope.and_then(|(_, prefix)| topic.strip_prefix(prefix));
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        self.scope
+            .is_some_and(|(joined, prefix)| joined == realm && is_under(topic, prefix))
     }
 
     pub(super) fn lacks_seal(&self, publication: &Publication<'_>) -> bool {
