@@ -2,18 +2,26 @@
 //!
 //! A publication is remembered until it expires. When the table is full, an entry is evicted early
 //! if the lanes would recognise a copy by its sequence number.
+//!
+//! A fast batch-signed stream would fill the table within minutes. Its entries are evicted in that
+//! way much sooner, which keeps the table small enough for the processor's cache.
+
+use alloc::collections::VecDeque;
 
 use super::types::{Fact, Fingerprint, LaneKey};
 use crate::PublicationHash;
 use crate::code::ObjectFault;
 use crate::collections::TableKey;
 use crate::collections::interner::{self, Interner};
-use crate::inbound::dedup::{HeapDedup, NewEntry, SHARES, SignatureKey};
-use crate::limits::{ClientLimits, MemoryReport};
+use crate::inbound::dedup::{EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
+use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::notice::Notice;
 use crate::rng::Rng;
-use crate::time::{Now, WallMs};
+use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{Object, Publication, SKEW_MS};
+
+/// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
+const BURST_TIME: Duration = Duration::from_secs(5);
 
 /// The fill level at which readers get a warning, in percent.
 const WARN_AT: u8 = 80;
@@ -43,6 +51,8 @@ pub(super) struct Probe {
 pub(super) struct Duplicates {
     dedup: HeapDedup,
     sequences: Interner<SequenceKey, ()>,
+    /// The latest entries of batch-signed facts, each with the end of its [`BURST_TIME`].
+    burst: VecDeque<(Instant, EntryRef)>,
     /// The latest `published_at` of any remembered publication.
     newest: WallMs,
     /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
@@ -56,6 +66,7 @@ impl Duplicates {
         Self {
             dedup: HeapDedup::with_capacity(limits.dedup_entries, SHARES, rng),
             sequences: Interner::new(limits.lanes.saturating_mul(2), rng),
+            burst: VecDeque::new(),
             newest: WallMs::new(0),
             hash_first: false,
             warned: false,
@@ -138,10 +149,24 @@ impl Duplicates {
             tag,
             seq: offer.seq,
         };
-        let evict =
+        let mut evict =
             |tag, seq| sequences.try_evict(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq));
-        if self.dedup.commit_evicting(now, entry, evict).is_err() {
+        let Ok(entry) = self.dedup.commit_evicting(now, entry, &mut evict) else {
             return false;
+        };
+        if fact.delivery.is_batched {
+            if self.burst.len() == BURST_ENTRIES
+                && let Some((until, oldest)) = self.burst.pop_front()
+                && now.mono < until
+                && self
+                    .dedup
+                    .entry(oldest)
+                    .is_some_and(|(tag, seq)| evict(tag, seq))
+            {
+                self.dedup.forget_entry(oldest);
+            }
+            self.burst
+                .push_back((now.mono.saturating_add(BURST_TIME), entry));
         }
         self.newest = self.newest.max(fact.delivery.published_at());
         true
@@ -174,6 +199,13 @@ impl Duplicates {
     pub(super) fn sweep(&mut self, now: Now, budget: usize) {
         self.dedup.sweep(now, budget);
         self.sequences.sweep(now);
+        if self
+            .burst
+            .back()
+            .is_some_and(|(until, _)| *until <= now.mono)
+        {
+            self.burst = VecDeque::new();
+        }
     }
 
     pub(super) fn needs_sweep(&self) -> bool {
@@ -182,7 +214,8 @@ impl Duplicates {
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {
         let (dedup, tags) = (&self.dedup, &self.sequences);
-        report.add("dedup", dedup.len(), dedup.capacity(), dedup.memory());
+        let bytes = dedup.memory() + self.burst.capacity() * size_of::<(Instant, EntryRef)>();
+        report.add("dedup", dedup.len(), dedup.capacity(), bytes);
         report.add("numberings", tags.len(), tags.capacity(), tags.memory());
     }
 }

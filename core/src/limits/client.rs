@@ -22,6 +22,9 @@ pub struct ClientLimits {
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
     /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
     /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`.
+    ///
+    /// Above about 3,300 batch-signed facts per second, only their latest 16,384 entries are kept
+    /// once the lanes have passed them. A conflict with an evicted entry counts as a duplicate.
     pub dedup_entries: usize,
     /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream
@@ -107,6 +110,10 @@ pub(crate) const RECORD_REQUESTS: usize = 4096;
 /// The estimated size of one such request, in bytes.
 pub(crate) const RECORD_REQUEST_BYTES: usize = 2048;
 
+/// Dedup entries that a fast batch-signed stream keeps. They exceed a station's default ring, so
+/// the copies from a slower station are still recognised cheaply.
+pub(crate) const BURST_ENTRIES: usize = 1 << 14;
+
 /// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
 pub(crate) const CLEAR_RUNS: usize = 64;
 
@@ -181,6 +188,7 @@ impl ClientLimits {
             (topics, 2 * TOPIC + 512),
             (self.resting_lanes, 512),
             (self.dedup_entries, 160),
+            (BURST_ENTRIES, 16),
             (1, self.held_bytes),
             (self.lanes.saturating_mul(2).min(1 << 16), 768),
             (self.publishers, 1024),

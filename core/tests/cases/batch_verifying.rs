@@ -167,6 +167,24 @@ fn a_filling_queue_pauses_the_link_once_until_its_reader_has_emptied_it() {
 }
 
 #[test]
+fn a_fast_stream_keeps_few_entries_and_its_old_copies_stay_duplicates() {
+    let mut node = reader(Batches::Accept, Verification::Here);
+    for n in 0..170 {
+        send(&mut node, &batch(100 * n + 1..=100 * n + 100));
+        assert_eq!(node.words().len(), 100);
+    }
+    let lines = node.client.memory().lines;
+    let dedup = lines.iter().find(|line| line.name == "dedup");
+    assert_eq!(dedup.map(|line| line.used), Some(16_384));
+    send(&mut node, &batch(1..=100));
+    node.time(at(20_000));
+    assert_eq!(
+        (node.words().len(), node.faults(ObjectFault::Duplicate)),
+        (0, 100)
+    );
+}
+
+#[test]
 fn eviction_searches_past_the_entries_of_another_publisher() {
     let mut limits = ClientLimits::default();
     limits.dedup_entries = 16_384;
