@@ -380,7 +380,7 @@ impl Subscriptions {
             Some(Timer::DropReport(id)) => self.update(host, id, |s, cx| {
                 s.stream.flush_drops(cx, Some(cx.now.mono))
             }),
-            Some(Timer::Grace(id)) => self.update(host, id, |s, cx| s.stream.grace.end(cx, id)),
+            Some(Timer::Grace(id)) => self.update(host, id, Subscriber::end_grace),
             Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
                 s.handle_timeout(cx, lane.id)
             }),

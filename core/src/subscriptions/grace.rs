@@ -41,10 +41,9 @@ impl Grace {
         }
     }
 
-    /// Ends the pause if it is running.
+    /// Ends the pause if it is running, and prevents another.
     pub(super) fn end(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
-        if let Self::Running { until } = *self {
-            *self = Self::Used;
+        if let Self::Running { until } = core::mem::replace(self, Self::Used) {
             cx.shared.timers.cancel(Some(until), Timer::Grace(id));
             cx.shared.in_grace.retain(|other| *other != id);
         }

@@ -61,6 +61,14 @@ impl Stream {
         &self.queue
     }
 
+    /// Whether the lanes must keep their output until the reader has made room.
+    pub(super) fn is_full(&self) -> bool {
+        match self.grace {
+            Grace::Running { .. } => self.queue.len() >= self.queue.bounds().items,
+            Grace::Available | Grace::Used => self.queue.is_full(),
+        }
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.closed
     }
@@ -204,7 +212,6 @@ impl Stream {
     pub(super) fn close(&mut self, cx: &mut Context<'_>, reason: EndReason) {
         self.flush_drops(cx, None);
         self.change(cx, |queue| queue.end(reason));
-        self.grace.end(cx, self.id);
         self.closed = true;
     }
 

@@ -224,7 +224,7 @@ impl Subscriber {
             return;
         };
         while lane.machine.is_ready() {
-            if self.stream.queue().is_full() {
+            if self.stream.is_full() {
                 if !mem::replace(&mut lane.blocked, true) {
                     self.blocked.push_back(id);
                 }
@@ -246,7 +246,16 @@ impl Subscriber {
 
     pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let item = self.stream.poll(cx)?;
-        while !self.stream.queue().is_full()
+        self.unblock(cx);
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        Some(item)
+    }
+
+    /// Moves blocked output to the stream while it has room.
+    fn unblock(&mut self, cx: &mut Context<'_>) {
+        while !self.stream.is_full()
             && let Some(id) = self.blocked.pop_front()
         {
             if let Some((_, lane)) = self.lanes.get_mut(id) {
@@ -254,10 +263,12 @@ impl Subscriber {
             }
             self.sync(cx, id);
         }
-        if self.stream.queue().is_empty() {
-            self.checkpoint(cx);
-        }
-        Some(item)
+    }
+
+    /// Stops waiting for the reader, so that the stream's overflow policy applies again.
+    pub(super) fn end_grace(&mut self, cx: &mut Context<'_>) {
+        self.stream.grace.end(cx, self.id);
+        self.unblock(cx);
     }
 
     pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {
@@ -299,6 +310,7 @@ impl Subscriber {
 
     /// Queues all pending notices and ends the stream.
     pub(super) fn end(&mut self, cx: &mut Context<'_>, reason: EndReason) {
+        self.end_grace(cx);
         // The gaps of a committing subscription are not lost, because its next run replays them.
         if self.checkpoints.is_none() || self.stream.has_overflowed() {
             for id in self.lanes.active_ids() {

@@ -167,6 +167,22 @@ fn a_filling_queue_pauses_the_link_once_until_its_reader_has_emptied_it() {
 }
 
 #[test]
+fn a_full_reorder_buffer_waits_for_the_reader_during_the_pause() {
+    for (read_at, lags) in [(99, false), (100, true)] {
+        let mut node = reader(Batches::Accept, Verification::Here);
+        node.seq(at(0), 0, 1);
+        let mut members = (1..1000).flat_map(|n| batch(2 * n + 1..=2 * n + 2));
+        assert!(members.any(|member| {
+            node.links[0].event(&mut node.client, at(0), 1, 0, &member) == Ok(Intake::Later)
+        }));
+        node.time(at(read_at));
+        let words = node.words();
+        assert!(words.len() > 1024);
+        assert_eq!(words[0].starts_with("lagged"), lags);
+    }
+}
+
+#[test]
 fn a_fast_stream_keeps_few_entries_and_its_old_copies_stay_duplicates() {
     let mut node = reader(Batches::Accept, Verification::Here);
     for n in 0..170 {
