@@ -106,14 +106,14 @@ impl SignatureChecks {
 
     /// The root under which a member of a batch would wait for the driver.
     pub(super) fn shared_root(
-        &self,
+        &mut self,
         publication: &Publication<'_>,
         fingerprint: &Fingerprint,
     ) -> Option<SignedRoot> {
         // A large batch waits only so that it does not overtake pending publications.
         let may_wait = publication.batch?.count() < LARGE_BATCH || !self.is_idle();
         (self.mode == Verification::Asked && may_wait)
-            .then(|| publication.signed_root(&fingerprint.hash))?
+            .then(|| self.verifier.signed_root(publication, &fingerprint.hash))?
     }
 
     /// Whether the same publication with the same signature is already being checked.
