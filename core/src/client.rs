@@ -1,7 +1,8 @@
 //! The client: a coordinator of parts, each of which owns its state and its timers.
 //!
-//! This file holds the public methods. `receive` is the path of an incoming publication, and
-//! `dispatch` routes frames and timers. A part knows neither the client nor any other part.
+//! This file holds the methods for publishing, subscribing and driving. `membership`, `calling`,
+//! `distribution` and `inspect` add the others. `receive` is the path of an incoming publication,
+//! and `dispatch` routes frames and timers. A part knows neither the client nor any other part.
 
 mod admission;
 mod calling;
@@ -11,6 +12,7 @@ mod distribution;
 mod duplicates;
 mod groups;
 mod host;
+mod inspect;
 mod links;
 mod membership;
 mod outbox;
@@ -48,7 +50,6 @@ use crate::delivery::Delivery;
 use crate::error::{LinkError, Misuse, Refusal, Refused};
 use crate::id::Asked;
 use crate::inbound::verdicts::LookupId;
-use crate::limits::MemoryReport;
 use crate::link::connection::Ending;
 use crate::notice::Item;
 use crate::request::{Group, Publish, Subscribe};
@@ -501,91 +502,5 @@ impl Client {
             fired += 1;
         }
         Turn::Done
-    }
-
-    /// The client's identity.
-    pub fn id(&self) -> NodeId {
-        self.id
-    }
-
-    /// The proven identity of a link's station. `None` during the handshake.
-    pub fn peer_of(&self, link: LinkId) -> Option<NodeId> {
-        Some(self.links.connections.get(link)?.peer()?.id)
-    }
-
-    /// The number and the bytes of the publications that wait for [`Answer::Verified`]. One answer
-    /// can release a whole batch.
-    pub fn unverified(&self) -> (usize, usize) {
-        self.checks.backlog()
-    }
-
-    /// How often a diagnostic has occurred since the client was created.
-    pub fn reported(&self, code: DiagnosticCode) -> u64 {
-        self.reports.total(code)
-    }
-
-    /// A snapshot of the links and counters.
-    pub fn status(&self) -> ClientStatus {
-        let counts = self.links.connections.counts();
-        ClientStatus {
-            id: self.id,
-            links: self.links.status(),
-            subscriptions: self.subscriptions.len(),
-            unsettled: self.outbox.len(),
-            lanes: self.subscriptions.lanes(),
-            dedup_fill: self.duplicates.fill(),
-            faults: self.reports.faults.clone(),
-            sources: self.admission.status(self.now),
-            refused_in_clear: self.groups.refused_unsealed(),
-            counters: alloc::vec![
-                ("announcements_dropped", self.outbox.announcements_dropped),
-                ("call_answers_lost", self.calls.answers_lost),
-                ("clear_refused", self.reports.unsealed),
-                ("clock_jumps", counts.clock_jumps),
-                ("dials_failed", self.links.dialler.dials_failed()),
-                ("dropped", self.reported(DiagnosticCode::FactsDropped)),
-                ("links_failed", counts.links_failed),
-                ("signatures_failed", self.outbox.signatures_failed),
-                ("stray_pongs", counts.stray_pongs),
-                ("unasked_frames", self.reports.unasked_frames),
-                ("unknown_frames", counts.unknown_frames),
-                ("unopened", self.reported(DiagnosticCode::EventUnopened)),
-            ],
-        }
-    }
-
-    /// A snapshot of a subscription. `None` after its stream has yielded `Ended`.
-    pub fn subscription(&self, id: SubscriptionId) -> Option<SubscriptionStatus> {
-        let continuity = self.upstream.continuity(id);
-        Some(SubscriptionStatus {
-            carriers: self.upstream.carriers(id),
-            interrupted_since: continuity.and_then(|c| c.interrupted_since()),
-            replaying: self.upstream.is_replaying(id),
-            source_refused: self.admission.refused_for(id),
-            ..self.subscriptions.get(id)?.status()
-        })
-    }
-
-    /// A snapshot of a group. `None` after the client has left it.
-    pub fn group(&self, group: GroupId) -> Option<GroupStatus> {
-        self.groups.status(group)
-    }
-
-    /// The size of each table.
-    pub fn memory(&self) -> MemoryReport {
-        let (limits, mut report) = (&self.config.limits, MemoryReport::default());
-        let links = self.links.connections.len();
-        report.add("links", links, limits.links, self.links.memory());
-        self.subscriptions
-            .report_memory(&mut report, self.upstream.memory());
-        self.duplicates.report_memory(&mut report);
-        self.checks.report_key_memory(&mut report);
-        self.admission.report_memory(&mut report, limits);
-        self.checks.report_pending_memory(&mut report);
-        self.outbox.report_memory(&mut report, limits);
-        self.groups.report_memory(&mut report, limits);
-        self.records.report_memory(&mut report);
-        self.calls.report_memory(&mut report);
-        report
     }
 }

@@ -1,7 +1,5 @@
 //! Routes frames and timers to the parts of a client, and passes their results on.
 
-use core::ops::RangeInclusive;
-
 use bytes::{Buf, BytesMut};
 
 use super::Client;
@@ -200,19 +198,11 @@ impl Client {
                 self.handle_event(link, upstream, event, Object::parse(event.publication));
             }
             _ if self.handle_call_frame(link, frame) => {}
-            Frame::Published(answer) => {
-                let subscribers = answer.subscribers;
-                let outcome = match (answer.outcome, answer.reason) {
-                    (OutcomeCode::Routed, _) => Outcome::Routed { subscribers },
-                    (OutcomeCode::Refused, Some(reason)) => Outcome::Refused(reason),
-                    _ => Outcome::NoSubscriber,
-                };
-                self.handle_published(link, &(answer.id..=answer.id), outcome)?;
-            }
+            Frame::Published(answer) => self.handle_published(link, answer)?,
             &Frame::SignSingly(id) => {
                 self.links.check_id(link, id)?;
                 // Without a ticket, the publication has already been sent again.
-                if let Some(ticket) = self.links.take_answered(self.now.mono, link, &(id..=id)) {
+                if let Some(ticket) = self.links.take_answered(self.now.mono, link, id) {
                     self.with_outbox(|outbox, cx| outbox.handle_sign_singly(cx, link, id, ticket));
                 }
             }
@@ -244,20 +234,22 @@ impl Client {
         Ok(())
     }
 
-    /// Applies one answer to all publications with these request ids.
     fn handle_published(
         &mut self,
         link: LinkId,
-        ids: &RangeInclusive<u64>,
-        outcome: Outcome,
+        answer: &wire::Published,
     ) -> Result<(), LinkError> {
-        self.links.check_id(link, *ids.end())?;
-        let mut expected = false;
-        while let Some(ticket) = self.links.take_answered(self.now.mono, link, ids) {
-            self.with_outbox(|outbox, cx| outbox.handle_answer(cx, link, ticket, outcome));
-            expected = true;
+        self.links.check_id(link, answer.id)?;
+        let subscribers = answer.subscribers;
+        let outcome = match (answer.outcome, answer.reason) {
+            (OutcomeCode::Routed, _) => Outcome::Routed { subscribers },
+            (OutcomeCode::Refused, Some(reason)) => Outcome::Refused(reason),
+            _ => Outcome::NoSubscriber,
+        };
+        match self.links.take_answered(self.now.mono, link, answer.id) {
+            Some(ticket) => self.with_outbox(|o, cx| o.handle_answer(cx, link, ticket, outcome)),
+            None => self.reports.unasked_frames += 1,
         }
-        self.reports.unasked_frames += u64::from(!expected);
         Ok(())
     }
 

@@ -4,7 +4,6 @@ mod window;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use core::ops::RangeInclusive;
 
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
@@ -189,15 +188,10 @@ impl Links {
         }
     }
 
-    /// Removes and returns the first unanswered publication whose request id is in `ids`.
-    pub(super) fn take_answered(
-        &mut self,
-        now: Instant,
-        link: LinkId,
-        ids: &RangeInclusive<u64>,
-    ) -> Option<Ticket> {
+    /// Returns the publication that a frame answers, unless it was answered or recalled before.
+    pub(super) fn take_answered(&mut self, now: Instant, link: LinkId, id: u64) -> Option<Ticket> {
         let (clock, state) = (self.read_clock(now, link)?, self.state(link)?);
-        let (ticket, station) = (state.unanswered.answer(clock, ids)?, state.station);
+        let (ticket, station) = (state.unanswered.answer(clock, id)?, state.station);
         self.unresponsive.remove(&station);
         Some(ticket)
     }

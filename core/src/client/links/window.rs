@@ -4,7 +4,6 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::ops::RangeInclusive;
 
 use crate::Ticket;
 use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
@@ -42,20 +41,19 @@ impl PublishWindow {
         self.has_backlog |= self.len() >= BACKLOG;
     }
 
-    /// The index of the first publication whose request id is in `ids`.
-    fn position(&self, ids: &RangeInclusive<u64>) -> Option<usize> {
-        let is_before = |(id, _): &(u64, Ticket)| id < ids.start();
-        let index = match is_before(self.unanswered.front()?) {
-            true => self.unanswered.partition_point(is_before),
-            false => 0,
-        };
-        ids.contains(&self.unanswered.get(index)?.0)
-            .then_some(index)
+    fn position(&self, id: u64) -> Option<usize> {
+        match self.unanswered.front()?.0 == id {
+            true => Some(0),
+            false => self
+                .unanswered
+                .binary_search_by_key(&id, |(id, _)| *id)
+                .ok(),
+        }
     }
 
-    /// Removes the first of the publications that the station has answered.
-    pub(super) fn answer(&mut self, clock: ReadClock, ids: &RangeInclusive<u64>) -> Option<Ticket> {
-        let index = self.position(ids)?;
+    /// Removes a publication that the station has answered.
+    pub(super) fn answer(&mut self, clock: ReadClock, id: u64) -> Option<Ticket> {
+        let index = self.position(id)?;
         if index == 0 {
             self.restart_timer(clock);
             self.advanced_at = self.has_backlog.then_some(clock.now);
@@ -64,7 +62,7 @@ impl PublishWindow {
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Ticket> {
-        self.remove_at(self.position(&(id..=id))?)
+        self.remove_at(self.position(id)?)
     }
 
     fn remove_at(&mut self, index: usize) -> Option<Ticket> {
