@@ -115,7 +115,7 @@ fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
     let id = site.keygen("node.key");
     let reader = site.sub("--count 1 -vv --log-format json");
     let writer = site.publish("--key node.key -vv --log-format json", "confidential\n");
-    let (writer, reader) = (writer.exits(0), reader.exits(0).logged("\"sources\""));
+    let (writer, reader) = (writer.exits(0), reader.exits(0).logged("\"subscription\""));
     site.start("pub other/\u{202e}x AT -m confidential")
         .exits(0);
     let station = station.awaits("dead letters").stops("-TERM", 0).logged(&id);
