@@ -127,7 +127,7 @@ impl ClientConfig {
     }
 
     /// Sets the maximum length of an incoming frame after the handshake, from 512 to 16,777,215
-    /// bytes. Default: 1 MiB.
+    /// bytes. Default: 1 MiB. A batch signature adds up to 227 bytes to a publication.
     #[must_use]
     pub fn max_frame(mut self, bytes: u32) -> Self {
         self.max_frame = bytes;

@@ -118,9 +118,10 @@ impl SignatureChecks {
 
     /// Whether the same publication with the same signature is already being checked.
     pub(super) fn is_pending(&self, fingerprint: &Fingerprint, root: Option<&SignedRoot>) -> bool {
-        self.chain(fingerprint).any(|(_, pending)| {
-            pending.incoming.fingerprint == *fingerprint && pending.root.as_ref() == root
-        })
+        !self.is_idle()
+            && self.chain(fingerprint).any(|(_, pending)| {
+                pending.incoming.fingerprint == *fingerprint && pending.root.as_ref() == root
+            })
     }
 
     /// Returns true if the signature is verified, and false if the driver has to be asked.

@@ -172,6 +172,18 @@ impl Lanes {
         }
     }
 
+    /// Moves a compact lane past the next fact of its sequence, and returns whether it did. The
+    /// caller then delivers the fact.
+    pub(super) fn advance(&mut self, now: Now, id: LaneId, fact: &Fact) -> bool {
+        if let Some((_, LaneState::Compact(lane))) = self.live.get_mut(id)
+            && let Some(next) = lane.after_next(now.mono, &fact.offer)
+        {
+            *lane = next;
+            return true;
+        }
+        false
+    }
+
     /// Returns a lane in its active form. Call `store` after changing it.
     pub(super) fn activate(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<&mut ActiveLane> {
         let (key, state) = self.live.get_mut(id)?;

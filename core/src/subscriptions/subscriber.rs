@@ -112,6 +112,9 @@ impl Subscriber {
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
         let id = self.lanes.open(cx, fact, self.checkpoints.as_deref_mut());
+        if id.is_some_and(|id| self.deliver_directly(cx, id, fact)) {
+            return true;
+        }
         let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
             self.discard(cx, fact, Some(DropReason::LanesFull));
             return false;
@@ -160,6 +163,21 @@ impl Subscriber {
         }
         self.sync(cx, id);
         true
+    }
+
+    /// Delivers a fact that has nothing to wait for without activating its lane. Returns whether
+    /// it did.
+    fn deliver_directly(&mut self, cx: &mut Context<'_>, id: LaneId, fact: &Fact) -> bool {
+        let is_direct = !fact.delivery.sealed()
+            && !self.stream.is_full()
+            && !cx.host.is_replaying(self.id)
+            && self.lanes.advance(cx.now, id, fact);
+        if is_direct {
+            self.stream.drops.settle(fact.id);
+            self.stream.push(cx, Item::Fact(fact.delivery.clone()));
+            self.sync(cx, id);
+        }
+        is_direct
     }
 
     /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.

@@ -3,8 +3,8 @@
 use core::num::NonZeroU64;
 
 use super::{
-    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, OrderSlot, REST_AFTER,
-    Unreported,
+    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
+    REST_AFTER, Unreported,
 };
 use crate::time::{Instant, WallMs};
 
@@ -34,6 +34,28 @@ pub(crate) struct CompactLane {
 }
 
 impl CompactLane {
+    /// The lane after it has delivered the next live fact of its sequence. Returns `None` for any
+    /// other offer, which needs the full lane.
+    pub(crate) fn after_next(&self, now: Instant, offer: &Offer) -> Option<Self> {
+        let is_next = offer.epoch != 0 && (offer.epoch, offer.seq) == (self.epoch(), self.edge + 1);
+        let is_live = !offer.replayed && self.until & (SEEN_LIVE | SPARSE) == SEEN_LIVE;
+        if !is_next || !is_live || offer.anycast || offer.seq == u64::MAX {
+            return None;
+        }
+        let flags = self.until % (1 << FLAGS);
+        Some(Self {
+            epoch: self.epoch,
+            edge: offer.seq,
+            last_seen: self.last_seen.max(now),
+            until: self.until.max(above_flags(offer.until)? | flags),
+            known: self.known.checked_add(1)?,
+            delivered_before: match self.delivered_before {
+                0 => 0,
+                distance => distance.checked_add(1)?,
+            },
+        })
+    }
+
     /// As `Lane::covers`, for a publication with or without an epoch.
     pub(crate) fn covers(&self, epoch: u64, seq: u64) -> bool {
         let epoch = match epoch {
@@ -178,4 +200,52 @@ fn below(edge: u64, seq: u64) -> Option<u32> {
 /// Shifts a wall time above the flag bits, if it fits.
 fn above_flags(until: WallMs) -> Option<u64> {
     until.as_millis().checked_mul(1 << FLAGS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inbound::lane::{LaneConfig, OfferResult};
+    use crate::time::{Duration, Now};
+
+    const EPOCH: u64 = 1_000_000;
+
+    #[test]
+    fn after_next_agrees_with_the_full_lane() {
+        for mode in [Mode::Ordered, Mode::AsArrives, Mode::LatestOnly] {
+            for (first, resumes) in [(1, false), (7, false), (7, true)] {
+                let mut lane = Lane::growing(LaneConfig {
+                    mode,
+                    accepted_wall: WallMs::new(2000),
+                    sparse: false,
+                    forgotten: false,
+                    order_timeout: Duration::from_millis(250),
+                    order_max_buffer: 8,
+                });
+                assert!(!resumes || lane.resume(EPOCH, first - 1, &[]));
+                for seq in first..first + 5 {
+                    let at = |millis| {
+                        Now::new(Instant::from_millis(1000 * seq + millis), WallMs::new(2000))
+                    };
+                    let offer = Offer {
+                        epoch: EPOCH,
+                        seq,
+                        until: WallMs::new(900_000 + seq % 3),
+                        replayed: false,
+                        anycast: false,
+                        copy_possible: false,
+                    };
+                    let before = lane.compact();
+                    assert!(matches!(lane.offer(at(0), offer, ()), OfferResult::Taken));
+                    lane.handle_timeout(at(500));
+                    while lane.poll().is_some() {}
+                    if seq > first {
+                        let after = before.and_then(|lane| lane.after_next(at(0).mono, &offer));
+                        assert!(after.is_some(), "{mode:?} {seq}");
+                        assert_eq!(after, lane.compact(), "{mode:?} {seq}");
+                    }
+                }
+            }
+        }
+    }
 }
