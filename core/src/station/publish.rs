@@ -120,11 +120,8 @@ impl Station {
         rejection: Rejection<PublishRefusal>,
     ) {
         self.counts.publications_refused += 1;
-        if rejection.limit.is_some() || rejection.reason == PublishRefusal::QueueFull {
-            let reason = rejection.reason.text();
-            self.reports
-                .record(now, DiagnosticCode::FactsDropped, reason);
-        }
+        self.reports
+            .record(now, DiagnosticCode::FactsDropped, rejection.reason.text());
         self.links.answer_publish(link, id, Err(rejection));
     }
 

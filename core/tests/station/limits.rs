@@ -288,3 +288,11 @@ fn the_operator_is_warned_of_a_ring_only_when_its_reader_stalls() {
     let topic = rig.station.topics(crate::realm()).pop().expect("a ring");
     assert_eq!((topic.published, topic.retained, topic.lag), (3, 3, 3));
 }
+
+#[test]
+fn a_refusal_without_a_limit_is_reported_too() {
+    let mut rig = Rig::new(|_| {});
+    rig.wait(1_000_000);
+    assert_eq!(rig.publish(1, Fact::default()), "expired None");
+    assert_eq!(rig.reports(), ["facts_dropped expired 1"]);
+}
