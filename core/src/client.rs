@@ -5,6 +5,7 @@
 //! and `dispatch` routes frames and timers. A part knows neither the client nor any other part.
 
 mod admission;
+mod bursts;
 mod calling;
 mod config;
 mod dispatch;
@@ -167,8 +168,8 @@ impl Client {
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
-        self.fit_queue_to_resolver(&mut request);
-        let id = self.subscriptions.add(now, &request);
+        let burst = self.fit_to_bursts(&mut request);
+        let id = self.subscriptions.add(now, &request, burst);
         let upstream = self.upstream.attach(now, id, &request);
         self.admission.add(id, request.realm, request.sources);
         for link in self.links.ids() {

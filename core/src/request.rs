@@ -102,6 +102,9 @@ impl Group {
     ///
     /// The client must [trust](crate::ClientConfig::trust) the realm's key. Otherwise every request
     /// fails as `no_distributor`.
+    ///
+    /// A publisher's facts wait for a missing key within a quarter of `held_bytes`. The default
+    /// queue of the group's subscriptions grows by 32,768, unless it pauses when full.
     #[must_use]
     pub fn pull_keys(mut self) -> Self {
         self.pulls = true;

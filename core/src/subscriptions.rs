@@ -66,8 +66,9 @@ impl Subscriptions {
         self.subscribers.get(id)
     }
 
-    pub(crate) fn add(&mut self, now: Now, request: &Subscribe) -> SubscriptionId {
-        let new = |id| Subscriber::new(now, id, request, &mut self.shared);
+    /// Adds a subscription whose blocked lanes can each keep at least `burst` facts.
+    pub(crate) fn add(&mut self, now: Now, request: &Subscribe, burst: usize) -> SubscriptionId {
+        let new = |id| Subscriber::new(now, id, request, burst, &mut self.shared);
         let id = self.subscribers.insert_with(new);
         self.shared
             .topics

@@ -131,6 +131,11 @@ impl Groups {
         self.joined.handles()
     }
 
+    /// Whether the client fetches a group's keys itself.
+    pub(super) fn pulls_keys(&self, id: GroupId) -> bool {
+        self.joined.get(id).is_some_and(|joined| joined.group.pulls)
+    }
+
     fn find(&self, realm: &RealmId, prefix: &str) -> Option<GroupId> {
         self.by_prefix.get(realm)?.get(prefix).copied()
     }

@@ -10,7 +10,7 @@ use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
 use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use crate::time::Now;
 use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
-use crate::{AskId, KeyId, LinkId, RealmId, Sources, Subscribe};
+use crate::{AskId, KeyId, LinkId, RealmId};
 
 /// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
 /// events that it has already sent, so the hold must cover full socket buffers.
@@ -28,11 +28,12 @@ pub(super) enum Purpose {
 impl ClientConfig {
     /// Sets the key that signs a realm's records.
     ///
-    /// The client then resolves [`Sources::Members`] and [`Sources::Org`] in that realm at its
-    /// stations, without asking the driver.
+    /// The client then resolves [`Members`](crate::Sources::Members) and
+    /// [`Org`](crate::Sources::Org) in that realm at its stations, without asking the driver.
     ///
     /// A whole burst can arrive before a station's answer. If `held_per_key` has its default, it
-    /// therefore rises to 32,768. The default queue of such a subscription grows by `held_per_key`.
+    /// therefore rises to 32,768. The default queue of such a subscription grows by `held_per_key`,
+    /// unless it pauses when full.
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
         self.realm_keys.insert(realm, realm_key);
@@ -93,21 +94,6 @@ impl Client {
     /// Discards the result of a request. The stations may still store a submitted record.
     pub fn cancel_record_request(&mut self, request: RecordRequest) {
         self.records.cancel(request);
-    }
-
-    /// Makes room in a subscription's queue for the facts that one verdict releases together.
-    pub(super) fn fit_queue_to_resolver(&self, request: &mut Subscribe) {
-        if matches!(request.sources, Sources::Members | Sources::Org(_))
-            && self.realm_key(request.realm).is_some()
-        {
-            let limits = &self.config.limits;
-            let released = limits
-                .held_facts()
-                .min(limits.sources.held_per_key as usize);
-            request
-                .queue_capacity
-                .get_or_insert(limits.queue_capacity + released);
-        }
     }
 
     /// Starts to answer a question from records. Returns false if the realm has no trusted key.

@@ -542,6 +542,13 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         Self::build([Order::growing(order), Order::growing(order)], config)
     }
 
+    /// Lets at least this many facts per epoch wait for `poll`.
+    pub(crate) fn raise_capacity(&mut self, facts: usize) {
+        for order in &mut self.orders {
+            order.raise_capacity(facts);
+        }
+    }
+
     /// Resets a lane that has nothing pending, so that it can serve another publisher.
     pub(crate) fn renew(&mut self, config: LaneConfig) {
         debug_assert!(self.front.is_none() && self.due.is_none());

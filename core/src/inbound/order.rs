@@ -375,6 +375,12 @@ impl<T> Order<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         Self::build(buffer(), buffer(), config)
     }
 
+    /// Lets at least this many facts wait for `poll`. A gap is still skipped at `max_held`.
+    pub(crate) fn raise_capacity(&mut self, facts: usize) {
+        self.output.ready.raise_limit(facts);
+        self.capacity = self.output.ready.capacity();
+    }
+
     /// Takes over the allocated slots of `other`. Both orders must be idle.
     pub(crate) fn reuse_storage(&mut self, other: &mut Self) {
         if self.capacity == other.capacity {

@@ -132,16 +132,23 @@ impl ClientLimits {
         }
     }
 
-    /// The number of facts that may wait for lookups. Each is longer than its key and signature.
+    /// The number of facts that may wait for lookups.
     pub(crate) fn held_facts(&self) -> usize {
         let lookups = self.sources.max_publishers;
         let most = lookups.saturating_mul(self.sources.held_per_key as usize);
-        most.min(self.held_bytes / 4 / 128)
+        most.min(self.facts_per_share())
+    }
+
+    /// The most facts in a quarter of `held_bytes`. Each is longer than its key and signature.
+    pub(crate) fn facts_per_share(&self) -> usize {
+        self.held_bytes / 4 / 128
     }
 
     /// The most bytes that [`crate::Client::memory`] can report, saturating at `usize::MAX`.
     ///
     /// A subscription with a queue longer than `queue_capacity` adds 1152 bytes per extra item.
+    /// With pulled keys or the built-in resolver, a lane can keep more than `order_max_buffer`
+    /// facts. Each further one adds 768 bytes until the lane is empty.
     /// A node that makes or serves calls adds the line `calls`: at most 210 MiB, and 140 MiB for
     /// each link.
     pub fn worst_case_bytes(&self) -> usize {

@@ -33,6 +33,8 @@ const _: () = assert!(size_of::<LaneState>() <= 40);
 struct Settings {
     mode: Mode,
     sparse: Vec<NodeId>,
+    /// The facts that a blocked lane can keep, if that is more than `order_max_buffer`.
+    burst: usize,
     /// When a station first accepted the subscription.
     accepted_at: Option<WallMs>,
 }
@@ -47,7 +49,9 @@ impl Settings {
             order_timeout: cx.shared.order_timeout,
             order_max_buffer: cx.shared.limits.order_max_buffer,
         };
-        ActiveLane::new(cx.shared.spare.take(), config)
+        let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
+        lane.machine.raise_capacity(self.burst);
+        lane
     }
 }
 
@@ -64,12 +68,18 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    pub(super) fn new(id: SubscriptionId, request: &Subscribe, shared: &mut Shared) -> Self {
+    pub(super) fn new(
+        id: SubscriptionId,
+        request: &Subscribe,
+        burst: usize,
+        shared: &mut Shared,
+    ) -> Self {
         Self {
             subscription: id,
             settings: Settings {
                 mode: request.mode,
                 sparse: request.sparse.clone(),
+                burst,
                 accepted_at: None,
             },
             live: LaneMap::new(shared.limits.lanes, &mut shared.rng),

@@ -78,6 +78,7 @@ impl Subscriber {
         now: Now,
         id: SubscriptionId,
         request: &Subscribe,
+        burst: usize,
         shared: &mut Shared,
     ) -> Self {
         let saved = request.resume.as_ref();
@@ -86,7 +87,7 @@ impl Subscriber {
             realm: request.realm,
             filter: request.filter.clone(),
             group: request.group,
-            lanes: Lanes::new(id, request, shared),
+            lanes: Lanes::new(id, request, burst, shared),
             stream: Stream::new(id, request, shared),
             discarded: DiscardedNumbers::default(),
             blocked: VecDeque::new(),

@@ -1,6 +1,7 @@
 //! Sealed groups with real stations, the built-in resolver and a real distributor.
 
 mod access;
+mod bursts;
 mod periods;
 
 use tidings::code::{PublishRefusal, UnopenedReason};

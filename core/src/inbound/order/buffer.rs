@@ -127,6 +127,10 @@ impl<E> ReorderBuffer<E, alloc::vec::Vec<Option<E>>> {
             ..Self::new(alloc::vec::Vec::new())
         }
     }
+
+    pub(super) fn raise_limit(&mut self, limit: usize) {
+        self.growth.max = self.growth.max.max(limit);
+    }
 }
 
 #[cfg(test)]

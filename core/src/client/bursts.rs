@@ -1,0 +1,32 @@
+//! Sizes the subscriptions whose facts can wait for an answer from a station.
+//!
+//! A verdict or a pulled key arrives behind the events that the station has already sent. The link
+//! cannot pause meanwhile, so a whole burst waits and is then released at once.
+
+use super::Client;
+use crate::{OnFull, Sources, Subscribe};
+
+/// The extra queue capacity for the facts that one pulled key releases.
+const QUEUED_PER_KEY: usize = 32_768;
+
+impl Client {
+    /// Enlarges the default queue if a burst would overflow it. Returns how many facts each lane
+    /// must be able to keep, or 0 if the subscription has no bursts.
+    pub(super) fn fit_to_bursts(&self, request: &mut Subscribe) -> usize {
+        let limits = &self.config.limits;
+        let resolves = matches!(request.sources, Sources::Members | Sources::Org(_))
+            && self.realm_key(request.realm).is_some();
+        let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
+        let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);
+        let Some(burst) = per_verdict.max(pulls.then_some(QUEUED_PER_KEY)) else {
+            return 0;
+        };
+        // A pausing stream leaves the burst in its lanes. A longer queue would exhaust `held_bytes`
+        // before it pauses.
+        if request.on_full != OnFull::Pause {
+            let capacity = limits.queue_capacity + burst.min(limits.facts_per_share());
+            request.queue_capacity.get_or_insert(capacity);
+        }
+        limits.facts_per_share()
+    }
+}
