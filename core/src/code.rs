@@ -98,7 +98,7 @@ closed_set! {
             "the transport ended without a goodbye; local only",
             "reconnect";
         Refused = 10, "refused",
-            "the handshake was refused; local only",
+            "the handshake or the subscription was refused; local only",
             "see the refusal code";
     }
 }
