@@ -11,6 +11,7 @@
 //! | [`Duplicates`] | the publications that were already admitted |
 //! | [`Fallback`] | the filters whose readers need single signatures |
 //! | [`Backpressure`] | publishers that wait for slow subscribers |
+//! | [`AnycastWaits`] | publishers that wait for room in an anycast queue |
 //! | [`Mesh`] | peers, their claims and the publications retained for them |
 //! | [`Backbone`] | the external logs, which replace the rings and the mesh |
 //! | [`PendingAnswers`] | subscriptions that wait for the peers |
@@ -23,6 +24,7 @@
 //! parts. `timers` dispatches their deadlines.
 
 mod anycast;
+mod anycast_waits;
 mod backbone;
 mod backpressure;
 mod bridging;
@@ -55,6 +57,7 @@ mod types;
 
 use alloc::vec::Vec;
 
+use self::anycast_waits::AnycastWaits;
 use self::backbone::Backbone;
 use self::backpressure::Backpressure;
 pub use self::config::{StationConfig, ValidStationConfig};
@@ -138,6 +141,7 @@ pub struct Station {
     logs: TopicLogs,
     duplicates: Duplicates,
     backpressure: Backpressure,
+    anycast_waits: AnycastWaits,
     fallback: Fallback,
     mesh: Mesh,
     backbone: Backbone,
@@ -172,6 +176,7 @@ impl Station {
             logs: TopicLogs::new(limits),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             backpressure: Backpressure::new(limits.ring_items),
+            anycast_waits: AnycastWaits::default(),
             fallback: Fallback::new(limits),
             mesh: Mesh::new(now, &config, seed),
             backbone: Backbone::new(now.mono, config.backbone.as_ref(), limits, &mut entropy),
@@ -296,6 +301,7 @@ impl Station {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
         self.fallback.remove_link(link);
+        self.anycast_waits.remove_link(link);
         self.records.remove_link(link);
         let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {
@@ -407,7 +413,7 @@ impl Station {
             self.release_publishers(queue);
         }
         if bytes > 0 {
-            self.mesh.retry_anycasts(&mut self.links);
+            self.retry_anycasts();
         }
         if self.draining {
             self.close_if_flushed(now, link);

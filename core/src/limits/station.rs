@@ -41,6 +41,7 @@ pub struct StationLimits {
     /// behind in their sequence. A copy of an evicted publication is refused with `dedup_full`.
     pub dedup_entries: usize,
     /// Unanswered publications per link. Default 1024. A further one is refused with `window_full`.
+    /// On a link with batch signatures, it waits instead.
     pub publish_window: usize,
     /// Cached decoded public keys. Default 65,536, at most 400 bytes each. An evicted key is
     /// decoded again when needed.
@@ -49,6 +50,7 @@ pub struct StationLimits {
     pub answers: usize,
     /// Anycast publications queued per link. Default 64. All queues together may use an additional
     /// eighth of `ring_bytes`. If no subscriber has room, the refusal is `queue_full`.
+    /// On a link with batch signatures, a publication first waits for up to 1 s.
     pub ones_per_link: usize,
     /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
     /// Default 64 MiB.

@@ -5,13 +5,51 @@ use alloc::vec::Vec;
 use super::Station;
 use super::publish::{Checked, Submission};
 use super::routing::Destination;
-use super::types::CursorId;
+use super::types::{CursorId, PeerLinks};
 use crate::code::PublishRefusal;
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
-use crate::{StationRef, call};
+use crate::{LinkId, StationRef, call};
 
 impl Station {
+    /// Whether an anycast from a node waits because all its subscribers' queues are full.
+    ///
+    /// A call never waits, so that one slow caller cannot delay the replies to others.
+    pub(super) fn defer_anycast(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
+        let publication = &input.publication;
+        if !publication.one
+            || !self.links.has_batches(link)
+            || self.backbone.is_enabled()
+            || call::is_call_topic(publication.topic)
+        {
+            return false;
+        }
+        let mut local = self
+            .realms
+            .subscribers(&publication.realm, publication.topic)
+            .unwrap_or_default();
+        local.retain(|cursor| !self.pending.contains(*cursor));
+        let is_full = input.active_peers().next().is_none()
+            && self
+                .choose_local(&local, publication)
+                .is_err_and(|refusal| refusal.reason == PublishRefusal::QueueFull);
+        self.anycast_waits.defer(now.mono, link, is_full)
+    }
+
+    /// Retries the anycasts of nodes and peers, because a queue may have room again.
+    pub(super) fn retry_anycasts(&mut self) {
+        self.mesh.retry_anycasts(&mut self.links);
+        for link in self.anycast_waits.links() {
+            self.links.retry_input(link);
+        }
+    }
+
+    pub(super) fn anycast_timeout(&mut self, now: Now) {
+        if let Some(link) = self.anycast_waits.handle_timeout(now.mono) {
+            self.links.retry_input(link);
+        }
+    }
+
     pub(super) fn route_anycast(
         &mut self,
         now: Now,

@@ -62,7 +62,7 @@ pub(super) struct Admitted {
 }
 
 impl Station {
-    /// Admits or refuses a publication. Returns `Later` if back-pressure defers it.
+    /// Admits or refuses a publication. Unless the result is `Open`, the publication waits.
     pub(super) fn handle_publish(
         &mut self,
         now: Now,
@@ -71,6 +71,10 @@ impl Station {
         frame: &wire::Publish<'_>,
         verified: bool,
     ) -> Intake {
+        // A client widens its window for batches without knowing the station's limit.
+        if self.links.check_window(link).is_err() && self.links.has_batches(link) {
+            return Intake::Paused;
+        }
         let id = frame.id;
         let mut checked = self.check_publish(now, link, sender, frame);
         if let Ok(input) = &mut checked {
@@ -78,7 +82,10 @@ impl Station {
             if self.turn_back(link, id, input) {
                 return Intake::Open;
             }
-            if self.defer(now, link, input) || self.backbone.is_full(&input.publication) {
+            if self.defer(now, link, input)
+                || self.defer_anycast(now, link, input)
+                || self.backbone.is_full(&input.publication)
+            {
                 return Intake::Later;
             }
         }

@@ -47,6 +47,7 @@ impl Station {
             (self.pending.poll_timeout(), Self::pending_timeout),
             (self.logs.poll_timeout(), Self::logs_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),
+            (self.anycast_waits.poll_timeout(), Self::anycast_timeout),
             (self.records.poll_timeout(), Self::records_timeout),
             (self.reports.poll_timeout(), Self::reports_timeout),
             (self.sweep_deadline, Self::sweep),

@@ -174,3 +174,29 @@ fn an_old_worker_gets_its_share_of_anycasts() {
     world.send(publisher, 10, TOPIC, true);
     assert_eq!([old, new].map(|worker| world.items(worker).len()), [5, 5]);
 }
+
+#[test]
+fn a_full_window_makes_a_batching_publisher_wait() {
+    let mut world = limited(1, |limits| {
+        (limits.publish_window, limits.ring_items) = (4, 32)
+    });
+    let (publisher, reader) = (world.node(&[0]), world.reader(&[0]));
+    world.publish(publisher, 100);
+    assert_eq!(world.outcomes, [Outcome::Routed { subscribers: 1 }; 100]);
+    assert_eq!(world.words(reader), facts(1..=100));
+}
+
+#[test]
+fn a_burst_of_anycasts_waits_for_a_worker_until_it_stalls() {
+    let mut world = world(1);
+    let (publisher, worker) = (world.node(&[0]), world.reader(&[0]));
+    world.send(publisher, 200, TOPIC, true);
+    assert_eq!(world.items(worker).len(), 200);
+
+    world.stalled.insert((0, worker.0));
+    world.send(publisher, 100, TOPIC, true);
+    world.run(999);
+    assert_eq!(world.count(0, "publications_refused"), 0);
+    world.run(1);
+    assert_eq!(world.count(0, "publications_refused"), 100 - 64);
+}
