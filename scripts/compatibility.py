@@ -189,18 +189,22 @@ def counter_of(station: Process, name: str) -> int:
         return int(json.load(response)["counters"][name])
 
 
+def send_both_ways(scene: Scene, node: Path, at_a: str, at_b: str) -> None:
+    lines = "".join(f"line {number}\n" for number in range(200))
+    (scene.folder / "input").write_text(lines)
+    for source, destination in [(at_a, at_b), (at_b, at_a)]:
+        sub = scene.run(node, f"sub demo/** --from open --count 200 --station {destination}")
+        sub.wait_for("carried by 1 of")
+        scene.run(node, f"pub demo/lines input --station {source}").expect()
+        sub.expect(stdout=lines)
+
+
 def check_mesh(node: Path, station: Path, scheme: str) -> None:
     """Sends facts between nodes at two stations. A restart of one station must cause a gap."""
     with Scene(station, scheme) as scene:
         a, b = scene.mesh(node)
         at_a, at_b = address_of(a), address_of(b)
-        lines = "".join(f"line {number}\n" for number in range(200))
-        (scene.folder / "input").write_text(lines)
-        for source, destination in [(at_a, at_b), (at_b, at_a)]:
-            sub = scene.run(node, f"sub demo/** --from open --count 200 --station {destination}")
-            sub.wait_for("carried by 1 of")
-            scene.run(node, f"pub demo/lines input --station {source}").expect()
-            sub.expect(stdout=lines)
+        send_both_ways(scene, node, at_a, at_b)
 
         sub = scene.run(node, f"sub demo/lines --from open --json --station {at_a}")
         sub.wait_for("carried by 1 of")
@@ -209,6 +213,19 @@ def check_mesh(node: Path, station: Path, scheme: str) -> None:
         sub.wait_for('"gap".*"peer_interrupted"')
         scene.run(node, f"pub demo/lines input --station {at_b}").expect()
         sub.wait_for("line 199")
+
+
+def check_backbone(node: Path, station: Path) -> None:
+    """Sends facts between nodes at two stations on JetStream, with default settings."""
+    server = shutil.which("nats-server") or shutil.which("/usr/sbin/nats-server")
+    if not server:
+        sys.exit("nats-server is missing: install it, for example with apt-get")
+    with Scene(station) as scene:
+        nats = scene.run(Path(server), "--jetstream --store_dir nats --addr 127.0.0.1 --port -1")
+        host = nats.wait_for(r"client connections on (\S+)\n")[1]
+        flags = f"--backbone nats://{host} --backbone-realm demo"
+        at_a, at_b = (address_of(scene.station(flags)) for _ in range(2))
+        send_both_ways(scene, node, at_a, at_b)
 
 
 def feed(publisher: Process, is_enough: Callable[[int], bool]) -> int:
@@ -277,6 +294,8 @@ def check_wire() -> None:
     for scheme in ("tcp", "tls"):
         print("released nodes across a current mesh,", scheme, flush=True)
         check_mesh(versions["released"], versions["current"], scheme)
+    print("released nodes across a current backbone", flush=True)
+    check_backbone(versions["released"], versions["current"])
     for layout in ("one station", "two stations", "mesh"):
         print("a released subscriber joins a batch-signed stream,", layout, flush=True)
         check_join(versions["released"], versions["current"], layout)
