@@ -3,6 +3,7 @@
 //! `TIDINGS_CLUSTER_PUBLICATIONS=200000` gives the full size.
 
 use std::net::TcpListener;
+use std::ops::Range;
 use std::time::Duration;
 
 use tidings::{Item, Notice, Outcome};
@@ -40,16 +41,10 @@ fn node(addresses: &[String]) -> Node {
     builder.start().unwrap()
 }
 
-/// Publishes up to the number in `allowed`, and returns the acknowledged numbers.
-async fn publish(
-    node: Node,
-    total: u64,
-    mut allowed: watch::Receiver<u64>,
-    sent: watch::Sender<u64>,
-) -> Vec<u64> {
+/// Returns the numbers that were acknowledged.
+async fn publish(node: Node, numbers: Range<u64>, sent: watch::Sender<u64>) -> Vec<u64> {
     let mut pending = Vec::new();
-    for number in 0..total {
-        allowed.wait_for(|limit| number < *limit).await.unwrap();
+    for number in numbers.clone() {
         pending.push(loop {
             match node.try_publish(fact(number)) {
                 Ok(outcome) => break outcome,
@@ -59,11 +54,8 @@ async fn publish(
         sent.send_replace(number);
     }
     let mut acknowledged = Vec::new();
-    for (number, outcome) in (0..).zip(pending) {
+    for (number, outcome) in numbers.zip(pending) {
         acknowledged.extend(matches!(outcome.await, Outcome::Routed { .. }).then_some(number));
-    }
-    while !matches!(node.publish(fact(END)).await, Ok(Outcome::Routed { .. })) {
-        sleep(Duration::from_millis(100)).await;
     }
     acknowledged
 }
@@ -113,9 +105,7 @@ async fn every_acknowledged_publication_arrives_once_and_in_order() {
         beginning = subscription.checkpoint().unwrap();
         readers.push(tokio::spawn(read(subscription)));
     }
-    let ((allow, allowed), (sent, mut progress)) = (watch::channel(0), watch::channel(0));
-    let publisher = tokio::spawn(publish(node(&addresses), total, allowed, sent));
-
+    let (publisher, mut acknowledged) = (node(&addresses), Vec::new());
     for fault in 0..FAULTS {
         let stream = servers[0]
             .jetstream()
@@ -130,16 +120,18 @@ async fn every_acknowledged_publication_arrives_once_and_in_order() {
             .unwrap()
             .leader
             .unwrap();
-        let limit = total * (fault + 1) / FAULTS;
-        allow.send_replace(limit);
-        let halfway = progress.wait_for(|sent| *sent >= limit - total / FAULTS / 2);
+        publisher.connected(3, TIMEOUT).await.unwrap();
+        let [first, end] = [fault, fault + 1].map(|share| total * share / FAULTS);
+        let (sent, mut progress) = watch::channel(0);
+        let round = tokio::spawn(publish(publisher.clone(), first..end, sent));
+        let halfway = progress.wait_for(|sent| *sent >= first.midpoint(end));
         timeout(TIMEOUT, halfway).await.unwrap().unwrap();
         let victims = match fault as usize {
             index @ 0..3 => index..index + 1,
             3 => 0..3,
             _ => {
                 servers[leader.parse::<usize>().unwrap()].kill();
-                break;
+                0..0
             }
         };
         for station in &mut stations[victims.clone()] {
@@ -149,9 +141,18 @@ async fn every_acknowledged_publication_arrives_once_and_in_order() {
             stations[index].process.0.wait().unwrap();
             stations[index] = start(index, &addresses[index]);
         }
+        acknowledged.extend(timeout(TIMEOUT, round).await.unwrap().unwrap());
     }
 
-    let acknowledged = timeout(TIMEOUT, publisher).await.unwrap().unwrap();
+    let finish = async {
+        while !matches!(
+            publisher.publish(fact(END)).await,
+            Ok(Outcome::Routed { .. })
+        ) {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(TIMEOUT, finish).await.unwrap();
     assert!(
         acknowledged.len() as u64 > total / 2,
         "{}",
