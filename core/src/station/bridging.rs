@@ -11,7 +11,7 @@ use crate::code::{CloseReason, ObjectFault, PublishRefusal, SubscribeRefusal};
 use crate::error::Refusal;
 use crate::link::connection::Ending;
 use crate::time::Now;
-use crate::wire::{Frame, Publication, ResumeOutcome, Subscribe, Via, capability};
+use crate::wire::{Frame, Publication, Publish, ResumeOutcome, Route, Subscribe, Via, capability};
 use crate::{LinkId, RealmId};
 
 impl Station {
@@ -120,6 +120,12 @@ impl Station {
     /// No answer would be true, so the end of the link gives the publisher the outcome `unknown`.
     fn close_undecided(&mut self, now: Now, link: LinkId) {
         self.end_link(now, link, Ending::Local(CloseReason::Draining));
+    }
+
+    /// Whether to ignore a `publish` during a shutdown. A refusal would be final, but a publisher
+    /// resends what is unanswered when the link closes.
+    pub(super) fn leaves_unanswered(&self, publish: &Publish<'_>) -> bool {
+        self.draining && self.backbone.is_enabled() && publish.route == Route::All
     }
 
     /// Verifies a publication and passes it to the backbone, which answers it later.

@@ -144,6 +144,7 @@ impl Station {
             (Frame::PutRecord(put), _) => self.handle_put_record(now, link, put),
             (Frame::RecordStored(answer), Some(_)) => self.handle_record_stored(now, link, answer),
             (_, Some(station)) => intake = self.handle_peer_frame(now, link, station, frame)?,
+            (Frame::Publish(publish), None) if self.leaves_unanswered(publish) => {}
             (Frame::Publish(publish), None) => {
                 let verified = verifier
                     .as_ref()

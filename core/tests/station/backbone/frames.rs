@@ -119,6 +119,15 @@ fn a_publication_is_answered_only_after_it_was_read_back() {
 }
 
 #[test]
+fn a_shutdown_finishes_its_appends_and_leaves_later_publications_to_be_resent() {
+    let mut site = Site::new(config(100));
+    site.send(PUBLISHER, Fact::numbered(1));
+    site.rig.station.drain(at(0));
+    site.send(PUBLISHER, Fact::numbered(2));
+    assert_eq!(site.read(PUBLISHER), ["routed 1", "goodbye draining "]);
+}
+
+#[test]
 fn junk_is_reported_and_never_delivered() {
     let valid = Fact::numbered(1).sign(&signer(PUBLISHER));
     let mut forged = valid.clone();
