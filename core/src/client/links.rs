@@ -316,8 +316,10 @@ impl PublishSink for Links {
             let link = configured.link()?;
             let connection = self.connections.get(link).filter(|c| c.is_live())?;
             let is_overdue = connection.state.unanswered.is_overdue;
+            let on_backbone = connection.link.capabilities() & capability::CHECKED_POSITIONS != 0;
             Some(LinkLoad {
                 link,
+                on_backbone_since: on_backbone.then(|| connection.since().mono),
                 carries_batches: connection.link.capabilities() & capability::BATCH != 0,
                 is_overdue,
                 is_unresponsive: is_overdue || self.unresponsive.contains(&station),
@@ -327,7 +329,12 @@ impl PublishSink for Links {
         });
         loads.clear();
         loads.extend(live);
-        loads.sort_by_key(|load| (load.is_overdue, load.unanswered));
+        // A log can hold up one station's appends for seconds, so changing stations would reorder.
+        if loads.iter().all(|load| load.on_backbone_since.is_some()) {
+            loads.sort_by_key(|load| (load.is_overdue, load.on_backbone_since));
+        } else {
+            loads.sort_by_key(|load| (load.is_overdue, load.unanswered));
+        }
     }
 
     fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant> {

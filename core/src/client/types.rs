@@ -68,6 +68,8 @@ pub(super) struct LinkLoad {
     /// The size of the largest publication that the station reads, in bytes.
     pub(super) max_len: usize,
     pub(super) carries_batches: bool,
+    /// When the link was established, if its station is on a backbone.
+    pub(super) on_backbone_since: Option<Instant>,
     /// Whether an answer is overdue on this link.
     pub(super) is_overdue: bool,
     /// Whether an answer is overdue, or the station lost its last link that way and has not
@@ -85,7 +87,7 @@ impl LinkLoad {
 /// A set of links that send publications.
 pub(super) trait PublishSink {
     /// Fills `loads` with the established links, least loaded first and overdue ones last. Equal
-    /// loads are in configuration order.
+    /// loads are in configuration order. On a backbone, the oldest link comes first instead.
     fn by_load(&self, loads: &mut Vec<LinkLoad>);
 
     /// When a link's station last advanced through its backlog, if it has one.

@@ -183,3 +183,19 @@ fn a_rollback_is_a_gap_when_two_stations_notice_it_one_after_the_other() {
     let words = words(&world.items(reader));
     assert!(words.contains(&"gap".into()), "{words:?}");
 }
+
+#[test]
+fn no_station_overtakes_the_delayed_appends_of_the_others() {
+    for fast in 0..3 {
+        let mut world = World::new(1, &[0, 1, 2]);
+        let reader = world.reader(&[fast], open());
+        let mut delayed = std::mem::take(&mut world.drivers);
+        world.drivers[fast] = delayed[fast].take();
+        world.publish(30);
+        world.run(3000);
+        delayed[fast] = world.drivers[fast].take();
+        world.drivers = delayed;
+        let items = world.items(reader);
+        assert!(facts(&items).into_iter().eq(1..=30), "{:?}", words(&items));
+    }
+}

@@ -33,7 +33,7 @@ fn start_cluster() -> Option<Vec<Nats>> {
 }
 
 fn node(addresses: &[String]) -> Node {
-    // Two stations can store consecutive publications in either order, far apart on a busy machine.
+    // A station that has just rejoined can overtake the others, by far on a busy machine.
     let builder = Node::builder(generate_key().unwrap()).order_timeout(Duration::from_secs(2));
     let builder = addresses
         .iter()
