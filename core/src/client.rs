@@ -17,6 +17,7 @@ mod inspect;
 mod links;
 mod membership;
 mod outbox;
+mod purpose;
 mod receive;
 mod records;
 mod reports;
@@ -92,7 +93,7 @@ pub struct Client {
     subscriptions: Subscriptions,
     outbox: Outbox,
     groups: Groups,
-    records: Records<membership::Purpose>,
+    records: Records<purpose::Purpose>,
     calls: Calls,
     distribution: Distribution,
     reports: Reports,

@@ -164,7 +164,12 @@ impl Station {
     /// Creates a station. `entropy` supplies nonces and run ids, and `seed` keys the hash tables.
     pub fn new(config: ValidStationConfig, seed: Seed, mut entropy: Entropy, now: Now) -> Self {
         let mut config = config.0;
-        let records = Records::new(now, &mut config);
+        let records = Records::new(
+            now,
+            &mut config.records,
+            config.signer.0.profile(),
+            config.limits.record_bytes,
+        );
         let (signer, limits) = (&config.signer.0, &config.limits);
         entropy.top_up(b"station");
         let mut rng = seed.fork("station");

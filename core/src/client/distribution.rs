@@ -7,25 +7,12 @@ use zeroize::Zeroizing;
 
 use super::Client;
 use super::groups::KeyPull;
-use super::membership::Purpose;
-use crate::call::{Call, CallError, CallId, RequestId, Response, ServiceId};
+use super::purpose::{Purpose, Waiter};
+use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
-use crate::distributor::{
-    self, AuthorizedPull, Distributor, DistributorConfig, DistributorStatus, NotReady,
-};
+use crate::distributor::{self, Distributor, DistributorConfig, DistributorStatus, NotReady};
 use crate::record::{Found, Query, Record, RecordError, Stored};
 use crate::{Answer, ConfigError, Instant, KeyPeriods, NodeId, Now};
-
-/// What waits for the result of a record request.
-#[derive(Clone, Debug)]
-pub(super) enum Waiter {
-    /// A member's pull needs the advertised distributors.
-    Distributors(KeyPull),
-    /// The distributor needs a caller's membership.
-    Membership(ServiceId, RequestId, AuthorizedPull),
-    /// The distributor checks its delegation, or stores its advertisement.
-    Renewal(ServiceId),
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Distribution {

@@ -1,8 +1,6 @@
 //! The client's methods for records, and the built-in resolver for sources.
 
-use alloc::boxed::Box;
-
-use super::distribution::Waiter;
+use super::purpose::Purpose;
 use super::records::{Output, RecordLink};
 use super::{Client, ClientConfig};
 use crate::action::{Answer, Source, SourceQuestion};
@@ -15,15 +13,6 @@ use crate::{AskId, KeyId, LinkId, RealmId};
 /// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
 /// events that it has already sent, so the hold must cover full socket buffers.
 const HELD_PER_KEY: u32 = 32_768;
-
-/// Why the client itself finds or stores records.
-#[derive(Clone, Debug)]
-pub(super) enum Purpose {
-    /// A subscription waits for the verdict on a publisher.
-    Source(AskId),
-    /// A key pull or the distributor waits for the result.
-    Distribution(Box<Waiter>),
-}
 
 impl ClientConfig {
     /// Sets the key that signs a realm's records.
@@ -189,7 +178,7 @@ impl Client {
 }
 
 /// Turns a lookup into a verdict, which ends with the first record that expires.
-pub(super) fn source_answer(found: &Found) -> SourceAnswer {
+fn source_answer(found: &Found) -> SourceAnswer {
     match found {
         Ok(records) => match records.iter().map(Record::expires_at).min() {
             Some(until) => SourceAnswer::Admit { until },

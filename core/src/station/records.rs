@@ -20,7 +20,6 @@ pub use self::storage::RecordWrites;
 use self::storage::Storage;
 pub(super) use self::storage::Submission;
 use self::table::{Priority, Table};
-use super::config::StationConfig;
 use crate::code::RecordRefusal;
 use crate::crypto::Profile;
 use crate::limits::MemoryReport;
@@ -58,13 +57,18 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn new(now: Now, config: &mut StationConfig) -> Self {
-        let initial = core::mem::take(&mut config.records.initial);
+    pub(super) fn new(
+        now: Now,
+        config: &mut RecordsConfig,
+        profile: Profile,
+        capacity: usize,
+    ) -> Self {
+        let initial = core::mem::take(&mut config.initial);
         let mut records = Self {
-            config: config.records.clone(),
-            profile: config.signer.0.profile(),
-            table: Table::new(config.limits.record_bytes),
-            storage: Storage::new(config.records.durable),
+            config: config.clone(),
+            profile,
+            table: Table::new(capacity),
+            storage: Storage::new(config.durable),
             sharing: Sharing::default(),
             members: ActiveMembers::default(),
             rates: BTreeMap::new(),

@@ -1,0 +1,28 @@
+//! Tags that route the result of a record request back to the part that made it.
+
+use alloc::boxed::Box;
+
+use super::groups::KeyPull;
+use crate::AskId;
+use crate::call::{RequestId, ServiceId};
+use crate::distributor::AuthorizedPull;
+
+/// Why the client itself finds or stores records.
+#[derive(Clone, Debug)]
+pub(super) enum Purpose {
+    /// A subscription waits for the verdict on a publisher.
+    Source(AskId),
+    /// A key pull or the distributor waits for the result.
+    Distribution(Box<Waiter>),
+}
+
+/// What waits for the result of a record request.
+#[derive(Clone, Debug)]
+pub(super) enum Waiter {
+    /// A member's pull needs the advertised distributors.
+    Distributors(KeyPull),
+    /// The distributor needs a caller's membership.
+    Membership(ServiceId, RequestId, AuthorizedPull),
+    /// The distributor checks its delegation, or stores its advertisement.
+    Renewal(ServiceId),
+}
