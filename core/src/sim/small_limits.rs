@@ -179,17 +179,18 @@ mod tests {
         assert_eq!(varied, all);
     }
 
+    /// No run reaches `record_bytes` or `batch_window`. Integration tests cover those two.
     #[test]
     fn every_limit_is_varied() {
         assert_covered(
             STATION,
             "links ring_items subscriptions_per_link peers claims_per_peer peer_ring_items \
-             peer_ring_bytes dead_letters",
+             peer_ring_bytes dead_letters record_bytes",
         );
         assert_covered(
             CLIENT,
             "links lanes resting_lanes dedup_entries held_bytes queue_capacity order_max_buffer \
-             sources",
+             sources batch_window",
         );
     }
 }

@@ -62,6 +62,7 @@ fn refuses(honest: &mut dyn Honest, entry: &Json, phase: &str) {
 fn malformed() -> Vec<Json> {
     let mut entries = read("frames");
     entries.retain(|entry| entry["kind"] == "body" && entry.get("refuse").is_some());
+    entries.retain(|entry| entry.get("capabilities").is_none());
     assert!(entries.len() > 700, "the family shrank");
     entries
 }
@@ -98,7 +99,10 @@ fn every_malformed_frame_ends_its_own_link_at_a_client() {
 #[test]
 fn unknown_types_are_ignored_and_counted() {
     let mut entries = read("frames");
-    entries.retain(|entry| entry["expect"]["known"] == false);
+    // These links announce no capability, so the fields of frames that need one are not checked.
+    let is_unchecked =
+        |entry: &Json| entry.get("capabilities").is_some() && entry["refuse"] == "missing_field";
+    entries.retain(|entry| entry["expect"]["known"] == false || is_unchecked(entry));
     assert!(entries.len() >= 12, "the family shrank");
     let mut station = HonestStation::new(StationConfig::new(signer(1)));
     let mut client = HonestClient::new(ClientConfig::new(signer(1)));

@@ -88,7 +88,7 @@ pub fn keys_pending(client: &Client, group: GroupId) -> bool {
 
 /// Logs the filter and the sources of a new subscription.
 pub fn log_subscription(request: &Subscribe) {
-    tracing::info!(target: "tidings", subscription = ?request.to_string(), "subscribing");
+    tracing::info!(target: "tidings", subscription = request.to_string(), "subscribing");
 }
 
 /// The number of established links.

@@ -82,6 +82,15 @@ impl Running {
         let id = self.0.id().to_string();
         let sent = Command::new("kill").args([signal, &id]).status();
         assert!(sent.unwrap().success(), "{signal}");
+        // Threads keep running for a moment after `kill` returns.
+        if signal == "-STOP"
+            && let Ok(threads) = std::fs::read_dir(format!("/proc/{id}/task"))
+        {
+            for thread in threads.flatten() {
+                let stat = || std::fs::read_to_string(thread.path().join("stat"));
+                wait_until(|| stat().map_or(true, |stat| stat.contains(") T ")));
+            }
+        }
     }
 
     /// Waits for the exit and returns its code.
