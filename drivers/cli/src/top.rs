@@ -4,6 +4,7 @@ mod view;
 
 use std::error::Error;
 use std::io;
+use std::mem::ManuallyDrop;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
 use ratatui::DefaultTerminal;
-use ratatui::crossterm::event::{self, KeyCode, KeyModifiers};
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -54,20 +55,36 @@ pub(crate) async fn run(TopArgs { address, once }: TopArgs) -> Result<Exit, Fail
             sleep(REFRESH).await;
         }
     });
-    let shown = ratatui::try_init().and_then(|terminal| show(terminal, view, snapshots));
+    let shown = ratatui::try_init().and_then(|terminal| {
+        // The destructor panics if the terminal has closed, because it prints its error there.
+        let mut terminal = ManuallyDrop::new(terminal);
+        let shown = show(&mut terminal, view, snapshots);
+        terminal.show_cursor().and(shown)
+    });
     let restored = ratatui::try_restore();
-    shown
-        .and(restored)
-        .map_err(|error| Failure::usage(format!("cannot use the terminal: {error}. try --once")))?;
-    Ok(Exit::Done)
+    match shown.and(restored) {
+        // A terminal that has closed is no longer a screen.
+        Err(error) if format::stdout_is_screen() => Err(Failure::usage(format!(
+            "cannot use the terminal: {error}. try --once"
+        ))),
+        _ => Ok(Exit::Done),
+    }
+}
+
+/// Reads input on a separate thread, because crossterm never returns once the terminal has closed.
+fn read_events() -> io::Result<std::sync::mpsc::Receiver<io::Result<Event>>> {
+    let (sender, events) = std::sync::mpsc::sync_channel(1);
+    std::thread::Builder::new().spawn(move || while sender.send(event::read()).is_ok() {})?;
+    Ok(events)
 }
 
 /// Blocks the main thread until the user quits.
 fn show(
-    mut terminal: DefaultTerminal,
+    terminal: &mut DefaultTerminal,
     mut view: View,
     mut snapshots: mpsc::Receiver<Result<Snapshot, Failure>>,
 ) -> io::Result<()> {
+    let events = read_events()?;
     let mut changed = true;
     while !Shutdown::is_requested() {
         if let Ok(snapshot) = snapshots.try_recv() {
@@ -77,8 +94,9 @@ fn show(
         if changed {
             terminal.draw(|frame| view.draw(frame))?;
         }
-        changed = event::poll(TICK)?;
-        if changed && let Some(key) = event::read()?.as_key_press_event() {
+        let event = events.recv_timeout(TICK).ok().transpose()?;
+        changed = event.is_some();
+        if let Some(key) = event.and_then(|event| event.as_key_press_event()) {
             match key.code {
                 KeyCode::Char('q') | KeyCode::Esc => break,
                 KeyCode::Char('c') if key.modifiers == KeyModifiers::CONTROL => break,

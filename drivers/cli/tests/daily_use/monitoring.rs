@@ -88,6 +88,27 @@ fn counters_equal_the_ledgers() {
 }
 
 #[test]
+fn top_exits_when_its_terminal_closes() {
+    const HANG_UP: &str = "
+import os, pty, sys, time
+child, terminal = pty.fork()
+if child == 0:
+    os.execv(sys.argv[1], sys.argv[1:])
+os.read(terminal, 1)
+time.sleep(0.3)
+os.close(terminal)
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+";
+    if is_available("python3 --version") {
+        let (site, _station, http) = monitored("");
+        site.shell(&format!(
+            "env TERM=xterm python3 -c '{HANG_UP}' \"$T\" top {http}"
+        ))
+        .exits(0);
+    }
+}
+
+#[test]
 fn idle_and_invalid_clients_do_not_stop_the_endpoint() {
     let (site, _station, http) = monitored("");
     let _idle: Vec<_> = (0..70)
