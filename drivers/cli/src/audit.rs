@@ -42,9 +42,18 @@ pub(crate) struct Audit {
     unopened: u64,
     conflicts: u64,
     interruptions: u64,
+    /// Whether a publisher can be refused for a while and then admitted again.
+    verdicts_change: bool,
 }
 
 impl Audit {
+    pub(crate) fn new(verdicts_change: bool) -> Self {
+        Self {
+            verdicts_change,
+            ..Self::default()
+        }
+    }
+
     /// A fact was delivered.
     pub(crate) fn fact(&mut self, fact: &Delivery) {
         self.delivered += 1;
@@ -167,13 +176,19 @@ impl Audit {
             .fold(self.missing_elsewhere, |sum, lane| {
                 sum.saturating_add(lane.missing)
             });
+        let refused = status.map_or(0, |status| status.source_refused);
+        // The core does not say which numbers it has refused, so these holes stay in the ledger.
+        let presumed = if self.verdicts_change {
+            refused.min(self.silently_lost())
+        } else {
+            0
+        };
+        let silent = self.silently_lost() - presumed;
         let figures = [
             ("late", self.late),
             ("superseded", status.map_or(0, |status| status.superseded)),
-            (
-                "refused by source",
-                status.map_or(0, |status| status.source_refused),
-            ),
+            ("refused by source", refused),
+            ("holes presumed refused", presumed),
             ("refused in the clear", clear_refused),
             ("interruptions", self.interruptions),
             ("missing", missing),
@@ -193,7 +208,7 @@ impl Audit {
         let mut bad = missing + reported > 0;
         match mode {
             Mode::Ordered => {
-                let (silent, wrong) = (self.silently_lost(), self.out_of_order);
+                let wrong = self.out_of_order;
                 bad |= silent + wrong > 0;
                 if wrong > 0 {
                     write!(text, ", out of order {}", count(wrong)).unwrap_or_default();
@@ -202,7 +217,7 @@ impl Audit {
             }
             // An unreported number could still have arrived after the end of the run.
             Mode::AsArrives => {
-                let awaited = count(self.silently_lost());
+                let awaited = count(silent);
                 write!(text, ", still awaited: {awaited}").unwrap_or_default();
             }
             _ => {}

@@ -5,13 +5,13 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use tidings::code::DropReason;
-use tidings::{Item, Notice};
+use tidings::code::{DropReason, SubscribeRefusal};
+use tidings::{Item, Notice, Sources};
 use tidings_tokio::{Node, Subscription};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::checkpoints::Checkpoints;
-use crate::args::SubArgs;
+use crate::args::{self, SubArgs};
 use crate::audit::Audit;
 use crate::exit::{Exit, Failure, output_failed};
 use crate::format::count;
@@ -70,13 +70,17 @@ impl<'a> Reader<'a> {
         subscription: Subscription,
         position_file: Option<PositionFile>,
     ) -> Self {
+        let looks_up = matches!(
+            args::sources(&args.from),
+            Ok(Sources::Members | Sources::Org(_))
+        );
         Self {
             args,
             node,
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output: Output::start(),
-            audit: Audit::default(),
+            audit: Audit::new(looks_up && !args.node.trust.is_empty()),
             needs_start: position_file.is_some(),
             position_file,
             checkpoints: Checkpoints::default(),
@@ -111,13 +115,15 @@ impl<'a> Reader<'a> {
         }
         log(ledger);
         read.and(saved)?;
-        Ok(
-            match (lost, self.refused_by_station && self.audit.delivered == 0) {
-                (true, _) => Exit::Lost,
-                (false, true) => Exit::Refused,
-                (false, false) => Exit::Done,
-            },
-        )
+        let locked_out = status.is_some_and(|status| {
+            status.carriers == 0 && status.refused == Some(SubscribeRefusal::NotAllowed)
+        });
+        let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
+        Ok(match (lost, refused) {
+            (true, _) => Exit::Lost,
+            (false, true) => Exit::Refused,
+            (false, false) => Exit::Done,
+        })
     }
 
     /// Reads until the stream ends, `--count` is reached or the output closes. Cancel safe.
@@ -371,7 +377,7 @@ impl<'a> Reader<'a> {
         };
         if status.source_refused > 0 && first_time(&mut self.logged.source_refused) {
             log(
-                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add; further ones are only counted",
+                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; further ones are only counted",
             );
         }
         if std::mem::replace(&mut self.carriers, status.carriers) != status.carriers {

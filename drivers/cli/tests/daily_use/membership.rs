@@ -1,6 +1,7 @@
 //! Admitting, renewing and revoking members.
 
 use std::fs;
+use std::io::Write;
 use std::time::Instant;
 
 use serde_json::{Value, json};
@@ -163,10 +164,42 @@ fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
     let revoke = realm
         .site
         .start(&format!("realm revoke realm.key {bob} {at_a}"));
-    reader.awaits("not_allowed");
+    let reader = reader.awaits("not_allowed");
     eprintln!("time to refusal: {:?}", start.elapsed());
     revoke.exits(0);
     realm.run(4, &publish).logged("not_allowed");
+    reader.stops("-TERM", 4);
+}
+
+#[test]
+fn facts_refused_between_two_memberships_are_not_silently_lost() {
+    let realm = Realm::new();
+    let (site, (_station, at)) = (&realm.site, realm.station(""));
+    let bob = site.keygen("bob.key");
+    site.write(
+        "node.toml",
+        "[node.limits.sources]\ncache_ttl_ms = 1\nrefresh_margin_ms = 0\nrefusal_ttl_ms = 0",
+    );
+    let subscribe = format!(
+        "sub demo/a --from members --config node.toml {} {at}",
+        realm.trust
+    );
+    let mut reader = site.start(&subscribe).awaits("carried by 1");
+    let mut writer = site.start(&format!("pub demo/a --key bob.key {at}"));
+    let mut input = writer.running.0.stdin.take().unwrap();
+    for (change, text) in [
+        ("admit", "before"),
+        ("revoke", "refused"),
+        ("admit", "afterwards"),
+    ] {
+        realm.run(0, &format!("realm {change} realm.key {bob} {at}"));
+        writeln!(input, "{text}").unwrap();
+        reader = reader.awaits(text);
+    }
+    reader
+        .stops("-TERM", 0)
+        .logged("holes presumed refused 1,")
+        .logged("silently lost: 0");
 }
 
 #[test]
