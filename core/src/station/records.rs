@@ -30,7 +30,7 @@ use crate::{LinkId, NodeId, RealmId};
 /// The number of records that a node's link may submit per window.
 const RATE_LIMIT: u32 = 64;
 const RATE_WINDOW_MS: u64 = 60_000;
-/// The minimum retention of a restored record. A clock that is wrong at boot then deletes nothing.
+/// The minimum retention of an initial record. A clock that is wrong at boot then deletes nothing.
 const RESTORED_RETENTION_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
@@ -197,11 +197,15 @@ impl Records {
         if self.table.find_copy(bytes).is_some() {
             return Ok(());
         }
-        self.merge(
-            now,
-            Record::verify(self.profile, bytes)?,
-            Priority::RealmKey,
-        )
+        let record = Record::verify(self.profile, bytes)?;
+        // Shared storage also holds what strangers submitted at other stations.
+        let priority = match self.trusted_priority(&record) {
+            Ok(Some(_)) => Priority::RealmKey,
+            // Storage may have dropped a directory that a later record depends on.
+            Err(_) => Priority::Distributor,
+            Ok(None) => Priority::Served,
+        };
+        self.merge(now, record, priority)
     }
 
     fn merge(&mut self, now: Now, record: Record, priority: Priority) -> Result<(), RecordRefusal> {
@@ -214,7 +218,11 @@ impl Records {
             }
             return Ok(());
         }
-        match self.insert(now, record, priority, RESTORED_RETENTION_MS) {
+        let min_retention_ms = match priority {
+            Priority::Acknowledged => RESTORED_RETENTION_MS,
+            _ => 0,
+        };
+        match self.insert(now, record, priority, min_retention_ms) {
             Err(RecordRefusal::Superseded) => Ok(()),
             result => result,
         }

@@ -81,6 +81,11 @@ impl AdmissionSettings {
         &self,
         builder: StationServerBuilder,
     ) -> Result<StationServer, Failure> {
+        if self.data.is_none() && !self.trust.is_empty() {
+            log(
+                "warning: a restart forgets all members and revocations. keep them with --data DIR",
+            );
+        }
         let started = match &self.data {
             Some(folder) => builder.start_with_store(open_store(folder)?).await,
             None => builder.start().await,

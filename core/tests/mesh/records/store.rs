@@ -162,6 +162,20 @@ fn strangers_leave_room_for_served_and_trusted_realms() {
 }
 
 #[test]
+fn strangers_in_shared_storage_leave_room_for_a_trusted_realm() {
+    let four_records = limits(|limits| limits.record_bytes = 4 * 1280);
+    let mut world = World::of([trusting(0, 1).limits(four_records)]);
+    for realm in [RealmId::of_name("other"), realm()] {
+        let restored = [0, 1, 2].map(|host| {
+            let record = world.sign_with(REALM_KEY, membership(host), |draft| draft.realm = realm);
+            let now = world.now();
+            world.stations[0].restore_record(now, record.as_bytes())
+        });
+        assert_eq!(restored, [Ok(()), Ok(()), Err(StoreFull)]);
+    }
+}
+
+#[test]
 fn a_link_submits_64_new_records_a_minute() {
     let mut world = World::new(1);
     let node = world.node(&[0]);
