@@ -333,6 +333,12 @@ impl Admission {
         Some(self.release(id, result))
     }
 
+    /// Leaves the timeout of a lookup to the built-in resolver.
+    pub(super) fn clear_deadline(&mut self, ask: AskId) {
+        let (_, slot, turn) = ask.parts_of();
+        self.verdicts.clear_deadline(LookupId { slot, turn });
+    }
+
     /// Ends one lookup whose deadline has passed.
     pub(super) fn expire_lookup(&mut self, now: Now) -> Option<Released> {
         let (id, result) = self.verdicts.handle_timeout(now)?;

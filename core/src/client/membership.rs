@@ -6,13 +6,16 @@ use super::{Client, ClientConfig};
 use crate::action::{Answer, Source, SourceQuestion};
 use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
 use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
-use crate::time::Now;
+use crate::time::{Duration, Now};
 use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
 use crate::{AskId, KeyId, LinkId, RealmId};
 
 /// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
 /// events that it has already sent, so the hold must cover full socket buffers.
 const HELD_PER_KEY: u32 = 32_768;
+/// The default `lookups_per_window` with the built-in resolver. A replay can bring many new
+/// publishers at once, and a lookup costs only one small frame per station.
+const LOOKUPS_PER_WINDOW: u32 = 4096;
 
 impl ClientConfig {
     /// Sets the key that signs a realm's records.
@@ -22,7 +25,7 @@ impl ClientConfig {
     ///
     /// A whole burst can arrive before a station's answer. If `held_per_key` has its default, it
     /// therefore rises to 32,768. The default queue of such a subscription grows by `held_per_key`,
-    /// unless it pauses when full.
+    /// unless it pauses when full. A default `lookups_per_window` rises to 4096.
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
         self.realm_keys.insert(realm, realm_key);
@@ -30,9 +33,15 @@ impl ClientConfig {
     }
 
     pub(super) fn fit_to_resolver(mut self) -> Self {
-        let held = &mut self.limits.sources.held_per_key;
-        if !self.realm_keys.is_empty() && *held == SourceLimits::default().held_per_key {
-            *held = HELD_PER_KEY;
+        if self.realm_keys.is_empty() {
+            return self;
+        }
+        let (limits, defaults) = (&mut self.limits.sources, SourceLimits::default());
+        if limits.held_per_key == defaults.held_per_key {
+            limits.held_per_key = HELD_PER_KEY;
+        }
+        if limits.lookups_per_window == defaults.lookups_per_window {
+            limits.lookups_per_window = LOOKUPS_PER_WINDOW;
         }
         self
     }
@@ -100,6 +109,7 @@ impl Client {
             Source::Members => Query::Member(realm, publisher),
             Source::Org(org) => Query::Delegate(realm, org.clone(), publisher),
         };
+        self.admission.clear_deadline(ask);
         if let Err(error) = self.records.find(now, Purpose::Source(ask), query) {
             self.records
                 .report_found(now, Purpose::Source(ask), Err(error));
@@ -116,6 +126,7 @@ impl Client {
             self.records.add_link(RecordLink {
                 link,
                 station: connection.state.station,
+                paused: Duration::ZERO,
                 max_len: (peer.max_frame as usize).saturating_sub(MAX_HEAD),
             });
         }
@@ -137,7 +148,13 @@ impl Client {
     }
 
     pub(super) fn records_timeout(&mut self, now: Now) {
-        self.records.handle_timeout(now);
+        let connections = &self.links.connections;
+        let paused = |link| {
+            connections
+                .get(link)
+                .map_or(Duration::ZERO, |found| found.paused_time(now.mono))
+        };
+        self.records.handle_timeout(now, paused);
         self.flush_records(now);
     }
 
@@ -150,7 +167,7 @@ impl Client {
                     self.send_record_frame(link, &Frame::PutRecord(PutRecord { id, record }));
                 }
                 Output::Found(Purpose::Source(ask), found) => {
-                    // The question may have timed out, which was reported then.
+                    // The question has no deadline, so it is still open.
                     self.answer(now, ask, Answer::Source(source_answer(&found)))
                         .ok();
                 }

@@ -1,7 +1,7 @@
 //! Finds and stores records at the stations.
 //!
-//! An *exchange* sends one frame to several stations and collects their answers. A submission is one
-//! exchange. A lookup needs one for each key on the way from the realm key to its answer.
+//! An *exchange* sends one frame to several stations and collects their answers. A submission is
+//! one exchange. A lookup needs one for each key on the way from the realm key to its answer.
 
 mod chain;
 
@@ -15,12 +15,14 @@ use crate::crypto::Profile;
 use crate::deadlines::Deadlines;
 use crate::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
-use crate::time::{Instant, Now, soonest};
+use crate::time::{Duration, Instant, Now, soonest};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};
 
 const MAX_STATIONS_ASKED: usize = 3;
 /// How long a lookup waits for the other stations after the first answer.
 const GRACE_MS: u64 = 1000;
+/// A shorter pause of a link does not extend a lookup.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
 const STORE_TIMEOUT_MS: u64 = 10_000;
 
 /// A link to a station that supports records.
@@ -30,6 +32,8 @@ pub(super) struct RecordLink {
     pub(super) station: StationRef,
     /// The longest record that fits into a frame for this station.
     pub(super) max_len: usize,
+    /// How long the client has not read this link, in total, when that was last sampled.
+    pub(super) paused: Duration,
 }
 
 /// Work for the client. `P` tells it what a request was for.
@@ -406,10 +410,42 @@ impl<P> Records<P> {
     }
 
     /// Ends one exchange whose time is up. The caller must then poll the outputs.
-    pub(super) fn handle_timeout(&mut self, now: Now) {
-        if let Some(id) = self.deadlines.pop_due(now.mono) {
+    ///
+    /// `paused` returns the total time for which the client has not read a link.
+    pub(super) fn handle_timeout(&mut self, now: Now, paused: impl Fn(LinkId) -> Duration) {
+        for known in &mut self.links {
+            known.paused = paused(known.link);
+        }
+        if let Some(id) = self.deadlines.pop_due(now.mono)
+            && self.extend_for_pause(now.mono, id, paused).is_none()
+        {
             self.finish_exchange(now, id);
         }
+    }
+
+    /// Gives an exchange back the time in which a slow reader kept its answers unread.
+    ///
+    /// The application's own lookups are not extended, because it may be that reader.
+    fn extend_for_pause(
+        &mut self,
+        now: Instant,
+        id: u64,
+        paused: impl Fn(LinkId) -> Duration,
+    ) -> Option<()> {
+        let exchange = self.exchanges.get_mut(&id)?;
+        let Request::Finding(Some(_), lookup) = self.requests.get_mut(&exchange.request)? else {
+            return None;
+        };
+        let pauses = exchange.unanswered.iter_mut().map(|asked| {
+            let before = core::mem::replace(&mut asked.paused, paused(asked.link));
+            asked.paused.saturating_sub(before)
+        });
+        let pause = pauses.max().filter(|pause| *pause >= MIN_PAUSE)?;
+        let pause = pause.min(Duration::from_millis(self.lookup_timeout_ms));
+        lookup.deadline = lookup.deadline.max(now).saturating_add(pause);
+        self.deadlines
+            .set(id, &mut exchange.deadline, Some(now.saturating_add(pause)));
+        Some(())
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {

@@ -73,6 +73,8 @@ pub struct VerdictCache<K, S> {
     refusals: List,
     /// Pending lookups. All have the same timeout, so the oldest is due first.
     pending: List,
+    /// The number of further pending lookups, which have no deadline.
+    untimed: u32,
     turn: u32,
     held: usize,
 }
@@ -122,6 +124,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
             verdicts: List::new(0),
             refusals: List::new(0),
             pending: List::new(1),
+            untimed: 0,
             turn: 0,
             held: 0,
         }
@@ -296,6 +299,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         entry.lookup = Some(PendingLookup {
             turn,
             deadline,
+            timed: true,
             held,
         });
         self.slots.attach(&mut self.pending, at);
@@ -344,10 +348,22 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
     pub fn answer(&mut self, now: Now, id: LookupId, answer: SourceAnswer) -> Option<LookupResult> {
         let at = self.slot_of(id)?;
         let lookup = self.slots[at].entry.lookup?;
-        if lookup.deadline <= now.mono {
+        if lookup.timed && lookup.deadline <= now.mono {
             return None;
         }
         Some(self.finish_lookup(now, at, answer, SourceDrop::Undecided))
+    }
+
+    /// Removes the deadline of a lookup. The caller must then answer it in every case.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn clear_deadline(&mut self, id: LookupId) {
+        if let Some(at) = self.slot_of(id)
+            && let Some(lookup) = &mut self.slots[at].entry.lookup
+            && core::mem::replace(&mut lookup.timed, false)
+        {
+            self.slots.detach(&mut self.pending, at);
+            self.untimed += 1;
+        }
     }
 
     /// The key of a pending lookup.
@@ -389,7 +405,10 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         answer: SourceAnswer,
         unknown: SourceDrop,
     ) -> LookupResult {
-        self.slots.detach(&mut self.pending, at);
+        match self.slots[at].entry.lookup {
+            Some(lookup) if !lookup.timed => self.untimed -= 1,
+            _ => self.slots.detach(&mut self.pending, at),
+        }
         let interval = self.limits.lookup_timeout_ms;
         let entry = &mut self.slots[at].entry;
         let lookup = entry.lookup.take();
@@ -469,7 +488,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
 
     /// The number of pending lookups.
     pub fn lookups(&self) -> usize {
-        self.pending.len()
+        self.pending.len() + self.untimed as usize
     }
 
     /// The number of facts that wait for a lookup.

@@ -284,8 +284,8 @@ impl World {
                 .extend_from_slice(rewritten.as_ref().unwrap_or(&out));
             self.machine(host).handle_written(now, link, out.len());
         }
-        let before = pipe.bytes.len();
-        if before > 0 {
+        let (before, was_paused) = (pipe.bytes.len(), pipe.paused);
+        if before > 0 || was_paused {
             let intake = self
                 .machine(pipe.to.0)
                 .handle_input(now, pipe.to.1, &mut pipe.bytes);
@@ -297,7 +297,7 @@ impl World {
             );
             pipe.paused = intake != Ok(Intake::Open);
         }
-        let moved = pipe.bytes.len() < before;
+        let moved = pipe.bytes.len() < before || (was_paused && !pipe.paused);
         self.pipes.insert((host, link), pipe);
         moved
     }

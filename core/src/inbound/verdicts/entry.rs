@@ -46,6 +46,8 @@ pub(super) enum Verdict {
 pub(super) struct PendingLookup {
     pub(super) turn: u32,
     pub(super) deadline: Instant,
+    /// Whether the deadline applies.
+    pub(super) timed: bool,
     /// The number of facts that wait for the lookup.
     pub(super) held: u32,
 }

@@ -1,7 +1,7 @@
 //! How a client judges the answers of honest, stale, silent and lying stations.
 
 use tidings::code::SourceRefusal::*;
-use tidings::{RealmId, Sources, Subscribe};
+use tidings::{OnFull, RealmId, Sources, Subscribe};
 
 use super::*;
 use crate::common::TOPIC;
@@ -109,6 +109,51 @@ fn a_burst_that_arrives_before_the_verdict_is_delivered_whole() {
     world.run(1000);
     let expected: Vec<_> = (1..=2000).map(|seq| seq.to_string()).collect();
     assert_eq!(world.words(reader), expected);
+}
+
+#[test]
+fn forty_members_may_start_at_once() {
+    let mut world = islands(1);
+    let node = world.trusting_node(&[0]);
+    let reader = subscribe(&mut world, node, Sources::Members);
+    for _ in 0..40 {
+        let publisher = world.node(&[0]);
+        world.issue(node, REALM_KEY, membership(publisher));
+        world.publish(publisher, 1);
+    }
+    world.run(1000);
+    assert_eq!(world.words(reader), ["1"; 40]);
+}
+
+#[test]
+fn a_lookup_outlasts_a_reader_that_pauses_the_link() {
+    let mut world = islands(1);
+    let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
+    world.issue(node, REALM_KEY, membership(publisher));
+    let slow = crate::common::open()
+        .on_full(OnFull::Pause)
+        .queue_capacity(1);
+    let now = world.now();
+    let slow = (node, world.client(node).subscribe(now, slow).unwrap());
+    let reader = subscribe(&mut world, node, Sources::Members);
+    world.publish(publisher, 1);
+    world.run(20_000);
+    assert_eq!(world.count(0, "record_lookups"), 1);
+    assert_eq!(world.words(reader), crate::NOTHING);
+    assert_eq!(world.words(slow), ["1"]);
+    world.run(1000);
+    assert_eq!(world.words(reader), ["1"]);
+}
+
+#[test]
+fn a_lookup_at_a_silent_station_ends_after_its_timeout() {
+    let mut world = islands(1);
+    let [node, publisher] = [0, 0].map(|station| world.trusting_node(&[station]));
+    let reader = subscribe(&mut world, node, Sources::Members);
+    world.stalled.insert((node, 0));
+    world.publish(publisher, 1);
+    world.run(7000);
+    assert_eq!(world.words(reader), ["dropped undecided_source 1"]);
 }
 
 #[test]
