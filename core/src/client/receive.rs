@@ -301,7 +301,7 @@ impl Client {
             fate = fate.max(self.reject(fact, &[id], rejection));
         }
         if waiting.is_empty()
-            || self.admission.deferred.has_room(fact)
+            || self.admission.deferred.has_room(fact, &waiting)
                 && self.with_subscriptions(|all, host| all.make_room_for(host, &fact.delivery))
         {
             return (waiting, fate);

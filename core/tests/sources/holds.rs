@@ -294,6 +294,20 @@ fn deferred_facts_use_at_most_a_quarter_of_the_bytes() {
 }
 
 #[test]
+fn a_long_burst_leaves_room_for_another_publisher() {
+    let mut rig = Rig::with(1, |limits| {
+        limits.held_bytes = 4 << 20;
+        limits.sources.held_per_key = 1 << 20;
+    });
+    (1..=6000).for_each(|seq| rig.fact(0, seq));
+    let (burst, ..) = rig.counts();
+    assert!(burst < 6000, "the burst must reach its limit");
+    rig.publisher(100);
+    (1..=64).for_each(|seq| rig.fact(0, seq));
+    assert_eq!(rig.counts().0, burst + 64);
+}
+
+#[test]
 fn nothing_is_committed_past_a_fact_that_waits_for_its_lookup() {
     let mut node = Node::with(ClientConfig::new(signer(1)), 1, members().committing());
     let stream = node.stream;

@@ -15,6 +15,10 @@ use crate::time::{Instant, Now, WallMs};
 
 inner_handle!(/** A deferred fact. */ DeferredId);
 
+/// A quarter of the room is reserved for this many facts per lookup, so that one publisher's long
+/// burst cannot exclude the others.
+const RESERVED_FACTS: usize = 64;
+
 /// The readers of one fact that wait, by lookup.
 pub(crate) type Waiting = BTreeMap<LookupId, Vec<SubscriptionId>>;
 
@@ -92,8 +96,11 @@ impl DeferredFacts {
         self.per_reader.get(&reader).copied().unwrap_or(0)
     }
 
-    pub(crate) fn has_room(&self, fact: &Fact) -> bool {
-        self.bytes.saturating_add(fact.delivery.weight()) <= self.max_bytes
+    pub(crate) fn has_room(&self, fact: &Fact, waiting: &Waiting) -> bool {
+        let mut queues = waiting.keys().filter_map(|lookup| self.queues.get(lookup));
+        let is_burst = queues.any(|queue| queue.waiters.len() >= RESERVED_FACTS);
+        let reserved = if is_burst { self.max_bytes / 4 } else { 0 };
+        self.bytes.saturating_add(fact.delivery.weight()) <= self.max_bytes - reserved
     }
 
     /// Holds a fact. `fate` is its result with the readers that do not wait.
