@@ -110,7 +110,7 @@ impl fmt::Debug for Handlers<'_> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::mpsc::{Sender, channel};
 
     use tidings::WallMs;
@@ -139,7 +139,7 @@ mod tests {
         fn exit(&self, _: &Id) {}
     }
 
-    fn logged(run: impl FnOnce()) -> Vec<String> {
+    pub(crate) fn logged(run: impl FnOnce()) -> Vec<String> {
         let (sender, lines) = channel();
         tracing::subscriber::with_default(Log(sender), run);
         lines.try_iter().collect()

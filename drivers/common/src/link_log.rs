@@ -41,3 +41,30 @@ impl LinkLog {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidings::crypto::SecretKey;
+
+    use super::*;
+    use crate::handlers::tests::logged;
+
+    #[test]
+    fn a_link_is_logged_once_up_and_once_down() {
+        let peer = SecretKey::from_seed([1; 32]).node_id();
+        let lines = logged(|| {
+            let mut log = LinkLog::new("127.0.0.1:7400".parse().ok());
+            for seen in [None, Some(peer), Some(peer), None] {
+                log.update(seen);
+            }
+            log.down(CloseReason::ProtocolError);
+        });
+        let [up, down] = &lines[..] else {
+            panic!("{lines:?}")
+        };
+        assert!(up.contains("link up") && down.contains("protocol_error"));
+        for line in &lines {
+            assert!(line.contains(&peer.to_string()) && line.contains("127.0.0.1:7400"));
+        }
+    }
+}

@@ -34,6 +34,19 @@ pub trait Socket {
     /// The socket's errors.
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize>;
 
+    /// Like `try_read`, but appends up to `limit` bytes to a buffer. A socket that can read into
+    /// uninitialised memory overrides this.
+    ///
+    /// # Errors
+    /// The socket's errors.
+    fn try_append(&mut self, into: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        let before = into.len();
+        into.resize(before + limit, 0);
+        let read = self.try_read(&mut into[before..]);
+        into.truncate(before + read.as_ref().map_or(0, |bytes| *bytes));
+        read
+    }
+
     /// Writes once. Returns the number of bytes written.
     ///
     /// # Errors
@@ -93,7 +106,7 @@ pub struct WriteResult {
 pub struct Transport<S> {
     socket: S,
     session: Option<Box<Session>>,
-    /// The size of the next plain read. It follows recent reads, because the space must be zeroed.
+    /// The size of the next plain read. It follows recent reads, because the space may be zeroed.
     read_size: usize,
     /// The permit of an accepted connection.
     permit: Option<ConnectionPermit>,
@@ -212,7 +225,7 @@ impl<S: Socket> Transport<S> {
         })
     }
 
-    /// Reads directly into the buffer. Zeroing it is cheaper than copying each frame.
+    /// Reads directly into the buffer.
     fn read_plain(&mut self, into: &mut BytesMut) -> io::Result<ReadResult> {
         let before = into.len();
         // Allow for a partial frame, so that short frames never grow the buffer past one read.
@@ -220,14 +233,7 @@ impl<S: Socket> Transport<S> {
             beside if beside < MIN_READ => self.read_size,
             beside => beside.min(self.read_size),
         };
-        into.resize(before + read_size, 0);
-        let read = retry_interrupted(|| {
-            self.socket
-                .try_read(into.get_mut(before..).unwrap_or_default())
-        });
-        let bytes = read.as_ref().map_or(0, |bytes| *bytes);
-        into.truncate(before + bytes);
-        read?;
+        let bytes = retry_interrupted(|| self.socket.try_append(into, read_size))?;
         if bytes >= read_size {
             self.read_size = MOST_READ.min(2 * self.read_size);
         } else if bytes < self.read_size / 4 {

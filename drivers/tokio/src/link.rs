@@ -55,10 +55,15 @@ pub(crate) async fn run<H: Host>(
     };
     let mut processed = 0;
     loop {
-        processed += task.counters.bytes_read;
+        let received = task.counters.bytes_read;
+        processed += received;
         let (lifecycle, now) = task.look();
         if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
             break;
+        }
+        if received > 0 && task.has_lone_answer() {
+            // Let the subscribers' links write first.
+            tokio::task::yield_now().await;
         }
         let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
         if moved && processed >= YIELD_AFTER {
@@ -108,6 +113,15 @@ impl<H: Host> Task<H> {
         (lifecycle, now)
     }
 
+    /// Whether a station is about to answer a node whose link has been idle.
+    fn has_lone_answer(&self) -> bool {
+        self.verifier.is_some() && self.link.writes(&self.transport) && !self.is_in_burst()
+    }
+
+    fn is_in_burst(&self) -> bool {
+        self.last_write.elapsed() < BURST_GAP
+    }
+
     /// Writes once unless the write is delayed. Returns whether it made progress.
     fn write(&mut self, now: Now) -> bool {
         if self.write_at.is_some_and(|at| Instant::now() < at) {
@@ -154,7 +168,7 @@ impl<H: Host> Task<H> {
         tokio::select! {
             () = wake.notified() => {
                 // The waking task may queue more output, which can then share one write.
-                if !writes && self.last_write.elapsed() < BURST_GAP {
+                if !writes && self.is_in_burst() {
                     tokio::task::yield_now().await;
                 }
                 true

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 use socket2::SockRef;
 use tidings::Binding;
 use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport};
@@ -34,21 +34,33 @@ impl Stream {
     pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         self.socket.ready(interest).await
     }
-}
 
-impl Socket for Stream {
-    fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+    /// Calls `read`, which takes up to `limit` bytes, if the socket is readable.
+    fn read(&self, limit: usize, read: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         let mut bytes = 0;
         let result = self.socket.try_io(Interest::READABLE, || {
-            bytes = self.socket.try_read(into)?;
+            bytes = read()?;
             // With epoll, a short read shows that the socket is empty. Clearing the readiness now
             // saves the system call that would find that out.
-            match cfg!(target_os = "linux") && (1..into.len()).contains(&bytes) {
+            match cfg!(target_os = "linux") && (1..limit).contains(&bytes) {
                 true => Err(io::ErrorKind::WouldBlock.into()),
                 false => Ok(bytes),
             }
         });
         if bytes > 0 { Ok(bytes) } else { result }
+    }
+}
+
+impl Socket for Stream {
+    fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.read(into.len(), || self.socket.try_read(into))
+    }
+
+    fn try_append(&mut self, into: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        self.read(limit, || {
+            into.reserve(limit);
+            self.socket.try_read_buf(&mut into.limit(limit))
+        })
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
