@@ -7,8 +7,8 @@ pub(crate) mod node;
 pub(crate) mod pipes;
 
 use crate::Result;
+use crate::job::Job;
 use crate::message::Ledger;
-use crate::worker::Job;
 
 pub(crate) const REALM: &str = "bench";
 const TOPIC: &str = "bench/load/data";

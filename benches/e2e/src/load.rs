@@ -85,6 +85,15 @@ pub(crate) enum LoadName {
 }
 
 impl LoadName {
+    /// The loads that the peers carry too.
+    pub(crate) const COMPARED: [Self; 5] = [
+        Self::Small,
+        Self::Fanout,
+        Self::Large,
+        Self::Latency,
+        Self::Many,
+    ];
+
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Small => "256 B, one subscriber",

@@ -4,6 +4,7 @@
 //! `docs/performance.md` describes the method.
 
 mod client;
+mod job;
 mod load;
 mod measure;
 mod message;
@@ -28,7 +29,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 #[derive(Debug, Parser)]
 struct Args {
     /// The loads to run
-    #[arg(default_values = ["small", "fanout", "large", "latency", "many"])]
+    #[arg(value_enum, default_values_t = LoadName::COMPARED)]
     loads: Vec<LoadName>,
     /// Run only these systems
     #[arg(long, value_delimiter = ',', value_name = "SYSTEM")]

@@ -4,11 +4,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::Result;
+use crate::job::{Finished, Job, Role};
 use crate::load::{Load, System};
 use crate::message::now;
 use crate::process::{Process, STARTUP, cpu, peak_memory};
 use crate::server::{Programs, Servers};
-use crate::worker::{Finished, Job, Role};
 
 /// How often the servers' memory is read.
 const TICK: Duration = Duration::from_millis(250);

@@ -17,14 +17,18 @@ const LONGEST_BAR: f64 = 500.0;
 const TIDINGS: RGBColor = RGBColor(31, 111, 180);
 const PEER: RGBColor = RGBColor(160, 160, 160);
 
-/// Draws the loads that compare several systems. Leaves the file alone if there is none.
+/// Draws the loads that compare several systems. Leaves the file alone if one is missing.
 pub(crate) fn draw(file: &Path, tables: &[Table]) -> Result<()> {
     let height = |table: &Table| LINE * (table.rows.len() as i32 + 2);
-    let tables = tables.iter().filter(|table| table.rows.len() > 1);
-    let total: i32 = tables.clone().map(height).sum();
-    if total == 0 {
+    let find = |name| tables.iter().find(|table| table.name == name);
+    let Some(tables) = LoadName::COMPARED
+        .into_iter()
+        .map(find)
+        .collect::<Option<Vec<_>>>()
+    else {
         return Ok(());
-    }
+    };
+    let total: i32 = tables.iter().copied().map(height).sum();
     let mut rest = SVGBackend::new(file, (WIDTH, total as u32)).into_drawing_area();
     rest.fill(&WHITE)?;
     for table in tables {

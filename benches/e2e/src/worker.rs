@@ -3,39 +3,13 @@
 //! A worker connects and prints the id of the process to measure. A publisher then waits for a line
 //! of input. Each worker prints [`Finished`] and stays alive, so that its costs can be read.
 
-use std::path::PathBuf;
 use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
 
 use crate::Result;
 use crate::client::{Publisher, Subscriber, mio, mqtt, nats, node, pipes};
-use crate::load::{Load, System};
+use crate::job::{Finished, Job, Role};
+use crate::load::System;
 use crate::message::{Ledger, now, payload};
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) enum Role {
-    Publisher,
-    Subscriber,
-}
-
-/// The instructions for one worker.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Job {
-    pub(crate) role: Role,
-    pub(crate) system: System,
-    pub(crate) load: Load,
-    pub(crate) address: String,
-    /// The `tidings` command.
-    pub(crate) command: PathBuf,
-}
-
-/// The result of one worker.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Finished {
-    pub(crate) at: Duration,
-    pub(crate) latency: [Duration; 2],
-}
 
 /// Runs a job as a task on tokio's default runtime.
 pub(crate) fn run(job: Job) -> Result<()> {

@@ -8,9 +8,9 @@ use tidings_mio::{Node, Pending, Subscription};
 use super::node::{check_outcome, publication, record};
 use super::{Publisher, Subscriber, TOPIC};
 use crate::Result;
+use crate::job::Job;
 use crate::message::Ledger;
 use crate::process::STARTUP;
-use crate::worker::Job;
 
 pub(crate) struct Sender {
     node: Node,

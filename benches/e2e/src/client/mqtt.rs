@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 use super::{Publisher, Subscriber, TOPIC, WINDOW};
 use crate::Result;
+use crate::job::Job;
 use crate::message::{Ledger, now};
-use crate::worker::Job;
 
 async fn connect(job: &Job) -> Result<(AsyncClient, EventLoop)> {
     let address: SocketAddr = job.address.parse()?;

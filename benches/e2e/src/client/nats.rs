@@ -10,9 +10,9 @@ use futures_util::StreamExt;
 
 use super::{Publisher, REALM, Subscriber, WINDOW};
 use crate::Result;
+use crate::job::Job;
 use crate::load::System;
 use crate::message::Ledger;
-use crate::worker::Job;
 
 const SUBJECT: &str = "bench.load.data";
 

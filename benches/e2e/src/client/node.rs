@@ -9,10 +9,10 @@ use tidings_tokio::{Node, Pending, SharedKeys, StaticResolver, Subscription, gen
 
 use super::{Publisher, Subscriber, TOPIC, WINDOW};
 use crate::Result;
+use crate::job::Job;
 use crate::load::System;
 use crate::message::Ledger;
 use crate::process::STARTUP;
-use crate::worker::Job;
 
 const GROUP: &str = "bench/load";
 static REALM: LazyLock<RealmId> =

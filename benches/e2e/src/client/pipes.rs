@@ -5,8 +5,8 @@ use std::process::Command;
 
 use super::{Publisher, Subscriber, TOPIC};
 use crate::Result;
+use crate::job::Job;
 use crate::message::Ledger;
-use crate::worker::Job;
 
 /// The capacity of a pipe.
 const BUFFER: usize = 64 << 10;
