@@ -73,7 +73,8 @@ pub struct Options {
     pub without: Vec<usize>,
     /// Whether the seed generates a mesh of stations. [`drawn`] does not describe such a run.
     pub mesh: bool,
-    /// Whether most hosts use batch signatures. The others behave like peers without the capability.
+    /// Whether most hosts use batch signatures. The others behave like peers without the
+    /// capability.
     pub batches: bool,
     /// Whether the seed generates revocations, lying stations and restarts of a key distributor.
     /// Such a run ignores `sabotage`, `mesh` and `batches`, and [`drawn`] does not describe it.

@@ -215,7 +215,8 @@ impl Client {
         self.update_calls();
     }
 
-    /// Handles a frame if its id belongs to a mailbox or a call message, and returns whether it did.
+    /// Handles a frame if its id belongs to a mailbox or a call message, and returns whether it
+    /// did.
     pub(super) fn handle_call_frame(&mut self, link: LinkId, frame: &Frame<'_>) -> bool {
         let (now, mailboxes) = (self.now.mono, &mut self.calls.mailboxes);
         let handled = match frame {

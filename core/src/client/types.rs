@@ -78,7 +78,8 @@ pub(super) struct LinkLoad {
 }
 
 impl LinkLoad {
-    /// Whether the link can carry the batch form of a publication whose single form has `len` bytes.
+    /// Whether the link can carry the batch form of a publication whose single form has `len`
+    /// bytes.
     pub(super) fn fits_batched(&self, len: usize) -> bool {
         self.carries_batches && len + MAX_BATCH_OVERHEAD <= self.max_len
     }
@@ -95,8 +96,8 @@ pub(super) trait PublishSink {
 
     fn send(&mut self, now: Instant, link: LinkId, ticket: Ticket, actions: &mut Actions);
 
-    /// Takes the selected publications from request `first` on off a link, and returns them in order.
-    /// Their answers are no longer expected.
+    /// Takes the selected publications from request `first` on off a link, and returns them in
+    /// order. Their answers are no longer expected.
     fn recall(&mut self, link: LinkId, first: u64, select: &dyn Fn(Ticket) -> bool) -> Vec<Ticket>;
 
     /// Removes a publication that is still queued, which frees its slot in the publish window.

@@ -119,11 +119,11 @@ impl StationConfig {
         self
     }
 
-    /// Keeps the publications of `realms` in external logs, and refuses all other realms. The driver
-    /// must serve the station's requests to the [backbone](crate::backbone).
+    /// Keeps the publications of `realms` in external logs, and refuses all other realms. The
+    /// driver must serve the station's requests to the [backbone](crate::backbone).
     ///
-    /// `name` replaces the mesh's name, and the station can have no peers. `max_entry` is the longest
-    /// entry that the logs accept, at least 1024 bytes. It lowers `max_frame` and
+    /// `name` replaces the mesh's name, and the station can have no peers. `max_entry` is the
+    /// longest entry that the logs accept, at least 1024 bytes. It lowers `max_frame` and
     /// `limits.publication_bytes` if necessary. Queues and caches use half of `limits.ring_bytes`.
     #[must_use]
     pub fn backbone(

@@ -101,7 +101,8 @@ impl<T> FilterTrie<T> {
         Some(value)
     }
 
-    /// The values of all filters that match `topic`, in the order of their segments, wildcards first.
+    /// The values of all filters that match `topic`, in the order of their segments, wildcards
+    /// first.
     pub(crate) fn matching<'a>(&'a self, topic: &str) -> Vec<&'a T> {
         let mut found = Vec::new();
         self.for_each_matching(topic, |value| found.push(value));

@@ -1,4 +1,5 @@
-//! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and grants.
+//! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and
+//! grants.
 
 mod args;
 mod inspect;

@@ -18,7 +18,8 @@ pub(crate) fn parse(name: &str) -> Result<RealmId, String> {
     of_name(name).ok_or_else(|| NAME_RULE.to_owned())
 }
 
-/// Splits `REALM=VALUE`. Spaces around the name are dropped, because they would select another realm.
+/// Splits `REALM=VALUE`. Spaces around the name are dropped, because they would select another
+/// realm.
 pub(crate) fn split_setting(text: &str) -> Result<(Option<RealmId>, &str), String> {
     match text.rsplit_once('=') {
         Some((name, value)) => Ok((Some(parse(name.trim())?), value)),

@@ -25,7 +25,8 @@ impl Node {
     /// process may serve a realm under this node's key.
     ///
     /// # Errors
-    /// As for [`tidings::Client::serve`], or the reason why no station accepted the service in time.
+    /// As for [`tidings::Client::serve`], or the reason why no station accepted the service in
+    /// time.
     pub async fn serve(
         &self,
         realm: RealmId,

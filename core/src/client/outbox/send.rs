@@ -53,7 +53,8 @@ impl Outbox {
             && self.loads.iter().all(|load| load.carries_batches)
             && !self.singly.contains(cx.now.mono, number.epoch);
         let limits = &cx.config.limits;
-        // Publications that have lost a link use the plain window, and new ones must not starve them.
+        // Publications that have lost a link use the plain window, and new ones must not starve
+        // them.
         let window =
             match may_batch && request.payload.len() <= SMALL_PAYLOAD && self.needs_link.is_empty()
             {

@@ -64,7 +64,8 @@ pub struct SignedBatch {
 }
 
 impl SignedBatch {
-    /// Appends the object of one publication. It verifies only if leaf `index` is the hash of `tbs`.
+    /// Appends the object of one publication. It verifies only if leaf `index` is the hash of
+    /// `tbs`.
     pub fn write_object<S: Sink + ?Sized>(&self, index: usize, tbs: &[u8], out: &mut S) {
         write_front(out, &self.key, tbs.len());
         let w = &mut Writer::new(out);

@@ -13,7 +13,8 @@ use crate::{parse, realm};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RealmCommand {
-    /// Create a realm's key in FILE and its list of records in FILE.records; print the value for --trust
+    /// Create a realm's key in FILE and its list of records in FILE.records; print the value for
+    /// --trust
     Create {
         /// The realm's name, usually the first segment of its topics
         #[arg(value_parser = parse_realm_name)]
@@ -36,7 +37,8 @@ pub(crate) enum RealmCommand {
         /// A node id, or org:NAME=KEYID as tidings org create prints it
         #[arg(required = true, value_parser = parse_admitted)]
         who: Vec<Statement>,
-        /// End after this time and never renew [default: 30d for members and 6h for organisations, renewable]
+        /// End after this time and never renew [default: 30d for members and 6h for organisations,
+        /// renewable]
         #[arg(long = "for", value_name = "TIME", value_parser = parse::duration)]
         life: Option<Duration>,
         #[command(flatten)]
@@ -65,8 +67,8 @@ pub(crate) enum RealmCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum OrgCommand {
-    /// Create an organisation's key in FILE and its list of records in FILE.records; print the value
-    /// for tidings realm admit
+    /// Create an organisation's key in FILE and its list of records in FILE.records; print the
+    /// value for tidings realm admit
     Create {
         /// The organisation's name, which is the second segment of its groups
         #[arg(value_parser = parse_org)]
@@ -118,7 +120,8 @@ pub(crate) enum OrgCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RecordCommand {
-    /// Ask the stations about a member, an organisation or a delegate; exit with 4 if it is not valid
+    /// Ask the stations about a member, an organisation or a delegate; exit with 4 if it is not
+    /// valid
     Find(FindArgs),
     /// List the records that a key has issued
     List {
@@ -137,7 +140,8 @@ pub(crate) enum RecordCommand {
         #[command(flatten)]
         stations: StationsArgs,
     },
-    /// Renew the records that have passed a third of their life, and send all records to the stations
+    /// Renew the records that have passed a third of their life, and send all records to the
+    /// stations
     Renew(RenewArgs),
     /// Verify and describe a file of records or grants
     Show {

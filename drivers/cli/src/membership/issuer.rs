@@ -1,7 +1,7 @@
 //! The key of a realm or an organisation, and the list of what it has issued.
 //!
-//! The list is a JSON file named `KEY.records`. It holds no secret. Every change merges into it under
-//! a lock, so an operator can admit and revoke while a renewal runs.
+//! The list is a JSON file named `KEY.records`. It holds no secret. Every change merges into it
+//! under a lock, so an operator can admit and revoke while a renewal runs.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -4,7 +4,8 @@
 //! expected values are the ones it printed. Never regenerate these files. Their keys are public
 //! test data. `scripts/compatibility.py` also runs the released command against this one.
 //!
-//! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then revoked.
+//! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then
+//! revoked.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
