@@ -101,7 +101,7 @@ fn unknown_types_are_ignored_and_counted() {
     let mut entries = read("frames");
     // These links announce no capability, so the fields of frames that need one are not checked.
     let is_unchecked =
-        |entry: &Json| entry.get("capabilities").is_some() && entry["refuse"] == "missing_field";
+        |entry: &Json| entry.get("capabilities").is_some() && entry["refuse"] == "unknown_field";
     entries.retain(|entry| entry["expect"]["known"] == false || is_unchecked(entry));
     assert!(entries.len() >= 12, "the family shrank");
     let mut station = HonestStation::new(StationConfig::new(signer(1)));
