@@ -1,5 +1,7 @@
 //! Moves the bytes of one link between its transport and the core.
 
+mod coalescing;
+
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -8,6 +10,7 @@ use tidings::pump::{LinkIo, Machine};
 use tidings::{Instant, Intake, LinkId, Now, soonest};
 use tidings_tls::TlsFault;
 
+use self::coalescing::Coalescing;
 use crate::transport::SLICES;
 use crate::{IoCounters, Socket, Transport, not_now, timeouts};
 
@@ -35,6 +38,9 @@ pub struct LinkTask {
     retry_at: Option<Instant>,
     /// When to retry a blocked write.
     write_retry_at: Option<Instant>,
+    coalescing: Coalescing,
+    /// Until when output stays in the core, unless the input runs out first.
+    delayed_until: Option<Instant>,
     /// Whether the core has output for this link.
     has_output: bool,
     /// Whether the core has rejected this link's input.
@@ -66,6 +72,8 @@ impl LinkTask {
             intake: Intake::Open,
             retry_at: None,
             write_retry_at: None,
+            coalescing: Coalescing::default(),
+            delayed_until: None,
             has_output: false,
             input_rejected: false,
             write_failed: false,
@@ -123,7 +131,8 @@ impl LinkTask {
 
     /// When to poll the link even without an event.
     pub fn deadline(&self) -> Option<Instant> {
-        soonest(self.close_at, soonest(self.retry_at, self.write_retry_at))
+        let write_at = soonest(self.write_retry_at, self.delayed_until);
+        soonest(self.close_at, soonest(self.retry_at, write_at))
     }
 
     /// Whether input is discarded.
@@ -141,7 +150,8 @@ impl LinkTask {
         self.reads() || self.fault.is_some() && self.input_consumed()
     }
 
-    /// Reads once if the link accepts input. Returns `true` on data or at the end of the stream.
+    /// Reads once if the link accepts input. Returns `true` on data, at the end of the stream, or
+    /// if the lack of data releases delayed output.
     pub fn read(
         &mut self,
         transport: &mut Transport<impl Socket>,
@@ -157,6 +167,9 @@ impl LinkTask {
                 self.new_input = input.len() > before;
                 self.ended = read.ended;
                 self.fault = read.fault;
+                if transport.is_accepted() {
+                    self.coalescing.handle_read(read.bytes);
+                }
                 counters.reads += u64::from(read.bytes > 0);
                 counters.bytes_read += read.bytes as u64;
             }
@@ -165,7 +178,8 @@ impl LinkTask {
                     // Idle links keep no buffer, because there may be thousands.
                     drop(std::mem::take(self.io.input()));
                 }
-                return false;
+                self.coalescing.handle_read(0);
+                return self.delayed_until.take().is_some();
             }
             Err(_) => (self.ended, self.write_failed) = (true, true),
         }
@@ -204,9 +218,12 @@ impl LinkTask {
         } else if self.retry_at.is_some_and(|at| at <= now.mono) {
             self.retry_at = Some(now.mono.saturating_add(timeouts::LATER));
         }
+        let keeps_reading = self.reads() && !self.discards();
+        self.delayed_until = self.coalescing.delay(now.mono).filter(|_| keeps_reading);
+        let gathers = !self.finishing && self.delayed_until.is_none();
         self.has_output = !self.write_failed
             && self.fault.is_none()
-            && (self.io.has_pending() || !self.finishing && self.io.fill(machine));
+            && (self.io.has_pending() || gathers && self.io.fill(machine));
         takes
     }
 
@@ -234,6 +251,7 @@ impl LinkTask {
         match transport.write(chunks.get(..count).unwrap_or_default()) {
             Ok(written) if written.bytes > 0 => {
                 self.wrote = written.link;
+                self.coalescing.handle_write(now.mono, written.bytes);
                 counters.writes += 1;
                 counters.bytes_written += written.bytes as u64;
                 counters.partial_writes += u64::from(written.partial);

@@ -132,6 +132,11 @@ impl<S: Socket> Transport<S> {
         }
     }
 
+    /// Whether a listener accepted this connection.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.permit.is_some()
+    }
+
     /// The socket to wait on.
     pub fn socket(&mut self) -> &mut S {
         &mut self.socket

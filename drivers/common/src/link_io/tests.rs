@@ -153,3 +153,21 @@ fn a_blocked_write_is_retried_without_an_event() {
     assert_eq!(write_at(249), blocked);
     assert_eq!(write_at(250), (true, None));
 }
+
+#[test]
+fn delayed_output_has_a_deadline_and_is_released_by_an_empty_socket_or_a_close() {
+    for closes in [false, true] {
+        let (mut parts, mut transport, mut link, _peer, _far) = linked();
+        link.coalescing.handle_write(second(1).mono, 100);
+        link.coalescing.handle_read(crate::MOST_READ);
+        link.look(&mut parts.station, second(1), false);
+        assert_eq!(link.deadline(), Some(Instant::from_millis(1002)));
+        match closes {
+            true => link.close(second(1), CloseReason::Normal),
+            false => assert!(link.read(&mut transport, &mut IoCounters::default())),
+        }
+        link.look(&mut parts.station, second(1), false);
+        assert_eq!(link.delayed_until, None);
+        assert!(!link.read(&mut transport, &mut IoCounters::default()));
+    }
+}
