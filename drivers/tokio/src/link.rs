@@ -1,6 +1,7 @@
 //! The task that drives one link.
 
 use std::future::pending;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,9 +15,11 @@ use tokio::time::Instant;
 use crate::engine::{Host, Lifecycle, LinkHandle};
 use crate::transport::Stream;
 
-/// Bytes read before a task yields. Verifying them takes milliseconds, so tokio's own budget of
-/// 128 operations would let one link starve the others.
-const YIELD_AFTER: u64 = 16 * 1024;
+/// A task that keeps reading yields after this time. One read can take milliseconds to verify, so
+/// tokio's own budget of 128 operations would let one link starve the others.
+const YIELD_AFTER: Duration = Duration::from_millis(1);
+/// The fewest and the most bytes between two such yields. Each yield wakes another thread.
+const YIELD_BYTES: Range<u64> = 16 * 1024..256 * 1024;
 /// Output that follows a write this closely is taken to be part of a burst.
 const BURST_GAP: Duration = Duration::from_micros(200);
 
@@ -53,7 +56,7 @@ pub(crate) async fn run<H: Host>(
         last_write: Instant::now(),
         counters: IoCounters::default(),
     };
-    let mut processed = 0;
+    let (mut processed, mut resumed) = (0, std::time::Instant::now());
     loop {
         let received = task.counters.bytes_read;
         processed += received;
@@ -66,15 +69,19 @@ pub(crate) async fn run<H: Host>(
             tokio::task::yield_now().await;
         }
         let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
-        if moved && processed >= YIELD_AFTER {
-            processed = 0;
+        let must_yield = processed >= YIELD_BYTES.end
+            || processed >= YIELD_BYTES.start && resumed.elapsed() >= YIELD_AFTER;
+        if moved && must_yield {
             tokio::task::yield_now().await;
+            (processed, resumed) = (0, std::time::Instant::now());
         } else if moved {
             tokio::task::consume_budget().await;
         } else if task.link.is_held() && H::help(&task.handle.engine) {
             // Let subscribers read the verified facts.
             tokio::task::yield_now().await;
-        } else if !task.wait(&wake).await {
+        } else if task.wait(&wake).await {
+            resumed = std::time::Instant::now();
+        } else {
             break;
         }
     }
