@@ -3,6 +3,7 @@
 //! Live delivery, a slow link and a replay are the same operation: a cursor reads a log.
 
 mod batch;
+mod buffers;
 mod cursor;
 mod output;
 mod topic_log;
@@ -11,6 +12,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use self::batch::{BatchCache, Output};
+use self::buffers::EntryBuffers;
 use self::cursor::Cursor;
 use self::output::FrameWriter;
 pub(super) use self::output::OutputCounts;
@@ -58,8 +60,7 @@ pub(super) struct TopicLogs {
     batches: BatchCache,
     warnings: VecDeque<RingWarning>,
     counts: LogCounts,
-    /// Holds the head of an entry while it is encoded.
-    scratch: Vec<u8>,
+    buffers: EntryBuffers,
     /// The time up to which the publications of all peers have arrived. `None` without peers.
     horizon: Option<Now>,
 }
@@ -138,11 +139,12 @@ impl TopicLogs {
         mut wake: impl FnMut(LinkId, CursorId),
     ) {
         let horizon = self.horizon.unwrap_or(now);
-        let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.scratch);
-        let position = self.update(topic, |log, evictions| log.append(entry, evictions));
-        let (Some(position), Some(log)) = (position, self.logs.get_mut(topic)) else {
+        let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.buffers);
+        let appended = self.update(topic, |log, evictions| log.append(entry, evictions));
+        let (Some((position, evicted)), Some(log)) = (appended, self.logs.get_mut(topic)) else {
             return;
         };
+        self.buffers.recycle(evicted);
         for (slot, reader) in log.readers.iter().enumerate() {
             if reader.next == position
                 && let Some(cursor) = self.cursors.get_mut(reader.cursor)

@@ -8,13 +8,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::buffers::EntryBuffers;
 use super::cursor::Cursor;
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
 use crate::station::registry::TopicInfo;
 use crate::station::types::{CursorId, RingWarning};
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{EVENT_REST, Publication, Via, event_rest};
+use crate::wire::{EVENT_REST, Publication, Via};
 use crate::{NodeId, RealmId};
 
 /// The shortest interval between two capacity warnings for one topic.
@@ -43,13 +44,10 @@ impl LogEntry {
         offset: u64,
         admitted: Now,
         horizon: Now,
-        scratch: &mut Vec<u8>,
+        buffers: &mut EntryBuffers,
     ) -> Self {
-        scratch.clear();
-        event_rest(scratch, via, offset);
         Self {
-            // `Bytes` takes over a vector without spare capacity at no cost.
-            rest: [scratch.as_slice(), publication.bytes].concat().into(),
+            rest: buffers.encode(via, offset, publication.bytes),
             length: publication.bytes.len() as u32,
             batch_signed: publication.batch.is_some(),
             offset,
@@ -218,23 +216,28 @@ impl TopicLog {
         (&mut self.readers[slot as usize], &self.ring)
     }
 
-    /// Appends an entry, evicting older ones as needed. Returns its position.
-    pub(super) fn append(&mut self, entry: LogEntry, evictions: &mut Evictions) -> u64 {
+    /// Appends an entry, evicting older ones as needed. Returns its position and the bytes of the
+    /// last entry that made room for it.
+    pub(super) fn append(
+        &mut self,
+        entry: LogEntry,
+        evictions: &mut Evictions,
+    ) -> (u64, Option<Bytes>) {
         self.expire(entry.admitted.wall, evictions);
-        let length = entry.length as usize;
+        let (length, mut evicted) = (entry.length as usize, None);
         while !self.ring.is_empty() && !self.ring.has_room(length) {
             let reason = match self.ring.len() == self.ring.capacity() {
                 true => SkipReason::Overrun,
                 false => SkipReason::Budget,
             };
-            self.evict(reason, evictions);
+            evicted = self.evict(reason, evictions);
         }
         self.earliest_expiry = self.earliest_expiry.min(entry.expires_at);
         self.last_offset = entry.offset;
         if entry.batch_signed {
             self.last_batch_offset = entry.offset;
         }
-        self.ring.push(entry, length)
+        (self.ring.push(entry, length), evicted)
     }
 
     /// Evicts expired entries from the start only, so that positions stay contiguous.
@@ -246,17 +249,17 @@ impl TopicLog {
         }
     }
 
-    /// Evicts the oldest entry.
-    pub(super) fn evict(&mut self, reason: SkipReason, evictions: &mut Evictions) {
-        if let Some((_, entry, _)) = self.ring.give_up_oldest() {
-            self.evicted_offset = entry.offset;
-            self.last_eviction = (entry.admitted, reason);
-            match reason {
-                SkipReason::Expired => evictions.expired += 1,
-                SkipReason::Overrun => evictions.overrun += 1,
-                _ => evictions.budget += 1,
-            }
+    /// Evicts the oldest entry and returns its bytes.
+    pub(super) fn evict(&mut self, reason: SkipReason, evictions: &mut Evictions) -> Option<Bytes> {
+        let (_, entry, _) = self.ring.give_up_oldest()?;
+        self.evicted_offset = entry.offset;
+        self.last_eviction = (entry.admitted, reason);
+        match reason {
+            SkipReason::Expired => evictions.expired += 1,
+            SkipReason::Overrun => evictions.overrun += 1,
+            _ => evictions.budget += 1,
         }
+        Some(entry.rest)
     }
 
     /// The lowest offset after which no entry is evicted or expired.

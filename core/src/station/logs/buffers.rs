@@ -1,0 +1,66 @@
+//! Encodes log entries into the memory of evicted ones.
+//!
+//! Allocators keep a heap per thread. Without reuse, a full ring would grow again in the heap of
+//! every thread that appends to it.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::wire::{Via, event_rest};
+
+/// The largest buffer that is kept. It does not count against `ring_bytes`.
+const MAX_SPARE: usize = 64 * 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct EntryBuffers {
+    head: Vec<u8>,
+    spare: Option<Bytes>,
+}
+
+impl EntryBuffers {
+    /// Returns the part of an `event` frame after the id, without spare capacity.
+    pub(super) fn encode(&mut self, via: Via, offset: u64, object: &[u8]) -> Bytes {
+        self.head.clear();
+        event_rest(&mut self.head, via, offset);
+        let len = self.head.len() + object.len();
+        // Resizing by a large amount would copy the old bytes or fragment the heap.
+        let spare = self
+            .spare
+            .take()
+            .filter(|spare| spare.len().abs_diff(len) <= len / 8);
+        let mut rest = spare.map(Vec::from).unwrap_or_default();
+        rest.clear();
+        rest.reserve_exact(len);
+        rest.extend_from_slice(&self.head);
+        rest.extend_from_slice(object);
+        rest.into_boxed_slice().into()
+    }
+
+    /// Keeps the bytes of an evicted entry, unless a link is still writing them.
+    pub(super) fn recycle(&mut self, evicted: Option<Bytes>) {
+        self.spare = evicted.filter(|bytes| bytes.is_unique() && bytes.len() <= MAX_SPARE);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reused_buffer_holds_exactly_the_new_entry() {
+        for len in [10, 990, 1000, 1010, 5000] {
+            let (mut buffers, object) = (EntryBuffers::default(), alloc::vec![2; len]);
+            let old = buffers.encode(Via::Direct, 1, &[1; 1000]);
+            buffers.recycle(Some(old));
+            let mut expected = Vec::new();
+            event_rest(&mut expected, Via::Direct, 2);
+            expected.extend(&object);
+            let counts = allocation_counter::measure(|| {
+                let new = Vec::from(buffers.encode(Via::Direct, 2, &object));
+                assert_eq!((&new, new.capacity()), (&expected, expected.len()));
+            });
+            assert_eq!(counts.count_total, u64::from(len != 1000));
+        }
+    }
+}
