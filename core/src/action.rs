@@ -211,11 +211,17 @@ pub struct VerifyJob {
     /// The complete, well-formed publication.
     object: Arc<[u8]>,
     profile: Profile,
+    /// The publisher's key, if the client has already decoded it.
+    key: Option<Arc<PublicKey>>,
 }
 
 impl VerifyJob {
-    pub(crate) fn new(object: Arc<[u8]>, profile: Profile) -> Self {
-        Self { object, profile }
+    pub(crate) fn new(object: Arc<[u8]>, profile: Profile, key: Option<Arc<PublicKey>>) -> Self {
+        Self {
+            object,
+            profile,
+            key,
+        }
     }
 
     /// The signed object's bytes (WIRE.md section 5).
@@ -242,6 +248,9 @@ impl VerifyJob {
     fn run_with(&self, keys: &mut Vec<PublicKey>) -> Result<(), ObjectFault> {
         let object = Object::parse(&self.object)?;
         let is_it = |key: &PublicKey| key.as_bytes() == object.key && key.profile() == self.profile;
+        if let Some(key) = self.key.as_deref().filter(|key| is_it(key)) {
+            return object.verify_with(key, PUBLICATION_LABEL);
+        }
         let known = match keys.iter().position(is_it) {
             Some(known) => known,
             None => {
@@ -380,12 +389,19 @@ mod tests {
         let (of_one, of_two) = (7..39, good[0].get(7..39).map(<[u8]>::to_vec));
         stolen[of_one].copy_from_slice(&of_two.expect("it is longer"));
         let jobs: Vec<VerifyJob> = [&good[0], &forged, &good[1], &stolen, &good[2], &good[3]]
-            .map(|object| VerifyJob::new(Arc::from(&object[..]), Profile::ED25519))
+            .map(|object| VerifyJob::new(Arc::from(&object[..]), Profile::ED25519, None))
             .into();
         let answers = VerifyJob::run_all(&jobs);
         assert_eq!(answers, [true, false, true, false, true, true]);
         let alone: Vec<bool> = jobs.iter().map(VerifyJob::run).collect();
         assert_eq!(answers, alone);
+        // A key from the client changes no verdict, even if it is another publisher's.
+        let key = Object::parse(&good[1]).and_then(|object| object.decode_key(Profile::ED25519));
+        let key = Some(Arc::new(key.expect("a key")));
+        for (job, valid) in jobs.into_iter().zip(answers) {
+            let key = key.clone();
+            assert_eq!(VerifyJob { key, ..job }.run(), valid);
+        }
         assert!(VerifyJob::run_all(&[]).is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! Verifies the signatures of publications. Caches decoded public keys and verified batch roots.
 
-use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::code::ObjectFault;
@@ -21,8 +21,8 @@ const ROOT_SLOTS: usize = 256;
 struct KeySlot {
     links: Links<3>,
     idle_sweeps: u8,
-    /// Boxed, so that a free slot is small.
-    key: Option<Box<PublicKey>>,
+    /// Shared with the checks that the driver runs.
+    key: Option<Arc<PublicKey>>,
 }
 
 impl CacheSlot<3> for KeySlot {
@@ -145,14 +145,14 @@ impl Verifier {
 
     /// The encoded key of a publisher, if it is cached.
     pub(crate) fn key_of(&mut self, publisher: &NodeId) -> Option<&[u8; 32]> {
-        self.get(publisher).map(PublicKey::as_bytes)
+        self.get(publisher).map(|key| key.as_bytes())
     }
 
     /// Looks a key up and marks it as used.
-    fn get(&mut self, publisher: &NodeId) -> Option<&PublicKey> {
+    pub(crate) fn get(&mut self, publisher: &NodeId) -> Option<&Arc<PublicKey>> {
         let slot = self.keys.mark_used(self.keys.find(publisher)?);
         slot.idle_sweeps = 0;
-        slot.key.as_deref()
+        slot.key.as_ref()
     }
 
     /// Caches the key of an object that was verified elsewhere, if the key belongs to `publisher`.
@@ -173,7 +173,7 @@ impl Verifier {
     fn cache(&mut self, key: PublicKey) {
         if self.get(&key.node_id()).is_none() {
             self.keys.evict_if_full(|_| true);
-            self.keys.insert(|slot| slot.key = Some(Box::new(key)));
+            self.keys.insert(|slot| slot.key = Some(Arc::new(key)));
         }
     }
 
@@ -203,7 +203,7 @@ impl Verifier {
 
     pub(crate) fn memory(&self) -> usize {
         self.keys.memory()
-            + self.len() * size_of::<PublicKey>()
+            + self.len() * size_of::<([usize; 2], PublicKey)>()
             + self.roots.capacity() * size_of::<RootSlot>()
     }
 }

@@ -176,6 +176,7 @@ impl SignatureChecks {
             incoming.delivery.shared(),
             self.bucket(&incoming.fingerprint),
         );
+        let key = self.verifier.get(&incoming.delivery.publisher()).cloned();
         let (next, deadline) = (self.buckets[bucket], now.mono.saturating_add(TIMEOUT));
         let ask = self.pending.insert(Pending {
             incoming,
@@ -191,7 +192,7 @@ impl SignatureChecks {
         self.followers.extend(root.map(|root| (root, Vec::new())));
         self.deadlines.push_back((deadline, ask));
         self.timer.get_or_insert(deadline);
-        let question = Question::Verify(VerifyJob::new(object, self.profile));
+        let question = Question::Verify(VerifyJob::new(object, self.profile, key));
         Some(Action::Ask {
             ask,
             question,
