@@ -28,7 +28,7 @@ mod upstream;
 
 use alloc::vec::Vec;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 
 use self::admission::Admission;
 use self::calling::Calls;
@@ -460,7 +460,9 @@ impl Client {
         input: &mut BytesMut,
     ) -> Result<Intake, LinkError> {
         self.advance_clock(now);
-        let result = self.read_frames(link, input);
+        let mut unread = &input[..];
+        let result = self.read_frames(link, &mut unread);
+        input.advance(input.len() - unread.len());
         if let Err(error) = result {
             self.end_link(link, Ending::Error(error));
             input.clear();
@@ -471,9 +473,12 @@ impl Client {
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
     ///
-    /// With [`Batches::Sign`], this first signs the publications made since the last call.
+    /// With [`Batches::Sign`], this signs the pending batch once the link has sent all earlier ones.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
-        self.with_outbox(Outbox::sign_batch);
+        let next = self.links.next_publication(link);
+        if next.is_none_or(|ticket| self.outbox.signed(ticket).is_none()) {
+            self.with_outbox(Outbox::sign_batch);
+        }
         self.links
             .poll_transmit(link, out, |ticket| self.outbox.signed(ticket))
     }

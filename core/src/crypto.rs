@@ -3,6 +3,8 @@
 //! Implement [`Signer`] to keep the secret key outside the process.
 
 mod keys;
+#[cfg(feature = "alloc")]
+mod multi_hash;
 mod profile;
 mod seal;
 #[cfg(feature = "aes-gcm")]
@@ -11,6 +13,8 @@ mod subkeys;
 mod verify;
 
 pub use keys::{KeyError, PublicKey, SecretKey, SignError, Signer};
+#[cfg(feature = "alloc")]
+pub(crate) use multi_hash::MultiHasher;
 pub use profile::Profile;
 pub use seal::{OpenError, PeriodKey, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey};
 #[cfg(feature = "aes-gcm")]

@@ -252,7 +252,11 @@ impl Delivery {
     /// # Errors
     /// The payload does not match `T`.
     pub fn decode<'de, T: serde::Deserialize<'de>>(&'de self) -> Result<T, PayloadError> {
-        wire::from_payload(self.payload())
+        match self.seal {
+            // A clear payload was validated when its publication was parsed.
+            None => wire::from_checked(self.payload()),
+            Some(_) => wire::from_payload(self.payload()),
+        }
     }
 
     /// Returns the signed object as received, for storing, verifying again or forwarding.

@@ -158,6 +158,7 @@
 //! | `std` (default) | the standard library, and `alloc` |
 //! | `alloc` | [`Client`], [`Station`] and growable storage |
 //! | `fast` | precomputed tables for faster signing (30 KB) |
+//! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
 //! | `sim` | a simulated network and fake signatures for tests |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //!

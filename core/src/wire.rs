@@ -10,6 +10,8 @@ pub mod cbor;
 mod fields;
 mod frames;
 mod framing;
+#[cfg(feature = "alloc")]
+mod lookahead;
 pub mod object;
 #[cfg(feature = "alloc")]
 mod payload;
@@ -38,7 +40,11 @@ pub use framing::{
 pub(crate) use framing::{EVENT_REST, EventStart, event_rest, whole_frame};
 #[cfg(feature = "alloc")]
 pub use framing::{begin_frame, end_frame, event_head, publish_head};
+#[cfg(feature = "alloc")]
+pub(crate) use lookahead::Lookahead;
 pub use object::Object;
+#[cfg(feature = "alloc")]
+pub(crate) use payload::from_checked;
 #[cfg(feature = "alloc")]
 pub use payload::{
     MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError, check_payload, from_payload, to_payload,

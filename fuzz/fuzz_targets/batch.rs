@@ -51,6 +51,10 @@ fuzz_target!(|data: &[u8]| {
         let set = sets.iter().position(|set| set.contains(&bytes));
         verify(&bytes, set.is_some(), &mut cache);
         receiver.offer(&bytes);
+        // Publications that arrive in one read are hashed together.
+        if change & 0x30 == 0 {
+            receiver.exchange();
+        }
         if flags & 4 != 0 {
             receiver.answer(usize::from(flags >> 3));
         }

@@ -92,9 +92,10 @@ impl Receiver {
         receiver
     }
 
+    /// Adds a publication to the input of the next [`exchange`](Self::exchange).
     pub fn offer(&mut self, publication: &[u8]) {
         self.sent += 1;
-        self.send(&match self.subject {
+        let frame = match self.subject {
             Subject::Client(_) => Frame::Event(Event {
                 id: 1,
                 via: Via::Direct,
@@ -106,7 +107,8 @@ impl Receiver {
                 route: Route::All,
                 publication,
             }),
-        });
+        };
+        frame.encode_framed(&mut self.link.replies);
     }
 
     /// Finishes one of the pending signature checks.
@@ -125,6 +127,7 @@ impl Receiver {
 
     /// Finishes all checks, waits out the order timeout, and returns the delivered objects.
     pub fn finish(mut self) -> Vec<Vec<u8>> {
+        self.exchange();
         while !self.verdicts.is_empty() {
             self.answer(0);
         }
@@ -142,7 +145,7 @@ impl Receiver {
     }
 
     /// Moves bytes once in each direction, and collects questions and deliveries.
-    fn exchange(&mut self) {
+    pub fn exchange(&mut self) {
         let (link, machine) = (&mut self.link, self.subject.machine());
         while link.peer.poll_transmit(&mut link.replies) {}
         link.io.input().extend(link.replies.drain(..));

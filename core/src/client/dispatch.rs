@@ -1,6 +1,6 @@
 //! Routes frames and timers to the parts of a client, and passes their results on.
 
-use bytes::{Buf, BytesMut};
+use bytes::Buf;
 
 use super::Client;
 use super::groups::{Groups, KeyUpdate};
@@ -16,7 +16,7 @@ use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::wire::{self, Event, Frame, Object, PREFIX, plain_event, whole_frame};
+use crate::wire::{self, Event, Frame, Lookahead, Object, PREFIX, plain_event, whole_frame};
 use crate::{LinkId, SubscriptionId};
 
 /// How often expired entries are removed, while there are any entries.
@@ -69,7 +69,11 @@ impl Client {
         call: impl FnOnce(&mut Outbox, &mut SendContext<'_>) -> R,
     ) -> R {
         let (outbox, _, mut cx) = self.sending_parts();
-        call(outbox, &mut cx)
+        let result = call(outbox, &mut cx);
+        if self.outbox.needs_sweep() {
+            self.schedule_sweep();
+        }
+        result
     }
 
     pub(super) fn sending_parts(&mut self) -> (&mut Outbox, &mut Groups, SendContext<'_>) {
@@ -97,7 +101,7 @@ impl Client {
     pub(super) fn read_frames(
         &mut self,
         link: LinkId,
-        input: &mut BytesMut,
+        input: &mut &[u8],
     ) -> Result<Intake, LinkError> {
         loop {
             let (pause, connections) = (self.pause(link), &mut self.links.connections);
@@ -154,6 +158,7 @@ impl Client {
     fn read_events(&mut self, link: LinkId, max: u32, input: &[u8]) -> Result<usize, LinkError> {
         // Consecutive events mostly belong to one subscription. No request has the id 0.
         let (mut rest, mut request, mut upstream) = (input, 0, None);
+        let mut ahead = Lookahead::default();
         while let Some((body, next)) = whole_frame(rest, max)
             && let Some((event, object)) = plain_event(body)
             && self.pause(link).is_none()
@@ -161,7 +166,8 @@ impl Client {
             if event.id != request {
                 (request, upstream) = (event.id, self.find_upstream(link, event.id)?);
             }
-            self.handle_event(link, upstream, &event, Ok(object));
+            ahead.rest = next;
+            self.handle_event(link, upstream, &event, Ok(object), &mut ahead);
             rest = next;
         }
         Ok(input.len() - rest.len())
@@ -174,6 +180,7 @@ impl Client {
         upstream: Option<UpstreamId>,
         event: &Event<'_>,
         object: Result<Object<'_>, ObjectFault>,
+        ahead: &mut Lookahead<'_>,
     ) {
         if upstream.is_none() && self.handle_call_frame(link, &Frame::Event(*event)) {
             return;
@@ -186,7 +193,9 @@ impl Client {
         self.drain_upstream();
         // Without an origin, the subscription has ended or has not been accepted yet.
         let origin = origin.ok_or(ObjectFault::Unmatched);
-        if let Err(fault) = origin.and_then(|origin| self.receive(&object?, event.via, origin)) {
+        if let Err(fault) =
+            origin.and_then(|origin| self.receive(&object?, event.via, origin, ahead))
+        {
             self.reports.faults.add(fault);
         }
     }
@@ -195,7 +204,8 @@ impl Client {
         match frame {
             Frame::Event(event) => {
                 let upstream = self.find_upstream(link, event.id)?;
-                self.handle_event(link, upstream, event, Object::parse(event.publication));
+                let object = Object::parse(event.publication);
+                self.handle_event(link, upstream, event, object, &mut Lookahead::default());
             }
             _ if self.handle_call_frame(link, frame) => {}
             Frame::Published(answer) => self.handle_published(link, answer)?,
@@ -470,6 +480,7 @@ impl Client {
         self.duplicates.sweep(self.now, SWEEP_BUDGET);
         self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
         self.checks.sweep();
+        self.outbox.sweep();
         self.admission.sweep(self.now, SWEEP_BUDGET);
         self.sweep_at = None;
         self.schedule_sweep();
@@ -480,6 +491,7 @@ impl Client {
             && (self.duplicates.needs_sweep()
                 || self.subscriptions.needs_sweep()
                 || self.checks.needs_sweep()
+                || self.outbox.needs_sweep()
                 || self.admission.needs_sweep())
         {
             self.sweep_at = Some(self.now.mono.saturating_add(SWEEP_INTERVAL));

@@ -18,10 +18,13 @@ use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{Object, Publication, SKEW_MS};
+use crate::wire::{Lookahead, Object, Publication, SKEW_MS};
 
 /// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
 const BURST_TIME: Duration = Duration::from_secs(5);
+
+/// The number of entries that are prefetched together for their eviction.
+const PREFETCHED: usize = 32;
 
 /// The fill level at which readers get a warning, in percent.
 const WARN_AT: u8 = 80;
@@ -79,14 +82,15 @@ impl Duplicates {
         &self,
         now: Now,
         object: &Object<'_>,
+        ahead: &mut Lookahead<'_>,
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature_id()?;
         let signature = self.dedup.signature_key(key, &signature);
         let (mut found, mut hash) = (self.dedup.expiry_by_signature(signature), None);
         if found.is_none() && self.hash_first {
-            found = self
-                .dedup
-                .expiry_by_id(hash.insert(PublicationHash::of_tbs(object.tbs)));
+            let hash = hash.insert(ahead.hash(object.tbs));
+            ahead.neighbours().for_each(|id| self.dedup.prefetch_id(id));
+            found = self.dedup.expiry_by_id(hash);
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.
         match found.filter(|_| self.newest <= now.wall.saturating_add(SKEW_MS)) {
@@ -155,6 +159,12 @@ impl Duplicates {
             return false;
         };
         if fact.delivery.is_batched {
+            if self.burst.len() == BURST_ENTRIES && fact.offer.seq.is_multiple_of(PREFETCHED as u64)
+            {
+                for (_, old) in self.burst.range(..PREFETCHED) {
+                    self.dedup.prefetch_entry(*old);
+                }
+            }
             if self.burst.len() == BURST_ENTRIES
                 && let Some((until, oldest)) = self.burst.pop_front()
                 && now.mono < until

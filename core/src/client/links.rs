@@ -234,6 +234,14 @@ impl Links {
         (head > 0).then_some(Transmit { head, body, more })
     }
 
+    /// The publication at the front of a link's queue.
+    pub(super) fn next_publication(&self, link: LinkId) -> Option<Ticket> {
+        match self.connections.get(link)?.state.queue.front()? {
+            QueuedFrame::Publish(ticket, _) => Some(*ticket),
+            QueuedFrame::Encoded(_) => None,
+        }
+    }
+
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let windows = self
             .connections

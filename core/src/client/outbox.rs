@@ -2,6 +2,7 @@
 //!
 //! `send` takes a request up to the links. This file follows the answers.
 
+mod buffers;
 mod publisher;
 mod send;
 mod signing;
@@ -80,7 +81,7 @@ impl Outbox {
         self.unsettled.len()
     }
 
-    /// The bytes of a publication that is queued on a link. Call `sign_batch` first.
+    /// The bytes of a publication that is queued on a link. `None` until its batch is signed.
     pub(super) fn signed(&self, ticket: Ticket) -> Option<Signed<'_>> {
         self.unsettled.get(ticket)?.outgoing.signed()
     }
@@ -291,6 +292,14 @@ impl Outbox {
             self.settle(cx, ticket);
             self.reassign(cx);
         }
+    }
+
+    pub(super) fn sweep(&mut self) {
+        self.batch.sweep();
+    }
+
+    pub(super) fn needs_sweep(&self) -> bool {
+        self.batch.needs_sweep()
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {

@@ -18,7 +18,7 @@ use super::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
 use crate::action::{Action, Question};
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
-use crate::wire::{Object, Publication, Via, capability};
+use crate::wire::{Lookahead, Object, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId};
 
 /// The subscriptions that may still get the current publication.
@@ -32,9 +32,10 @@ impl Client {
         object: &Object<'_>,
         via: Via,
         origin: Origin,
+        ahead: &mut Lookahead<'_>,
     ) -> Result<(), ObjectFault> {
         // Most copies are recognised by their signature bytes, before anything is parsed.
-        let probe = self.duplicates.check_unparsed(self.now, object)?;
+        let probe = self.duplicates.check_unparsed(self.now, object, ahead)?;
         let mut readers = mem::take(&mut self.readers);
         let result = self.check(object, &probe, via, origin, &mut readers);
         self.readers = readers;

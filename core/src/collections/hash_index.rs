@@ -185,6 +185,17 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
         None
     }
 
+    /// Loads the bucket of a hash into the processor's cache. Nothing depends on the loaded value,
+    /// so the cache misses of consecutive calls overlap.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn prefetch(&self, hash_key: HashKey) {
+        let buckets = self.storage(hash_key);
+        if let Some(bucket) = buckets.get(home::<WAYS>(buckets, hash_key)) {
+            core::hint::black_box(bucket.tags[0]);
+        }
+    }
+
     /// Adds a slot number. The index must have room.
     pub(crate) fn insert(&mut self, hash_key: HashKey, number: u32) {
         put::<WAYS>(self.storage_mut(hash_key), hash_key, number);

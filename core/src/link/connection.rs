@@ -7,8 +7,6 @@ mod table;
 
 use alloc::vec::Vec;
 
-use bytes::BytesMut;
-
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
 #[cfg(feature = "sim")]
 pub(crate) use super::transit::PROMPT;
@@ -135,10 +133,10 @@ impl<T> Connection<T> {
         &mut self,
         now: Now,
         pause: bool,
-        input: &'a mut BytesMut,
+        input: &mut &'a [u8],
     ) -> Result<NextFrame<'a>, LinkError> {
         if self.closed {
-            input.clear();
+            *input = &[];
             let error = self.link.error();
             return error.map_or(Ok(NextFrame::Stop(Intake::Open)), Err);
         }

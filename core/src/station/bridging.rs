@@ -11,7 +11,9 @@ use crate::code::{CloseReason, ObjectFault, PublishRefusal, SubscribeRefusal};
 use crate::error::Refusal;
 use crate::link::connection::Ending;
 use crate::time::Now;
-use crate::wire::{Frame, Publication, Publish, ResumeOutcome, Route, Subscribe, Via, capability};
+use crate::wire::{
+    Frame, Lookahead, Publication, Publish, ResumeOutcome, Route, Subscribe, Via, capability,
+};
 use crate::{LinkId, RealmId};
 
 impl Station {
@@ -222,7 +224,9 @@ impl Station {
             via: Via::Mesh,
             ..self.direct(publication.publisher, publication)
         };
-        let admitted = self.admit(now, &input).map_err(|refused| refused.reason)?;
+        let admitted = self
+            .admit(now, &input, &mut Lookahead::default())
+            .map_err(|refused| refused.reason)?;
         Ok(admitted.subscribers > 0)
     }
 

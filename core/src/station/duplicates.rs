@@ -14,7 +14,7 @@ use crate::inbound::dedup::{DedupFull, EntryRef, HeapDedup, NewEntry, SHARES, Si
 use crate::limits::MemoryReport;
 use crate::rng::Rng;
 use crate::time::Now;
-use crate::wire::{NUMBER_LIMIT, Publication, Via};
+use crate::wire::{Lookahead, NUMBER_LIMIT, Publication, Via};
 
 /// The most sequences whose range is tracked.
 const MAX_SEQUENCES: usize = 1 << 16;
@@ -111,6 +111,7 @@ impl Duplicates {
         &mut self,
         now: Now,
         publication: &Publication<'_>,
+        ahead: &mut Lookahead<'_>,
         verify: impl FnOnce(&PublicationHash) -> Result<(), E>,
     ) -> Result<Lookup, E> {
         let publisher = publication.publisher.as_bytes();
@@ -127,7 +128,7 @@ impl Duplicates {
         if let Some(entry) = self.entries.check_signature(signature) {
             return Ok(copy(entry));
         }
-        let hash = publication.hash();
+        let hash = ahead.hash(publication.tbs);
         if let Some(entry) = self.entries.check(&hash) {
             return Ok(copy(entry));
         }

@@ -11,7 +11,7 @@ use crate::error::LinkError;
 use crate::link::Peer;
 use crate::link::connection::{Ending, NextFrame};
 use crate::time::Now;
-use crate::wire::{Frame, Role};
+use crate::wire::{Frame, Lookahead, Role};
 use crate::{LinkId, NodeId};
 
 impl Station {
@@ -56,7 +56,9 @@ impl Station {
         verifier: Option<&mut LinkVerifier>,
     ) -> Result<Intake, LinkError> {
         let now = self.advance_clock(now);
-        let result = self.read_frames(now, link, input, verifier);
+        let mut unread = &input[..];
+        let result = self.read_frames(now, link, &mut unread, verifier);
+        input.advance(input.len() - unread.len());
         if let Err(error) = result {
             self.end_link(now, link, Ending::Error(error));
             input.clear();
@@ -70,9 +72,10 @@ impl Station {
         &mut self,
         now: Now,
         link: LinkId,
-        input: &mut BytesMut,
+        input: &mut &[u8],
         mut verifier: Option<&mut LinkVerifier>,
     ) -> Result<Intake, LinkError> {
+        let mut ahead = Lookahead::default();
         loop {
             let (body, taken) = match self.links.next_frame(now, link, input)? {
                 NextFrame::Frame { body, taken } => (body, taken),
@@ -84,7 +87,9 @@ impl Station {
             };
             match self.links.peer(link) {
                 Some(peer) => {
-                    match self.handle_frame(now, link, peer, body, verifier.as_deref_mut())? {
+                    ahead.rest = &input[taken..];
+                    let verifier = verifier.as_deref_mut();
+                    match self.handle_frame(now, link, peer, body, verifier, &mut ahead)? {
                         Intake::Open => {}
                         deferred => return Ok(deferred),
                     }
@@ -124,6 +129,7 @@ impl Station {
         peer: NodeId,
         body: &[u8],
         verifier: Option<&mut LinkVerifier>,
+        ahead: &mut Lookahead<'_>,
     ) -> Result<Intake, LinkError> {
         let frame = &Frame::decode_with(body, self.links.connections.capabilities(link))?;
         let request_id = match frame {
@@ -143,13 +149,15 @@ impl Station {
             (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),
             (Frame::PutRecord(put), _) => self.handle_put_record(now, link, put),
             (Frame::RecordStored(answer), Some(_)) => self.handle_record_stored(now, link, answer),
-            (_, Some(station)) => intake = self.handle_peer_frame(now, link, station, frame)?,
+            (_, Some(station)) => {
+                intake = self.handle_peer_frame(now, link, station, frame, ahead)?
+            }
             (Frame::Publish(publish), None) if self.leaves_unanswered(publish) => {}
             (Frame::Publish(publish), None) => {
                 let verified = verifier
                     .as_ref()
-                    .is_some_and(|ahead| ahead.has_verified(publish));
-                intake = self.handle_publish(now, link, peer, publish, verified);
+                    .is_some_and(|verifier| verifier.has_verified(publish));
+                intake = self.handle_publish(now, link, peer, publish, verified, ahead);
                 if let Some(verifier) = verifier.filter(|_| intake == Intake::Open) {
                     verifier.finish(publish.id);
                 }

@@ -5,7 +5,7 @@ mod read_budget;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use self::read_budget::ReadBudget;
 use super::config::StationConfig;
@@ -184,7 +184,7 @@ impl Links {
         &mut self,
         now: Now,
         link: LinkId,
-        input: &'a mut BytesMut,
+        input: &mut &'a [u8],
     ) -> Result<NextFrame<'a>, LinkError> {
         let next = self.connections.next_frame(now, link, false, input)?;
         match next {

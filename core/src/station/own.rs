@@ -7,7 +7,7 @@ use crate::error::{Refusal, Refused};
 use crate::request::Publish;
 use crate::time::Now;
 use crate::topic;
-use crate::wire::{self, Body, Draft, PayloadError, Publication};
+use crate::wire::{self, Body, Draft, Lookahead, PayloadError, Publication};
 
 impl Station {
     /// Publishes under the station's own identity, and returns the number of subscriptions reached.
@@ -70,7 +70,8 @@ impl Station {
         let subscribers = if self.backbone.is_enabled() {
             self.append_own(now, &publication)?
         } else {
-            let admitted = self.admit(now, &self.direct(self.id, publication));
+            let input = self.direct(self.id, publication);
+            let admitted = self.admit(now, &input, &mut Lookahead::default());
             admitted.or(Err(Refusal::WouldBlock))?.subscribers
         };
         self.sequences.commit(realm, topic, false, number);

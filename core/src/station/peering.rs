@@ -16,7 +16,7 @@ use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
 use crate::time::Now;
 use crate::wire::capability::MESH;
-use crate::wire::{Frame, ResumeOutcome, Role, Via};
+use crate::wire::{Frame, Lookahead, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
 
 /// Checks that another station can act as a peer.
@@ -160,6 +160,7 @@ impl Station {
         link: LinkId,
         station: StationRef,
         frame: &Frame<'_>,
+        ahead: &mut Lookahead<'_>,
     ) -> Result<Intake, LinkError> {
         match frame {
             Frame::FeedOpen(open) if self.mesh.is_foreign(open) => {
@@ -182,7 +183,8 @@ impl Station {
                 self.mesh.handle_frame(now, link, frame, &mut self.links)?;
                 self.update_mesh(now);
                 if let Frame::Event(event) = frame {
-                    let intake = self.handle_peer_event(now, link, station, event.publication);
+                    let intake =
+                        self.handle_peer_event(now, link, station, event.publication, ahead);
                     self.counts.peer_events_received += u64::from(intake == Some(Intake::Open));
                     return intake.ok_or(LinkError::UnexpectedFrame);
                 }
@@ -198,6 +200,7 @@ impl Station {
         link: LinkId,
         station: StationRef,
         object: &[u8],
+        ahead: &mut Lookahead<'_>,
     ) -> Option<Intake> {
         use PublishRefusal::{BadKeyForm, KeyIdMismatch, QueueFull, SignatureInvalid};
         let Ok(publication) = self.parse(link, object) else {
@@ -219,7 +222,7 @@ impl Station {
         self.backpressure.end_deferral(link);
         let admitted = self
             .check_size(object.len())
-            .and_then(|()| self.admit(now, &input));
+            .and_then(|()| self.admit(now, &input, ahead));
         let refusal = admitted.err().map(|rejection| rejection.reason);
         let (peer, publication) = (self.mesh.get_mut(station)?, &input.publication);
         if refusal == Some(QueueFull) && peer.defer_anycast(now.mono) {

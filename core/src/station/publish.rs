@@ -13,7 +13,7 @@ use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
 use crate::time::Now;
-use crate::wire::{self, Frame, Publication, Route, Via};
+use crate::wire::{self, Frame, Lookahead, Publication, Route, Via};
 use crate::{LinkId, NodeId, StationRef, call};
 
 pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
@@ -70,6 +70,7 @@ impl Station {
         sender: NodeId,
         frame: &wire::Publish<'_>,
         verified: bool,
+        ahead: &mut Lookahead<'_>,
     ) -> Intake {
         // A client widens its window for batches without knowing the station's limit.
         if self.links.check_window(link).is_err() && self.links.has_batches(link) {
@@ -99,7 +100,7 @@ impl Station {
             }
             return Intake::Open;
         }
-        match checked.and_then(|input| Ok((self.admit(now, &input)?, input))) {
+        match checked.and_then(|input| Ok((self.admit(now, &input, ahead)?, input))) {
             Ok((Admitted { subscribers, topic }, input)) => {
                 let answer = Answer {
                     link,
@@ -238,10 +239,15 @@ impl Station {
     /// Verifies a publication, remembers it and routes it to its subscribers.
     ///
     /// A refused publication is not remembered, so its publisher can retry it.
-    pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
+    pub(super) fn admit(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+        ahead: &mut Lookahead<'_>,
+    ) -> Checked<Admitted> {
         let publication = &input.publication;
         let remote = input.active_peers().count() as u64;
-        let lookup = self.duplicates.check(now, publication, |hash| {
+        let lookup = self.duplicates.check(now, publication, ahead, |hash| {
             if !input.verified {
                 self.verifier.verify_hashed(publication, hash)?;
             }

@@ -18,7 +18,7 @@ pub(super) use encode::{
     event_entries, event_id, event_rest, position as write_position, publish_entries,
 };
 #[cfg(feature = "alloc")]
-pub(crate) use frequent::plain_event;
+pub(crate) use frequent::{carried_object, plain_event};
 pub use interest::{InterestEntries, InterestEntry};
 pub use records::{FindRecords, PutRecord, RecordStored, Records};
 

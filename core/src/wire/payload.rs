@@ -15,6 +15,7 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::de::from_checked;
 use super::cbor::{Bounds, CborFault, MAX_DEPTH, MAX_ITEMS, Simples, walk};
 
 /// The maximum nesting depth of a payload. The enclosing publication uses one level.
@@ -98,7 +99,7 @@ pub fn to_payload<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadEr
 /// The bytes are not canonical CBOR or do not match `T`.
 pub fn from_payload<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, PayloadError> {
     check_received(bytes).map_err(PayloadError::Cbor)?;
-    de::from_checked(bytes)
+    from_checked(bytes)
 }
 
 /// Checks that `bytes` is one canonical value within 63 levels and 131,008 items.

@@ -135,6 +135,30 @@ fn a_batch_is_what_was_published_since_the_last_write() {
 }
 
 #[test]
+fn a_batch_keeps_growing_while_the_link_sends_an_earlier_one() {
+    let mut node = Publisher::new(signing(), &[BATCH]);
+    node.publish(3);
+    for _ in 0..3 {
+        let sent = node.client.poll_transmit(node.links[0].id, &mut Vec::new());
+        assert!(sent.is_some_and(|sent| sent.body.is_some()));
+        node.publish(1);
+    }
+    assert_eq!(forms(&node.sent(0)), [(4, 3), (5, 3), (6, 3)]);
+}
+
+#[test]
+fn large_batches_verify_across_reused_buffers() {
+    let mut node = Publisher::new(signing(), &[BATCH]);
+    for (count, bytes) in [(128, 4096), (50, 3000), (128, 7000)] {
+        for _ in 0..count {
+            node.request(sized(bytes));
+        }
+        let counts = node.route(0).into_iter().map(|(_, count)| count);
+        assert!(counts.eq(vec![count; count.into()]));
+    }
+}
+
+#[test]
 fn a_batch_has_one_realm() {
     let mut node = Publisher::new(signing(), &[BATCH]);
     node.publish(2);

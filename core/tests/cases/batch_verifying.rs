@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use tidings::code::ObjectFault;
-use tidings::wire::{BatchTree, Object, capability};
+use tidings::wire::{BatchTree, Event, Frame, Object, Via, capability};
 use tidings::{
     Answer, Batches, ClientConfig, ClientLimits, Intake, PublicationHash, StationRef, Verification,
 };
@@ -63,6 +63,40 @@ fn each_member_is_delivered_once_in_any_form() {
     node.seq(at(0), 0, 4);
     assert_eq!(node.words(), ["1", "2", "3", "4"]);
     assert_eq!(node.faults(ObjectFault::Duplicate), 6);
+}
+
+#[test]
+fn a_forgery_anywhere_in_one_read_gets_no_hash_of_its_neighbours() {
+    for place in 0..9 {
+        let (mut node, mut objects) = (reader(Batches::Accept, Verification::Here), batch(1..=9));
+        let mut forged = objects[place].clone();
+        let tbs = Object::parse(&forged).expect("an object").tbs;
+        let start = forged
+            .windows(tbs.len())
+            .position(|bytes| bytes == tbs)
+            .expect("a part");
+        // This changes `published_at` by one millisecond.
+        let last = start + tbs.len() - 1;
+        forged[last] ^= 1;
+        objects.insert(place, forged);
+        let mut input = Vec::new();
+        for (offset, publication) in (1..).zip(&objects) {
+            let (id, via) = (1, Via::Direct);
+            Frame::Event(Event {
+                id,
+                via,
+                offset,
+                publication,
+            })
+            .encode_framed(&mut input);
+        }
+        let intake = node
+            .client
+            .handle_input(at(0), node.links[0].id, &mut input[..].into());
+        assert_eq!(intake, Ok(Intake::Open));
+        assert_eq!(node.words().concat(), "123456789");
+        assert_eq!(node.faults(ObjectFault::SignatureInvalid), 1);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use super::signing::{MAX_BATCH_BYTES, Outgoing, sign_draft};
+use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
 use super::unsettled::Unsettled;
 use super::{Outbox, SendContext};
 use crate::Ticket;
@@ -151,7 +151,7 @@ impl Outbox {
             subkey,
             entropy: cx.entropy.draw(),
         });
-        let fits = len <= MAX_BATCH_BYTES && self.loads.iter().all(|load| load.fits_batched(len));
+        let fits = len <= MAX_MEMBER_BYTES && self.loads.iter().all(|load| load.fits_batched(len));
         let object = if may_batch && fits {
             if !self.batch.has_room(request.realm, len) {
                 self.sign_batch(cx);

@@ -6,15 +6,19 @@ use core::ops::Range;
 
 use bytes::Bytes;
 
+use super::buffers::Buffers;
 use crate::client::types::Signed;
-use crate::crypto::{Seal, SealError, SignError, Signer};
+use crate::crypto::{MultiHasher, Seal, SealError, SignError, Signer};
 use crate::time::{Duration, Instant};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH, Object, Route};
-use crate::{PublicationHash, RealmId, Ticket};
+use crate::{RealmId, Ticket};
 
 /// A batch is full at this size. Hashing it then costs far more than signing it.
-pub(super) const MAX_BATCH_BYTES: usize = 256 * 1024;
+const MAX_BATCH_BYTES: usize = 1024 * 1024;
+
+/// A longer publication is signed singly, because it would leave little room for others.
+pub(super) const MAX_MEMBER_BYTES: usize = MAX_BATCH_BYTES / 4;
 
 /// How long a sequence keeps single signatures after a station has asked for them.
 const SINGLY_FOR: Duration = Duration::from_secs(60);
@@ -79,6 +83,7 @@ pub(super) struct PendingBatch {
     /// The `tbs` of all members.
     encoded: Vec<u8>,
     members: Vec<(Ticket, Range<usize>)>,
+    buffers: Buffers,
 }
 
 impl PendingBatch {
@@ -90,6 +95,17 @@ impl PendingBatch {
         self.realm == Some(realm)
             && self.members.len() < MAX_BATCH
             && self.end() + len <= MAX_BATCH_BYTES
+    }
+
+    /// Frees the memory that large batches have used.
+    pub(super) fn sweep(&mut self) {
+        self.buffers = Buffers::default();
+        self.encoded.truncate(self.end());
+        self.encoded.shrink_to_fit();
+    }
+
+    pub(super) fn needs_sweep(&self) -> bool {
+        !self.buffers.is_empty()
     }
 
     /// The end of the last member in `encoded`.
@@ -128,7 +144,7 @@ impl PendingBatch {
             .map(move |(ticket, _)| (ticket, objects.next()))
     }
 
-    fn objects(&self, signer: &dyn Signer) -> Result<Vec<Bytes>, SignError> {
+    fn objects(&mut self, signer: &dyn Signer) -> Result<Vec<Bytes>, SignError> {
         let members = || {
             self.members
                 .iter()
@@ -137,18 +153,20 @@ impl PendingBatch {
         if self.members.len() < 2 {
             return members().map(|tbs| sign_encoded(tbs, signer)).collect();
         }
-        let tree = BatchTree::new(members().map(PublicationHash::of_tbs));
+        let (mut hasher, mut rest) = (MultiHasher::default(), members());
+        let hashes = core::iter::from_fn(|| Some(hasher.hash(rest.next()?, rest.clone())));
+        let tree = BatchTree::new(hashes);
         let batch = tree.ok_or(SignError)?.sign(signer)?;
         let lengths = members()
             .enumerate()
             .map(|(index, tbs)| batch.object_len(index, tbs.len()));
         let lengths: Vec<usize> = lengths.collect();
         // The objects share one allocation.
-        let mut objects = Vec::with_capacity(lengths.iter().sum());
-        for (index, tbs) in members().enumerate() {
-            batch.write_object(index, tbs, &mut objects);
-        }
-        let mut objects = Bytes::from(objects);
+        let mut objects = self.buffers.fill(lengths.iter().sum(), |out| {
+            for (index, tbs) in members().enumerate() {
+                batch.write_object(index, tbs, out);
+            }
+        });
         Ok(lengths.iter().map(|len| objects.split_to(*len)).collect())
     }
 }

@@ -2,8 +2,6 @@
 
 use alloc::collections::VecDeque;
 
-use bytes::BytesMut;
-
 use super::{BlindTime, Connection, Ending, NextFrame};
 use crate::action::{Action, Intake, Ready};
 use crate::code::CloseReason;
@@ -167,10 +165,10 @@ impl<T: PendingOutput> Connections<T> {
         now: Now,
         link: LinkId,
         pause: bool,
-        input: &'a mut BytesMut,
+        input: &mut &'a [u8],
     ) -> Result<NextFrame<'a>, LinkError> {
         let Some(connection) = self.table.get_mut(link) else {
-            input.clear();
+            *input = &[];
             return Ok(NextFrame::Stop(Intake::Open));
         };
         let pause = pause || connection.queued_answers >= self.max_answers;

@@ -9,7 +9,7 @@ use crate::wire::cbor::{Fields, Strict};
 
 pub(super) fn decode(body: &[u8]) -> Option<Frame<'_>> {
     publish(body)
-        .map(Frame::Publish)
+        .map(|(frame, _)| Frame::Publish(frame))
         .or_else(|| published(body).map(Frame::Published))
         .or_else(|| plain_event(body).map(|(event, _)| Frame::Event(event)))
 }
@@ -31,16 +31,25 @@ pub(crate) fn plain_event(body: &[u8]) -> Option<(Event<'_>, Object<'_>)> {
     Some((event, object))
 }
 
-fn publish(body: &[u8]) -> Option<Publish<'_>> {
+fn publish(body: &[u8]) -> Option<(Publish<'_>, Object<'_>)> {
     let mut fields = Fields::new(body)?;
     let id = fields.required("id", Strict::id)?;
     let route = fields.required("route", either([Route::All, Route::One], Route::text))?;
     version_and_type(&mut fields, "publish")?;
-    Some(Publish {
+    let object = publication(fields)?;
+    let frame = Publish {
         id,
         route,
-        publication: publication(fields)?.bytes,
-    })
+        publication: object.bytes,
+    };
+    Some((frame, object))
+}
+
+/// Returns the signed object in an `event` or a `publish`.
+#[cfg(feature = "alloc")]
+pub(crate) fn carried_object(body: &[u8]) -> Option<Object<'_>> {
+    let in_event = plain_event(body).map(|(_, object)| object);
+    in_event.or_else(|| publish(body).map(|(_, object)| object))
 }
 
 /// Decodes a `published` that is not a refusal.

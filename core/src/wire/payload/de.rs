@@ -10,7 +10,7 @@ use serde::de::{
 use super::PayloadError;
 use crate::wire::cbor::{Reader, Value, major};
 
-pub(super) fn from_checked<'de, T: de::Deserialize<'de>>(
+pub(crate) fn from_checked<'de, T: de::Deserialize<'de>>(
     bytes: &'de [u8],
 ) -> Result<T, PayloadError> {
     T::deserialize(&mut Source(Reader::new(bytes)))

@@ -1,0 +1,93 @@
+//! The operations of the growing table that clients and stations use.
+
+use super::quota::PublisherQuota;
+use super::{BY_ID, DedupFull, EntryRef, HeapDedup, NewEntry, SignatureKey};
+use crate::collections::TableKey;
+use crate::collections::growth::Growth;
+use crate::collections::hash_index::{HashKey, MAX_SLOTS, RawIndex};
+use crate::id::PublicationHash;
+use crate::rng::Rng;
+use crate::time::{Now, WallMs};
+
+impl HeapDedup {
+    /// Creates a table for at most `capacity` entries, up to 2^24.
+    ///
+    /// `shares` is the number of 4-byte quota counters, usually [`SHARES`](super::SHARES). It is
+    /// rounded down to a power of two, up to 65,536. Zero disables quotas.
+    ///
+    /// The first entry allocates the counters, and a sweep of the empty table frees them. Slots
+    /// grow by a sixteenth, at most 4 MiB at a time. The index doubles: the new one is
+    /// zeroed at once (11 MiB for a million entries) and filled incrementally. Both shrink as
+    /// entries expire.
+    pub fn with_capacity(capacity: usize, shares: usize, rng: &mut Rng) -> Self {
+        let capacity = capacity.min(MAX_SLOTS);
+        Self::build(
+            alloc::vec::Vec::new(),
+            Growth::heap(capacity),
+            RawIndex::heap(capacity),
+            PublisherQuota::heap(shares),
+            rng,
+        )
+    }
+
+    /// Records a publication that is known to be absent, and makes room as in `make_room`.
+    ///
+    /// A long run of slots may hold nothing to evict, for example the entries of another publisher.
+    /// Each commit earns credit for searching past such a run, which bounds the average cost.
+    pub(crate) fn commit_evicting(
+        &mut self,
+        now: Now,
+        new: NewEntry<'_>,
+        mut covered: impl FnMut(u32, u64) -> bool,
+    ) -> Result<EntryRef, DedupFull> {
+        const SLOTS_PER_SEARCH: usize = 4096;
+        /// A publisher at its quota holds a quarter of the slots, so it earns twice what it needs.
+        const CREDIT_PER_COMMIT: usize = 8;
+
+        let mut searched = false;
+        loop {
+            let result = self.commit_new(now, new);
+            let Err(full) = result else {
+                self.search_credit = (self.search_credit + CREDIT_PER_COMMIT).min(self.used);
+                return result;
+            };
+            if core::mem::replace(&mut searched, true) {
+                self.search_credit = self
+                    .search_credit
+                    .checked_sub(SLOTS_PER_SEARCH)
+                    .ok_or(full)?;
+            }
+            self.make_room(now, full, new.signature, SLOTS_PER_SEARCH, &mut covered);
+        }
+    }
+
+    /// The expiry of the entry with this signature.
+    pub(crate) fn expiry_by_signature(&self, signature: SignatureKey) -> Option<WallMs> {
+        Some(self.slot(self.check_signature(signature)?)?.until)
+    }
+
+    /// The expiry of the entry with this hash.
+    pub(crate) fn expiry_by_id(&self, id: &PublicationHash) -> Option<WallMs> {
+        Some(self.slot(self.check(id)?)?.until)
+    }
+
+    /// Speeds up a later lookup of `id`.
+    pub(crate) fn prefetch_id(&self, id: &PublicationHash) {
+        let (way, hash) = (BY_ID, self.keyed_hash(id));
+        self.index.prefetch(HashKey { way, hash });
+    }
+
+    /// Speeds up a later removal of `entry`.
+    pub(crate) fn prefetch_entry(&self, entry: EntryRef) {
+        if let Some(slot) = self.slot(entry) {
+            for hash in self.hashes.both(slot.keys) {
+                self.index.prefetch(hash);
+            }
+        }
+    }
+
+    /// A keyed hash of `id`, for indexing publications that are not committed yet.
+    pub(crate) fn keyed_hash(&self, id: &PublicationHash) -> u64 {
+        self.hashes.of(BY_ID, id.prefix())
+    }
+}
