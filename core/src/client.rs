@@ -473,7 +473,7 @@ impl Client {
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
     ///
-    /// With [`Batches::Sign`], this signs the pending batch once the link has sent all earlier ones.
+    /// With [`Batches::Sign`], this signs the pending batch once the link has sent earlier ones.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         let next = self.links.next_publication(link);
         if next.is_none_or(|ticket| self.outbox.signed(ticket).is_none()) {

@@ -13,7 +13,7 @@ const MAX_BYTES: usize = 128 * 1024;
 ///
 /// A driver that keeps its station behind a lock calls [`verify`](Self::verify) before it takes
 /// the lock, and then calls [`handle_verified_input`](crate::Station::handle_verified_input).
-/// Different links then verify in parallel. The station checks whatever the verifier has not, so
+/// Different links then verify in parallel. The station checks all other publications itself, so
 /// outcomes and their order stay the same.
 #[derive(Debug)]
 pub struct LinkVerifier {
