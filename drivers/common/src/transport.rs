@@ -183,7 +183,7 @@ impl<S: Socket> Transport<S> {
 
     /// Classifies a lost connection. A full station closes before it sends anything.
     fn lost(&self) -> TlsFault {
-        match self.permit.is_none() && !self.received_any {
+        match !self.is_accepted() && !self.received_any {
             true => TlsFault::Closed,
             false => TlsFault::Io,
         }
@@ -244,7 +244,7 @@ impl<S: Socket> Transport<S> {
         } else if bytes < self.read_size / 4 {
             self.read_size = MIN_READ.max(self.read_size / 2);
         }
-        let first_reply = self.permit.is_none() && !std::mem::replace(&mut self.received_any, true);
+        let first_reply = !self.is_accepted() && !std::mem::replace(&mut self.received_any, true);
         let alert = first_reply && matches!(into[before..], [TLS_ALERT] | [TLS_ALERT, 3, ..]);
         if alert {
             tracing::warn!(target: "tidings", "{}", TlsFault::TlsRequired);
