@@ -21,11 +21,7 @@ use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault, MOST_PERIO
 use crate::request::Token;
 use crate::time::Instant;
 use crate::wire::{Object, object::PUBLICATION_LABEL};
-use crate::{AskId, GroupId, LinkId, NodeId, RealmId, SubscriptionId, Ticket};
-
-/// The index of a station in a client's configuration, or a station's reference to a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StationRef(pub u16);
+use crate::{AskId, GroupId, LinkId, NodeId, RealmId, StationRef, SubscriptionId, Ticket};
 
 /// A task for the driver. `poll_action` returns actions in the order they were queued.
 #[derive(Debug)]

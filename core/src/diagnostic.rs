@@ -1,6 +1,6 @@
 //! Fault counters and rate-limited diagnostic reports.
 
-use crate::action::StationRef;
+use crate::StationRef;
 use crate::code::DiagnosticCode;
 use crate::code::ObjectFault;
 use crate::time::{Duration, Instant};

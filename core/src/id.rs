@@ -209,6 +209,11 @@ impl AskId {
     }
 }
 
+/// The index of a station in a client's configuration, or a station's reference to a peer.
+#[cfg(feature = "alloc")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct StationRef(pub u16);
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -253,7 +253,7 @@ pub mod wire;
 #[cfg(feature = "alloc")]
 pub use action::{
     Action, Answer, Intake, KeyPeriods, KeyQuestion, LinkEvent, Outcome, Question, Ready, Source,
-    SourceQuestion, StationRef, Transmit, Turn, VerifyJob,
+    SourceQuestion, Transmit, Turn, VerifyJob,
 };
 #[cfg(feature = "alloc")]
 pub use client::{
@@ -271,6 +271,8 @@ pub use diagnostic::FaultCounts;
 pub use error::LinkError;
 #[cfg(feature = "alloc")]
 pub use error::{ConfigError, Misuse, Refusal, Refused};
+#[cfg(feature = "alloc")]
+pub use id::StationRef;
 pub use id::{
     AskId, BadHex, GroupId, KeyId, LinkId, NodeId, PublicationHash, PublisherId, RealmId, RunId,
     SubscriptionId, Ticket,

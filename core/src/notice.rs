@@ -9,7 +9,7 @@ use crate::code::{
 };
 use crate::delivery::Delivery;
 use crate::time::WallMs;
-use crate::{NodeId, action::StationRef};
+use crate::{NodeId, StationRef};
 
 /// One item of a subscription's stream.
 #[derive(Debug)]

@@ -24,6 +24,7 @@ pub use batch::{BatchProof, MAX_BATCH, MAX_BATCH_OVERHEAD, RootCache, RootSlot};
 pub use batch::{BatchTree, SignedBatch};
 #[cfg(feature = "alloc")]
 pub(crate) use batch::{PathMemo, SignedRoot};
+pub(crate) use fields::MAX_UNREPORTED;
 #[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{

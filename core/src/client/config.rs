@@ -5,15 +5,22 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::action::StationRef;
+use crate::StationRef;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::error::ConfigError;
-use crate::inbound::verdicts::SourceLimitsFault;
+use crate::inbound::verdicts::{SourceLimits, SourceLimitsFault};
 use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
 use crate::{KeyId, NodeId, RealmId};
+
+/// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
+/// events that it has already sent, so the hold must cover full socket buffers.
+const HELD_PER_KEY: u32 = 32_768;
+/// The default `lookups_per_window` with the built-in resolver. A replay can bring many new
+/// publishers at once, and a lookup costs only one small frame per station.
+const LOOKUPS_PER_WINDOW: u32 = 4096;
 
 /// Where the signatures of incoming publications are verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -178,6 +185,34 @@ impl ClientConfig {
     #[must_use]
     pub fn limits(mut self, limits: ClientLimits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Sets the key that signs a realm's records.
+    ///
+    /// The client then resolves [`Members`](crate::Sources::Members) and
+    /// [`Org`](crate::Sources::Org) in that realm at its stations, without asking the driver.
+    ///
+    /// A whole burst can arrive before a station's answer. If `held_per_key` has its default, it
+    /// therefore rises to 32,768. The default queue of such a subscription grows by `held_per_key`,
+    /// unless it pauses when full. A default `lookups_per_window` rises to 4096.
+    #[must_use]
+    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
+        self.realm_keys.insert(realm, realm_key);
+        self
+    }
+
+    pub(super) fn fit_to_resolver(mut self) -> Self {
+        if self.realm_keys.is_empty() {
+            return self;
+        }
+        let (limits, defaults) = (&mut self.limits.sources, SourceLimits::default());
+        if limits.held_per_key == defaults.held_per_key {
+            limits.held_per_key = HELD_PER_KEY;
+        }
+        if limits.lookups_per_window == defaults.lookups_per_window {
+            limits.lookups_per_window = LOOKUPS_PER_WINDOW;
+        }
         self
     }
 

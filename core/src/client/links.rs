@@ -9,7 +9,7 @@ use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
-use crate::action::{StationRef, Transmit};
+use crate::action::Transmit;
 use crate::code::DiagnosticCode;
 use crate::crypto::Signer;
 use crate::error::{LinkError, Misuse};
@@ -20,7 +20,7 @@ use crate::link::{Binding, LinkSettings};
 use crate::rng::{Entropy, Seed};
 use crate::time::{Instant, Now, soonest};
 use crate::wire::{Frame, MAX_HEAD, Role, capability, publish_head};
-use crate::{LinkId, Ticket};
+use crate::{LinkId, StationRef, Ticket};
 
 #[derive(Debug)]
 enum QueuedFrame {

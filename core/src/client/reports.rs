@@ -1,6 +1,7 @@
 //! A client's counters and rate-limited diagnostics.
 
-use crate::action::{Action, StationRef};
+use crate::StationRef;
+use crate::action::Action;
 use crate::code::DiagnosticCode;
 use crate::diagnostic::{Diagnostics, FaultCounts};
 use crate::notice::Notice;

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::action::StationRef;
+use crate::StationRef;
 use crate::code::{CloseReason, DropReason, SealPolicy, SourceRefusal, UnopenedReason};
 use crate::diagnostic::FaultCounts;
 use crate::error::LinkError;

@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 
 use super::backoff::Backoff;
 use super::connection::Ending;
-use crate::action::{Action, StationRef};
+use crate::action::Action;
 use crate::code::{CloseReason, HandshakeRefusal};
 use crate::deadlines::Deadlines;
 use crate::error::{LinkError, Misuse};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now};
-use crate::{LinkId, NodeId};
+use crate::{LinkId, NodeId, StationRef};
 
 /// The stage that the connection to a configured station has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

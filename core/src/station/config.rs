@@ -8,15 +8,16 @@ use core::time::Duration;
 use sha2::{Digest, Sha256};
 
 use super::backbone::BackboneConfig;
-use super::records::RecordsConfig;
+use super::records::{Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::error::ConfigError;
 use crate::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
+use crate::record::Record;
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME, capability};
-use crate::{NodeId, RealmId};
+use crate::{KeyId, NodeId, RealmId};
 
 pub(super) const PEER_LIMIT: ConfigError = ConfigError {
     setting: "limits.peers",
@@ -151,6 +152,49 @@ impl StationConfig {
     #[must_use]
     pub fn batch_signatures(mut self, accept: bool) -> Self {
         self.batch_signatures = accept;
+        self
+    }
+
+    /// Sets the key that signs a realm's records.
+    ///
+    /// The station then refuses that realm's records from other signers, reserves room for the
+    /// genuine ones, and exempts their issuers from the rate limit.
+    #[must_use]
+    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
+        self.records.realm_keys.insert(realm, realm_key);
+        self
+    }
+
+    /// Sets who may subscribe and publish in a realm. [`Admission::Members`] needs
+    /// [`trust`](Self::trust).
+    #[must_use]
+    pub fn admit(mut self, realm: RealmId, admission: Admission) -> Self {
+        self.records.realms.insert(realm, admission);
+        self
+    }
+
+    /// Sets the admission for all other realms. Default: [`Admission::Open`].
+    ///
+    /// With [`Admission::Members`], a realm without a trusted key admits nobody.
+    #[must_use]
+    pub fn admit_by_default(mut self, admission: Admission) -> Self {
+        self.records.other_realms = admission;
+        self
+    }
+
+    /// Acknowledges a record only after the driver has stored it. Default: false.
+    ///
+    /// The driver must then serve [`poll_record_writes`](crate::Station::poll_record_writes).
+    #[must_use]
+    pub fn store_records(mut self, store: bool) -> Self {
+        self.records.durable = store;
+        self
+    }
+
+    /// Starts the station with the records that an earlier run stored, even beyond `record_bytes`.
+    #[must_use]
+    pub fn stored_records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
+        self.records.initial.extend(records);
         self
     }
 

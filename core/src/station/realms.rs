@@ -8,8 +8,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::registry::{RealmInfo, TopicInfo};
 use super::shares::Shares;
+use super::status::{RealmInfo, TopicInfo};
 use super::types::{CursorId, Demand, FilterKey, LINGER, Rejection, TopicId, new_run};
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;

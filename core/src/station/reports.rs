@@ -2,7 +2,8 @@
 
 use alloc::collections::VecDeque;
 
-use crate::action::{Action, StationRef};
+use crate::StationRef;
+use crate::action::Action;
 use crate::code::DiagnosticCode;
 use crate::diagnostic::{Diagnostic, Diagnostics};
 use crate::time::{Instant, Now};

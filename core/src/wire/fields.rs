@@ -10,6 +10,9 @@ use crate::code::{
 };
 use crate::{RunId, WallMs};
 
+/// The most unreported ranges in the saved position of a lane (WIRE.md section 11).
+pub(crate) const MAX_UNREPORTED: usize = 16;
+
 /// Reads a map in one pass and binds an `Option` for each listed key.
 ///
 /// Returns from the calling function with `UnknownField` for an unlisted key, or `BadField` for an

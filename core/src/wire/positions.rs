@@ -5,10 +5,9 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::cbor::{self, CborFault, Reader, Value, Writer};
-use super::fields;
+use super::fields::{self, MAX_UNREPORTED};
 use super::frames::{Position, VERSION, write_position};
 use crate::NodeId;
-use crate::inbound::order::MAX_UNREPORTED;
 use crate::time::WallMs;
 use crate::topic::check_topic;
 

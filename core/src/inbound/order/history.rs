@@ -2,12 +2,10 @@
 
 use super::EpochSummary;
 use crate::collections::RangeSet;
+pub(crate) use crate::wire::MAX_UNREPORTED;
 
 /// The number of missing ranges that an order remembers.
 pub(crate) const MISSING: usize = 16;
-
-/// The maximum number of unreported ranges, from WIRE.md section 11.
-pub(crate) const MAX_UNREPORTED: usize = 16;
 
 /// Sequence numbers that were neither delivered nor reported.
 pub(crate) type Unreported = RangeSet<MAX_UNREPORTED>;

@@ -12,7 +12,7 @@ use super::buffers::EntryBuffers;
 use super::cursor::Cursor;
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
-use crate::station::registry::TopicInfo;
+use crate::station::status::TopicInfo;
 use crate::station::types::{CursorId, RingWarning};
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{EVENT_REST, Publication, Via};

@@ -37,7 +37,7 @@ struct LinkQueue {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Sender {
+pub(in crate::client) struct Sender {
     links: BTreeMap<LinkId, LinkQueue>,
     /// Each copy has its own number. Meshed stations would drop each other's identical copies.
     last_seq: u64,
@@ -46,12 +46,12 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub(super) fn add_link(&mut self, link: LinkId, max_len: usize) {
+    pub(in crate::client) fn add_link(&mut self, link: LinkId, max_len: usize) {
         self.links.entry(link).or_default().max_len = max_len;
     }
 
     /// Fails the unsent messages of a link. The unanswered ones may have arrived.
-    pub(super) fn remove_link(&mut self, link: LinkId) {
+    pub(in crate::client) fn remove_link(&mut self, link: LinkId) {
         let queue = self.links.remove(&link).unwrap_or_default();
         let unsent = queue.waiting.iter().chain(queue.delayed.values());
         self.failures
@@ -59,16 +59,16 @@ impl Sender {
     }
 
     /// The established links whose stations support calls.
-    pub(super) fn links(&self) -> impl ExactSizeIterator<Item = LinkId> + Clone {
+    pub(in crate::client) fn links(&self) -> impl ExactSizeIterator<Item = LinkId> + Clone {
         self.links.keys().copied()
     }
 
-    pub(super) fn is_connected(&self) -> bool {
+    pub(in crate::client) fn is_connected(&self) -> bool {
         !self.links.is_empty()
     }
 
     /// Queues one copy for each link.
-    pub(super) fn push(&mut self, envelope: &Envelope) {
+    pub(in crate::client) fn push(&mut self, envelope: &Envelope) {
         for queue in self.links.values_mut() {
             if queue.waiting.len() + queue.delayed.len() < MAX_QUEUED {
                 let envelope = envelope.clone();
@@ -84,7 +84,7 @@ impl Sender {
     }
 
     /// Signs and sends the messages that fit the windows. `check` can hold a message or fail it.
-    pub(super) fn flush(
+    pub(in crate::client) fn flush(
         &mut self,
         now: Instant,
         signer: &dyn Signer,
@@ -130,7 +130,7 @@ impl Sender {
     }
 
     /// Records a station's answer. Returns `None` if it is not about a call message.
-    pub(super) fn handle_answer(
+    pub(in crate::client) fn handle_answer(
         &mut self,
         now: Instant,
         link: LinkId,
@@ -154,11 +154,11 @@ impl Sender {
         Some(())
     }
 
-    pub(super) fn poll_failure(&mut self) -> Option<(Option<MessageId>, CallError)> {
+    pub(in crate::client) fn poll_failure(&mut self) -> Option<(Option<MessageId>, CallError)> {
         self.failures.pop_front()
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
         let retries = self
             .links
             .values()
@@ -166,7 +166,7 @@ impl Sender {
         retries.map(|(at, _)| *at).min()
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(in crate::client) fn memory(&self) -> usize {
         let all = self.links.values().flat_map(|queue| {
             queue
                 .waiting

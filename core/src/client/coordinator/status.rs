@@ -1,6 +1,7 @@
 //! The methods that show a client's state without changing it.
 
-use super::{Client, ClientStatus, GroupStatus, SubscriptionStatus};
+use super::Client;
+use crate::client::{ClientStatus, GroupStatus, SubscriptionStatus};
 use crate::code::DiagnosticCode;
 use crate::limits::MemoryReport;
 use crate::{GroupId, LinkId, NodeId, SubscriptionId};

@@ -3,13 +3,13 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::backbone::{Decoder, Effect, Subscriber};
-use super::publish::{Checked, Submission};
-use super::types::{CursorId, PeerLinks};
+use super::submission::{Checked, Submission};
 use crate::backbone::{Event, Request};
 use crate::code::{CloseReason, ObjectFault, PublishRefusal, SubscribeRefusal};
 use crate::error::Refusal;
 use crate::link::connection::Ending;
+use crate::station::backbone::{Decoder, Effect, Subscriber};
+use crate::station::types::{CursorId, PeerLinks};
 use crate::time::Now;
 use crate::wire::{
     Frame, Lookahead, Publication, Publish, ResumeOutcome, Route, Subscribe, Via, capability,

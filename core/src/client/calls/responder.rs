@@ -63,14 +63,14 @@ impl OpenRequest {
 }
 
 /// The effect of an incoming message.
-pub(super) enum Received {
+pub(in crate::client) enum Received {
     Answer(Envelope),
     /// The service had no requests, and now has one.
     Ready(ServiceId),
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Responder {
+pub(in crate::client) struct Responder {
     services: Arena<ServiceId, Service>,
     requests: Arena<RequestId, (ServiceId, OpenRequest)>,
     deadlines: Deadlines<RequestId>,
@@ -78,7 +78,11 @@ pub(super) struct Responder {
 }
 
 impl Responder {
-    pub(super) fn check_new(&self, realm: RealmId, procedure: &str) -> Result<(), CallError> {
+    pub(in crate::client) fn check_new(
+        &self,
+        realm: RealmId,
+        procedure: &str,
+    ) -> Result<(), CallError> {
         topic::check_topic(procedure).or(Err(CallError::BadProcedure))?;
         match self.find(realm, procedure) {
             Some(_) => Err(CallError::AlreadyServed),
@@ -87,7 +91,7 @@ impl Responder {
         }
     }
 
-    pub(super) fn add(&mut self, realm: RealmId, procedure: &str) -> ServiceId {
+    pub(in crate::client) fn add(&mut self, realm: RealmId, procedure: &str) -> ServiceId {
         self.services.insert(Service {
             realm,
             procedure: procedure.into(),
@@ -97,7 +101,7 @@ impl Responder {
     }
 
     /// Removes a service. Returns its realm if no other service remains in it.
-    pub(super) fn remove(&mut self, id: ServiceId) -> Option<RealmId> {
+    pub(in crate::client) fn remove(&mut self, id: ServiceId) -> Option<RealmId> {
         let realm = self.services.remove(id)?.realm;
         self.services
             .iter()
@@ -110,12 +114,12 @@ impl Responder {
         all.find_map(|(id, own)| (own.realm == realm && own.procedure == procedure).then_some(id))
     }
 
-    pub(super) fn realm(&self, id: ServiceId) -> Option<RealmId> {
+    pub(in crate::client) fn realm(&self, id: ServiceId) -> Option<RealmId> {
         Some(self.services.get(id)?.realm)
     }
 
     /// Handles a message to the node `target`. `verify` checks its signature.
-    pub(super) fn handle_message(
+    pub(in crate::client) fn handle_message(
         &mut self,
         now: Now,
         target: NodeId,
@@ -207,7 +211,7 @@ impl Responder {
         Some(Received::Answer(request.reply(now, refusal, entropy)))
     }
 
-    pub(super) fn poll_request(&mut self, id: ServiceId) -> Option<Request> {
+    pub(in crate::client) fn poll_request(&mut self, id: ServiceId) -> Option<Request> {
         let service = self.services.get_mut(id)?;
         let request = service.unread.pop_front();
         service.announced &= !service.unread.is_empty();
@@ -215,7 +219,7 @@ impl Responder {
     }
 
     /// Seals the reply to a request. Returns `None` if it was answered or has timed out.
-    pub(super) fn reply(
+    pub(in crate::client) fn reply(
         &mut self,
         now: Now,
         id: RequestId,
@@ -227,11 +231,11 @@ impl Responder {
         (now.mono < request.to.deadline).then(|| request.reply(now, response, entropy))
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
         soonest(self.deadlines.next(), self.keys.poll_timeout())
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Instant) {
+    pub(in crate::client) fn handle_timeout(&mut self, now: Instant) {
         self.keys.handle_timeout(now);
         while let Some(id) = self.deadlines.pop_due(now) {
             if let Some((service, _)) = self.requests.remove(id)
@@ -243,11 +247,11 @@ impl Responder {
     }
 
     /// The number of requests that await a reply.
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::client) fn len(&self) -> usize {
         self.requests.len()
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(in crate::client) fn memory(&self) -> usize {
         let unread = self.services.iter().flat_map(|(_, own)| &own.unread);
         let bodies: usize = unread.map(|request| request.body.len()).sum();
         bodies + 1024 * self.services.len() + 384 * self.len() + self.keys.memory()

@@ -1,58 +1,18 @@
 //! The path of a publication through a station: check, verify, route and answer.
 
-use alloc::vec::Vec;
-
 use super::Station;
-use super::backpressure::{Answer, Released};
-use super::dead_letters::DeadLetterReason;
-use super::duplicates::Lookup;
-use super::mesh::Claimant;
 use super::routing::Destination;
-use super::types::{Demand, PeerLinks, Queue, Rejection, TopicId};
+use super::submission::{Checked, Submission};
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
+use crate::station::backpressure::{Answer, Released};
+use crate::station::dead_letters::DeadLetterReason;
+use crate::station::duplicates::Lookup;
+use crate::station::types::{PeerLinks, Queue, Rejection, TopicId};
 use crate::time::Now;
 use crate::wire::{self, Frame, Lookahead, Publication, Route, Via};
-use crate::{LinkId, NodeId, StationRef, call};
-
-pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
-
-/// A parsed publication and its source.
-pub(super) struct Submission<'a> {
-    pub(super) publication: Publication<'a>,
-    pub(super) sender: NodeId,
-    pub(super) via: Via,
-    /// Empty for a publication from a peer, because a publication makes only one hop.
-    pub(super) claimants: Vec<Claimant>,
-    /// The log of the topic, if it is open.
-    pub(super) topic: Option<TopicId>,
-    /// Whether the signature is known to be valid.
-    pub(super) verified: bool,
-}
-
-impl Submission<'_> {
-    /// The claimants that have a subscriber.
-    pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
-        let all = self.claimants.iter();
-        all.filter_map(|claimant| {
-            (claimant.terms.demand == Demand::Active).then_some(claimant.peer)
-        })
-    }
-
-    /// The peers that all get the publication. An anycast has none.
-    fn feeds(&self) -> impl Iterator<Item = StationRef> {
-        let all = self.claimants.iter().map(|claimant| claimant.peer);
-        all.filter(|_| !self.publication.one)
-    }
-
-    fn queues(&self, topic: Option<TopicId>) -> impl Iterator<Item = Queue> {
-        topic
-            .map(Queue::Topic)
-            .into_iter()
-            .chain(self.feeds().map(Queue::Feed))
-    }
-}
+use crate::{LinkId, NodeId, call};
 
 /// The result of admitting a publication.
 pub(super) struct Admitted {

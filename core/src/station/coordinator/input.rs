@@ -3,13 +3,13 @@
 use bytes::{Buf, BytesMut};
 
 use super::Station;
-use super::link_verifier::LinkVerifier;
-use super::peering::check_support;
+use super::mesh::check_support;
 use crate::action::Intake;
 use crate::code::HandshakeRefusal;
 use crate::error::LinkError;
 use crate::link::Peer;
 use crate::link::connection::{Ending, NextFrame};
+use crate::station::link_verifier::LinkVerifier;
 use crate::time::Now;
 use crate::wire::{Frame, Lookahead, Role};
 use crate::{LinkId, NodeId};

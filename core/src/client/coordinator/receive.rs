@@ -12,10 +12,10 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::Client;
-use super::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
-use super::duplicates::Probe;
-use super::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
 use crate::action::{Action, Question};
+use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
+use crate::client::duplicates::Probe;
+use crate::client::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
 use crate::wire::{Lookahead, Object, Publication, Via, capability};

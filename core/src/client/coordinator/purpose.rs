@@ -2,9 +2,9 @@
 
 use alloc::boxed::Box;
 
-use super::groups::KeyPull;
 use crate::AskId;
 use crate::call::{RequestId, ServiceId};
+use crate::client::groups::KeyPull;
 use crate::distributor::AuthorizedPull;
 
 /// Why the client itself finds or stores records.

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::publish::{Checked, Submission};
-use super::types::{CursorId, Queue, Rejection, TopicId};
+use super::submission::{Checked, Submission};
 use crate::code::PublishRefusal;
+use crate::station::types::{CursorId, Queue, Rejection, TopicId};
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId, StationRef};

@@ -1,10 +1,10 @@
 //! Merges the deadlines of the parts, and dispatches the ones that are due.
 
 use super::Station;
-use super::types::Queue;
 use crate::action::Turn;
 use crate::code::DiagnosticCode;
 use crate::link::connection::Ending;
+use crate::station::types::Queue;
 use crate::time::{Duration, Instant, Now};
 
 /// The interval at which expired publications and unused keys are dropped.

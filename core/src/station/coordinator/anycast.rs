@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::publish::{Checked, Submission};
 use super::routing::Destination;
-use super::types::{CursorId, PeerLinks};
+use super::submission::{Checked, Submission};
 use crate::code::PublishRefusal;
+use crate::station::types::{CursorId, PeerLinks};
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, StationRef, call};

@@ -2,58 +2,12 @@
 
 use alloc::collections::BTreeSet;
 
-use super::records::{Admission, RecordWrites, Submission};
-use super::{Station, StationConfig};
+use super::Station;
+use crate::LinkId;
 use crate::code::{DiagnosticCode, RecordRefusal, SubscribeRefusal};
-use crate::record::Record;
+use crate::station::records::{RecordWrites, Submission};
 use crate::time::Now;
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
-use crate::{KeyId, LinkId, RealmId};
-
-impl StationConfig {
-    /// Sets the key that signs a realm's records.
-    ///
-    /// The station then refuses that realm's records from other signers, reserves room for the
-    /// genuine ones, and exempts their issuers from the rate limit.
-    #[must_use]
-    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
-        self.records.realm_keys.insert(realm, realm_key);
-        self
-    }
-
-    /// Sets who may subscribe and publish in a realm. [`Admission::Members`] needs
-    /// [`trust`](Self::trust).
-    #[must_use]
-    pub fn admit(mut self, realm: RealmId, admission: Admission) -> Self {
-        self.records.realms.insert(realm, admission);
-        self
-    }
-
-    /// Sets the admission for all other realms. Default: [`Admission::Open`].
-    ///
-    /// With [`Admission::Members`], a realm without a trusted key admits nobody.
-    #[must_use]
-    pub fn admit_by_default(mut self, admission: Admission) -> Self {
-        self.records.other_realms = admission;
-        self
-    }
-
-    /// Acknowledges a record only after the driver has stored it. Default: false.
-    ///
-    /// The driver must then serve [`Station::poll_record_writes`].
-    #[must_use]
-    pub fn store_records(mut self, store: bool) -> Self {
-        self.records.durable = store;
-        self
-    }
-
-    /// Starts the station with the records that an earlier run stored, even beyond `record_bytes`.
-    #[must_use]
-    pub fn stored_records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
-        self.records.initial.extend(records);
-        self
-    }
-}
 
 impl Station {
     /// Returns changes to store. No action announces them, so poll after draining the actions.

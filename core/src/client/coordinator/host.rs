@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
-use super::admission::Admission;
-use super::groups::Groups;
-use super::reports::Reports;
-use super::signature_checks::SignatureChecks;
-use super::types::{Actions, LaneRef, StationOffset};
-use super::upstream::Upstream;
 use crate::action::{Action, Ready};
+use crate::client::admission::Admission;
+use crate::client::groups::Groups;
+use crate::client::reports::Reports;
+use crate::client::signature_checks::SignatureChecks;
+use crate::client::types::{Actions, LaneRef, StationOffset};
+use crate::client::upstream::Upstream;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
 use crate::subscriptions::types::Host;

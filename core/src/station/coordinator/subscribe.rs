@@ -1,9 +1,9 @@
 //! How a subscription starts, resumes and ends.
 
 use super::Station;
-use super::realms::Recording;
-use super::types::{CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::code::{DiagnosticCode, SubscribeRefusal};
+use crate::station::realms::Recording;
+use crate::station::types::{CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::time::Now;
 use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
 use crate::{LinkId, NodeId, RealmId, call, topic};

@@ -41,7 +41,7 @@ struct Attempt {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Caller {
+pub(in crate::client) struct Caller {
     inbox: Option<[u8; 8]>,
     calls: Arena<CallId, OpenCall>,
     attempts: BTreeMap<MessageId, Attempt>,
@@ -56,15 +56,15 @@ pub(super) struct Caller {
 
 impl Caller {
     /// Distinguishes this run from other processes that use the same key.
-    pub(super) fn inbox(&mut self, entropy: &mut Entropy) -> [u8; 8] {
+    pub(in crate::client) fn inbox(&mut self, entropy: &mut Entropy) -> [u8; 8] {
         *self.inbox.get_or_insert_with(|| call::draw(entropy))
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::client) fn len(&self) -> usize {
         self.calls.len()
     }
 
-    pub(super) fn start(&mut self, call: Call, deadline: Instant) -> CallId {
+    pub(in crate::client) fn start(&mut self, call: Call, deadline: Instant) -> CallId {
         let id = self.calls.insert(OpenCall {
             call,
             deadline,
@@ -78,7 +78,7 @@ impl Caller {
     }
 
     /// Builds the next message from `node`, of which `copies` will be sent.
-    pub(super) fn next_message(
+    pub(in crate::client) fn next_message(
         &mut self,
         now: Now,
         node: NodeId,
@@ -167,12 +167,12 @@ impl Caller {
         })
     }
 
-    pub(super) fn awaits(&self, id: &MessageId) -> bool {
+    pub(in crate::client) fn awaits(&self, id: &MessageId) -> bool {
         self.attempts.contains_key(id)
     }
 
     /// Handles a message in the inbox. `verify` checks its signature.
-    pub(super) fn handle_answer(
+    pub(in crate::client) fn handle_answer(
         &mut self,
         now: Instant,
         publication: &Publication<'_>,
@@ -214,7 +214,7 @@ impl Caller {
     }
 
     /// Records that one copy of a message did not reach the target. The last one fails the call.
-    pub(super) fn handle_failure(&mut self, id: &MessageId, error: CallError) {
+    pub(in crate::client) fn handle_failure(&mut self, id: &MessageId, error: CallError) {
         let Some(attempt) = self.attempts.get_mut(id) else {
             return;
         };
@@ -238,11 +238,11 @@ impl Caller {
         }
     }
 
-    pub(super) fn poll_finished(&mut self) -> Option<CallId> {
+    pub(in crate::client) fn poll_finished(&mut self) -> Option<CallId> {
         self.finished.pop_front()
     }
 
-    pub(super) fn take_result(&mut self, id: CallId) -> Option<CallResult> {
+    pub(in crate::client) fn take_result(&mut self, id: CallId) -> Option<CallResult> {
         match self.calls.get(id) {
             None => Some(Err(CallError::Closed)),
             Some(OpenCall { result: None, .. }) => None,
@@ -250,25 +250,25 @@ impl Caller {
         }
     }
 
-    pub(super) fn cancel(&mut self, id: CallId) {
+    pub(in crate::client) fn cancel(&mut self, id: CallId) {
         if let Some(open) = self.calls.remove(id) {
             self.attempts.remove(&open.message);
             self.deadlines.cancel(Some(open.deadline), id);
         }
     }
 
-    pub(super) fn close(&mut self) {
+    pub(in crate::client) fn close(&mut self) {
         for id in self.calls.handles() {
             self.finish(id, Err(CallError::Closed));
         }
         self.forget_keys_at = None;
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
         soonest(self.deadlines.next(), self.forget_keys_at)
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Instant) {
+    pub(in crate::client) fn handle_timeout(&mut self, now: Instant) {
         while let Some(id) = self.deadlines.pop_due(now) {
             self.finish(id, Err(CallError::TimedOut));
         }
@@ -277,7 +277,7 @@ impl Caller {
         }
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(in crate::client) fn memory(&self) -> usize {
         let calls = self.calls.iter().map(|(_, open)| {
             let reply: usize = open.result.iter().flatten().map(Vec::len).sum();
             1024 + open.call.body.len() + reply

@@ -1,66 +1,21 @@
 //! The client's methods for calls, and the coordination of the parts behind them.
-//!
-//! Call messages are anycast publications on system topics. They bypass the outbox and the local
-//! subscriptions, because they need neither order nor replay.
-
-mod caller;
-mod keys;
-mod mailboxes;
-mod responder;
-mod sender;
-mod types;
 
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use self::caller::Caller;
-use self::mailboxes::{Address, Mailboxes};
-use self::responder::{Received, Responder};
-use self::sender::Sender;
-use self::types::{FrameSink, MAX_OPEN};
 use super::Client;
-use super::links::Links;
-use super::types::Actions;
 use crate::call::{
     self, Call, CallError, CallId, MAX_BODY, Message, Request, RequestId, Response, ServiceId,
 };
+use crate::client::calls::{Address, Calls, FrameSink, MAX_OPEN, Mailboxes, Received, Responder};
+use crate::client::links::Links;
+use crate::client::types::Actions;
 use crate::code::ObjectFault;
 use crate::wire::{Body, Frame, MAX_HEAD, Publication, capability};
-use crate::{Action, Duration, Instant, LinkId, MemoryReport, Now, Ready, RealmId, soonest};
+use crate::{Action, Duration, LinkId, Now, Ready, RealmId, soonest};
 
 /// How long an inbox stays subscribed after the deadline of its last call.
 const INBOX_LINGER: Duration = Duration::from_secs(60);
-
-#[derive(Debug, Default)]
-pub(super) struct Calls {
-    caller: Caller,
-    responder: Responder,
-    mailboxes: Mailboxes,
-    sender: Sender,
-    /// The earliest deadline of the parts. `update_calls` computes it.
-    pub(super) deadline: Option<Instant>,
-    /// The copies of answers that did not reach their caller.
-    pub(super) answers_lost: u64,
-}
-
-impl Calls {
-    pub(super) fn is_connected(&self) -> bool {
-        self.sender.is_connected()
-    }
-
-    pub(super) fn report_memory(&self, report: &mut MemoryReport) {
-        let bytes = self.caller.memory()
-            + self.responder.memory()
-            + self.mailboxes.memory()
-            + self.sender.memory();
-        report.add(
-            "calls",
-            self.caller.len() + self.responder.len(),
-            2 * MAX_OPEN,
-            bytes,
-        );
-    }
-}
 
 impl FrameSink for (&mut Links, &mut Actions) {
     fn next_id(&mut self, link: LinkId) -> Option<u64> {

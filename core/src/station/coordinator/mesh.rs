@@ -3,17 +3,17 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::config::PEER_LIMIT;
-use super::mesh::MeshEvent;
-use super::publish::Submission;
-use super::types::{
-    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, new_run,
-};
+use super::submission::Submission;
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
 use crate::error::{ConfigError, LinkError, Misuse};
 use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
+use crate::station::config::PEER_LIMIT;
+use crate::station::mesh::MeshEvent;
+use crate::station::types::{
+    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, new_run,
+};
 use crate::time::Now;
 use crate::wire::capability::MESH;
 use crate::wire::{Frame, Lookahead, ResumeOutcome, Role, Via};

@@ -9,29 +9,29 @@ use crate::wire::Frame;
 use crate::{Duration, Instant, LinkId, Now, RealmId};
 
 /// The most outgoing calls, and the most incoming requests, that may be open at once.
-pub(super) const MAX_OPEN: usize = 1024;
+pub(in crate::client) const MAX_OPEN: usize = 1024;
 /// How long a target hands out a key, and how long a caller caches it.
-pub(super) const KEY_LIFE: Duration = Duration::from_secs(300);
+pub(in crate::client) const KEY_LIFE: Duration = Duration::from_secs(300);
 
 /// A message that is ready to be signed and sent.
 #[derive(Clone, Debug)]
-pub(super) struct Envelope {
-    pub(super) realm: RealmId,
-    pub(super) topic: String,
-    pub(super) payload: Bytes,
-    pub(super) created: Now,
-    pub(super) ttl_ms: u32,
+pub(in crate::client) struct Envelope {
+    pub(in crate::client) realm: RealmId,
+    pub(in crate::client) topic: String,
+    pub(in crate::client) payload: Bytes,
+    pub(in crate::client) created: Now,
+    pub(in crate::client) ttl_ms: u32,
     /// The id of a caller's message. `None` for an answer.
-    pub(super) question: Option<MessageId>,
+    pub(in crate::client) question: Option<MessageId>,
 }
 
 /// The whole milliseconds that remain until the deadline of a call.
-pub(super) fn ttl_until(now: Now, deadline: Instant) -> u32 {
+pub(in crate::client) fn ttl_until(now: Now, deadline: Instant) -> u32 {
     deadline.saturating_since(now.mono).as_millis() as u32
 }
 
 /// The links on which the parts send their frames.
-pub(super) trait FrameSink {
+pub(in crate::client) trait FrameSink {
     /// Allocates a request id.
     fn next_id(&mut self, link: LinkId) -> Option<u64>;
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);

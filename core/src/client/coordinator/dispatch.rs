@@ -3,12 +3,12 @@
 use bytes::Buf;
 
 use super::Client;
-use super::groups::{Groups, KeyUpdate};
 use super::host::ClientHost;
-use super::outbox::{Outbox, SendContext};
-use super::types::UpstreamId;
-use super::upstream::{Sender, Target, UpstreamEvent};
-use crate::action::{Intake, Outcome, StationRef};
+use crate::action::{Intake, Outcome};
+use crate::client::groups::{Groups, KeyUpdate};
+use crate::client::outbox::{Outbox, SendContext};
+use crate::client::types::UpstreamId;
+use crate::client::upstream::{Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
@@ -17,7 +17,7 @@ use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{self, Event, Frame, Lookahead, Object, PREFIX, plain_event, whole_frame};
-use crate::{LinkId, SubscriptionId};
+use crate::{LinkId, StationRef, SubscriptionId};
 
 /// How often expired entries are removed, while there are any entries.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);

@@ -15,7 +15,7 @@ const MAX_MAILBOXES: usize = 256;
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Address {
+pub(in crate::client) enum Address {
     Requests(RealmId),
     Answers(RealmId),
 }
@@ -42,11 +42,11 @@ struct Mailbox {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Mailboxes(BTreeMap<Address, Mailbox>);
+pub(in crate::client) struct Mailboxes(BTreeMap<Address, Mailbox>);
 
 impl Mailboxes {
     /// Opens a mailbox or extends its life. Without `close_at`, it stays open until `close`.
-    pub(super) fn open(
+    pub(in crate::client) fn open(
         &mut self,
         address: Address,
         close_at: Option<Instant>,
@@ -68,14 +68,14 @@ impl Mailboxes {
         Ok(())
     }
 
-    pub(super) fn close(&mut self, now: Instant, address: Address) {
+    pub(in crate::client) fn close(&mut self, now: Instant, address: Address) {
         if let Some(mailbox) = self.0.get_mut(&address) {
             mailbox.close_at = Some(now);
         }
     }
 
     /// Subscribes the open mailboxes on all `links`, and unsubscribes the closed ones.
-    pub(super) fn sync(
+    pub(in crate::client) fn sync(
         &mut self,
         now: Instant,
         links: impl Iterator<Item = LinkId> + Clone,
@@ -121,14 +121,14 @@ impl Mailboxes {
     }
 
     /// Returns the mailbox that has the subscription `id` on a link.
-    pub(super) fn find(&self, link: LinkId, id: u64) -> Option<Address> {
+    pub(in crate::client) fn find(&self, link: LinkId, id: u64) -> Option<Address> {
         self.0
             .iter()
             .find_map(|(address, mailbox)| (mailbox.links.get(&link)?.id == id).then_some(*address))
     }
 
     /// Records a station's answer. Returns `None` if `id` does not belong to a mailbox.
-    pub(super) fn handle_answer(
+    pub(in crate::client) fn handle_answer(
         &mut self,
         now: Instant,
         link: LinkId,
@@ -143,25 +143,29 @@ impl Mailboxes {
     }
 
     /// Whether a publication with this realm and topic belongs in the mailbox.
-    pub(super) fn accepts(&self, address: Address, realm: RealmId, topic: &str) -> bool {
+    pub(in crate::client) fn accepts(&self, address: Address, realm: RealmId, topic: &str) -> bool {
         address.realm() == realm && self.0.get(&address).is_some_and(|own| own.topic == topic)
     }
 
     /// Whether the station at the end of a link has accepted the mailbox.
-    pub(super) fn status(&self, address: Address, link: LinkId) -> Poll<Result<(), CallError>> {
+    pub(in crate::client) fn status(
+        &self,
+        address: Address,
+        link: LinkId,
+    ) -> Poll<Result<(), CallError>> {
         let subscription = self.0.get(&address).and_then(|own| own.links.get(&link));
         subscription.map_or(Poll::Pending, |found| {
             found.answer.map_err(CallError::SubscribeRefused)
         })
     }
 
-    pub(super) fn remove_link(&mut self, link: LinkId) {
+    pub(in crate::client) fn remove_link(&mut self, link: LinkId) {
         for mailbox in self.0.values_mut() {
             mailbox.links.remove(&link);
         }
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
         let deadlines = self.0.values().filter_map(|mailbox| {
             let retries = mailbox.links.values().map(|link| link.retry_at);
             retries.fold(mailbox.close_at, soonest)
@@ -169,7 +173,7 @@ impl Mailboxes {
         deadlines.min()
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(in crate::client) fn memory(&self) -> usize {
         self.0
             .values()
             .map(|mailbox| 256 + 96 * mailbox.links.len())

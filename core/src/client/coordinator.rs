@@ -1,0 +1,497 @@
+//! The client itself. It owns the parts, and passes the results of one to the next.
+//!
+//! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
+//! incoming publication, and `dispatch` routes frames and timers. `calls`, `distribution`, `records`
+//! and `subscriptions` connect the part of the same name.
+
+mod calls;
+mod dispatch;
+mod distribution;
+mod host;
+mod purpose;
+mod receive;
+mod records;
+mod status;
+mod subscriptions;
+
+use alloc::vec::Vec;
+
+use bytes::{Buf, BytesMut};
+
+use super::admission::Admission;
+use super::calls::Calls;
+use super::config::{ClientConfig, ValidClientConfig};
+use super::distribution::Distribution;
+use super::duplicates::Duplicates;
+use super::groups::Groups;
+use super::links::Links;
+use super::outbox::Outbox;
+use super::records::Records;
+use super::reports::Reports;
+use super::signature_checks::SignatureChecks;
+use super::types::Actions;
+use super::upstream::Upstream;
+use crate::action::{Action, Answer, Intake, LinkEvent, Transmit, Turn};
+use crate::code::{CloseReason, DiagnosticCode, EndReason};
+use crate::delivery::Delivery;
+use crate::error::{LinkError, Misuse, Refusal, Refused};
+use crate::id::Asked;
+use crate::inbound::verdicts::LookupId;
+use crate::link::connection::Ending;
+use crate::notice::Item;
+use crate::request::{Group, Publish, Subscribe};
+use crate::rng::{Entropy, Seed};
+use crate::subscriptions::Subscriptions;
+use crate::time::{Instant, Now};
+use crate::{AskId, GroupId, LinkId, NodeId, PublisherId, StationRef, SubscriptionId, Ticket};
+
+/// The maximum number of timers that one call of `handle_timeout` handles.
+const TIMERS_PER_CALL: usize = 256;
+
+/// The protocol state of a node that publishes and subscribes through stations.
+///
+/// A client does no I/O. Its driver passes input and time to the `handle_*` methods and collects
+/// output from the `poll_*` methods. A command such as [`publish`](Self::publish) may be refused,
+/// and then changes nothing.
+///
+/// Timers use the monotonic clock. The wall clock dates publications and notices.
+/// [`ClientLimits`](crate::ClientLimits) bounds every table, and [`memory`](Self::memory) shows
+/// their sizes.
+#[derive(Debug)]
+pub struct Client {
+    config: ClientConfig,
+    id: NodeId,
+    now: Now,
+    closed: bool,
+    entropy: Entropy,
+    actions: Actions,
+    sweep_at: Option<Instant>,
+    /// A reusable buffer for the readers of an incoming publication.
+    readers: Vec<SubscriptionId>,
+
+    links: Links,
+    upstream: Upstream,
+    duplicates: Duplicates,
+    checks: SignatureChecks,
+    admission: Admission,
+    subscriptions: Subscriptions,
+    outbox: Outbox,
+    groups: Groups,
+    records: Records<purpose::Purpose>,
+    calls: Calls,
+    distribution: Distribution,
+    reports: Reports,
+}
+
+impl Client {
+    /// Creates a client and queues an [`Action::Dial`] for each configured station.
+    pub fn new(config: ValidClientConfig, seed: Seed, entropy: Entropy, now: Now) -> Self {
+        let config = config.0.fit_to_resolver();
+        let (signer, limits) = (&config.signer.0, &config.limits);
+        let id = NodeId::of_key(signer.profile().name(), &signer.public_key());
+        let (mut actions, mut tables) = (Actions::new(), seed.fork("tables"));
+        Self {
+            links: Links::new(now, &config, seed, &mut actions),
+            upstream: Upstream::new(config.stations.len(), seed.fork("asking")),
+            duplicates: Duplicates::new(limits, &mut tables),
+            checks: SignatureChecks::new(&config, &mut tables),
+            admission: Admission::new(limits, &mut seed.fork("sources")),
+            subscriptions: Subscriptions::new(limits, config.order_timeout, tables),
+            outbox: Outbox::new(id, &config),
+            groups: Groups::new(id, signer.profile(), seed),
+            records: Records::new(&config),
+            calls: Calls::default(),
+            distribution: Distribution::default(),
+            reports: Reports::default(),
+            config,
+            id,
+            now,
+            closed: false,
+            entropy,
+            actions,
+            sweep_at: None,
+            readers: Vec::new(),
+        }
+    }
+
+    /// Closes the client. Every link gets a `goodbye`, every publication is settled, and every
+    /// stream ends as in [`unsubscribe`](Self::unsubscribe).
+    pub fn close(&mut self, now: Now) {
+        self.advance_clock(now);
+        self.closed = true;
+        self.links.dialler.close();
+        self.with_subscriptions(|all, host| all.end_all(host, EndReason::Closed));
+        for link in self.links.ids() {
+            self.end_link(link, Ending::Local(CloseReason::Normal));
+        }
+        self.with_outbox(Outbox::settle_all);
+        for group in self.groups.ids() {
+            self.groups.leave(group);
+        }
+        self.close_calls();
+    }
+
+    fn check_open(&self) -> Result<(), Refusal> {
+        (!self.closed).then_some(()).ok_or(Refusal::Closed)
+    }
+
+    /// Creates a subscription. Its stream accounts for publications from the moment at which a
+    /// station first accepts it.
+    ///
+    /// # Errors
+    /// Returns the request with `Closed`, `BadFilter`, `SystemTopic`, `NoSources`, `BadOrg`,
+    /// `TooManySubscriptions`, `BadGroup` or `Group`.
+    pub fn subscribe(
+        &mut self,
+        now: Now,
+        mut request: Subscribe,
+    ) -> Result<SubscriptionId, Refused<Subscribe>> {
+        let now = self.advance_clock(now);
+        if let Err(reason) = self.check_subscribe(&request) {
+            return Err(Refused { reason, request });
+        }
+        if let Some(saved) = &mut request.resume {
+            saved.read_at(now.wall);
+        }
+        let burst = self.fit_to_bursts(&mut request);
+        let id = self.subscriptions.add(now, &request, burst);
+        let upstream = self.upstream.attach(now, id, &request);
+        self.admission.add(id, request.realm, request.sources);
+        for link in self.links.ids() {
+            self.request_upstream(upstream, link);
+        }
+        if self.upstream.carriers(id) > 0 {
+            self.subscriptions.handle_accepted(now, id, None);
+        }
+        Ok(id)
+    }
+
+    fn check_subscribe(&mut self, request: &Subscribe) -> Result<(), Refusal> {
+        self.check_open()?;
+        request.check()?;
+        if self.subscriptions.len() >= self.config.limits.subscriptions {
+            return Err(Refusal::TooManySubscriptions);
+        }
+        self.groups.check_subscribe(request)
+    }
+
+    /// Ends a subscription. Its stream yields the queued items, the pending notices and `Ended`.
+    ///
+    /// Open gaps are reported as `Skipped` at once, and the facts behind them are delivered. A
+    /// committing subscription leaves its gaps to the next run instead. Publications that still
+    /// wait for a signature check, a lookup, a key or a paused reader are discarded like unread
+    /// input.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the stream has already yielded `Ended`.
+    pub fn unsubscribe(&mut self, now: Now, subscription: SubscriptionId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.subscriptions
+            .get(subscription)
+            .ok_or(Misuse::DeadHandle)?;
+        self.with_subscriptions(|all, host| all.end(host, subscription, EndReason::Unsubscribed));
+        Ok(())
+    }
+
+    /// Ends every subscription as in [`unsubscribe`](Self::unsubscribe), and returns their number.
+    pub fn unsubscribe_all(&mut self, now: Now) -> usize {
+        self.advance_clock(now);
+        self.with_subscriptions(|all, host| all.end_all(host, EndReason::Unsubscribed))
+    }
+
+    /// Returns the next item of a stream. The handle is invalid after `Ended`.
+    pub fn poll_item(&mut self, subscription: SubscriptionId) -> Option<Item> {
+        let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription))?;
+        if self.subscriptions.get(subscription).is_none() {
+            self.upstream.forget(subscription);
+            self.admission.forget(subscription);
+        }
+        Some(item)
+    }
+
+    /// Returns the positions from which a later run continues after `delivery`, which must be the
+    /// last fact taken from the stream. Pass them to [`Subscribe::resume_from`].
+    ///
+    /// Every item taken so far counts as processed. The call examines every lane and every queued
+    /// item of the subscription. In `as_arrives` mode, the next run may repeat a fact that overtook
+    /// a missing one. It may also repeat facts if the lanes exceed the size limit of the format,
+    /// which WIRE.md section 11 defines.
+    ///
+    /// # Errors
+    /// `DeadHandle`, `NotCommitting` or `NotCommittable`. After `NotCommittable`, take more items
+    /// and retry: late facts and `Dropped`, `Conflict`, `Lagged` and `Resynced` notices must be
+    /// read first. The call queues any such notice that was still pending.
+    pub fn commit(
+        &mut self,
+        subscription: SubscriptionId,
+        delivery: &Delivery,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.with_subscriptions(|all, host| all.commit(host, subscription, Some(delivery)))
+    }
+
+    /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
+    ///
+    /// # Errors
+    /// The same as for `commit`.
+    pub fn checkpoint(&mut self, subscription: SubscriptionId) -> Result<Vec<u8>, Misuse> {
+        self.with_subscriptions(|all, host| all.commit(host, subscription, None))
+    }
+
+    /// Numbers and signs a publication, and sends the same bytes on `replication_factor` links.
+    /// [`Action::Settle`] reports the outcome.
+    ///
+    /// # Errors
+    /// Returns the request with a [`Refusal`]. A refused request uses no sequence number.
+    pub fn publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
+        let now = self.advance_clock(now);
+        let result = self.check_open().and_then(|()| {
+            let (outbox, groups, mut cx) = self.sending_parts();
+            outbox.check(now, &request)?;
+            outbox.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
+        });
+        if let Err(Refusal::GroupPending { group } | Refusal::Group { group, .. }) = result {
+            self.groups.refresh(now, group, &mut self.actions);
+        }
+        result.map_err(|reason| Refused { reason, request })
+    }
+
+    /// Cancels a publication. A station may already have routed it, so its number stays used.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the publication is already settled.
+    pub fn cancel(&mut self, now: Now, ticket: Ticket) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.cancel(cx, ticket))
+    }
+
+    /// Opens a handle for publications that can be cancelled together. See [`Publish::by`].
+    ///
+    /// With `announce`, the client publishes `publish_started_v1` before the first publication and
+    /// `publish_completed_v1` when the handle is finished.
+    ///
+    /// # Errors
+    /// [`Refusal::Closed`] or [`Refusal::TooManyPublishers`].
+    pub fn open_publisher(&mut self, announce: bool) -> Result<PublisherId, Refusal> {
+        self.check_open()?;
+        let limit = self.config.limits.open_publishers;
+        let opened = self.outbox.open_publisher(announce, limit);
+        opened.ok_or(Refusal::TooManyPublishers)
+    }
+
+    /// Stops a handle from taking publications. The handle finishes when its last publication is
+    /// settled, and can be cancelled until then.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the handle is already finished.
+    pub fn end_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.end_publisher(cx, publisher))
+    }
+
+    /// Applies [`cancel`](Self::cancel) to a handle's unsettled publications and finishes it.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the handle is already finished.
+    pub fn cancel_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.with_outbox(|outbox, cx| outbox.cancel_publisher(cx, publisher))
+    }
+
+    /// The greatest epoch used so far. Pass it to [`ClientConfig::last_epoch`] in the next run.
+    pub fn last_epoch(&self) -> u64 {
+        self.outbox.sequences.last_epoch()
+    }
+
+    /// Confirms that `upto` is stored durably, so that no later run reuses an epoch up to it.
+    ///
+    /// A value below an earlier one has no effect. Storing more than was asked for saves writes.
+    pub fn epochs_kept(&mut self, upto: u64) {
+        self.outbox.sequences.keep(upto);
+    }
+
+    /// Joins a sealed group. The client requests its keys now and as they rotate, and refuses to
+    /// publish unsealed under its prefix. [`Action::Keys`] reports the result and later changes.
+    ///
+    /// Joining a group again replaces its token and retries refused requests.
+    ///
+    /// # Errors
+    /// Returns the request with `Closed`, `BadGroup` or `TooManyGroups`.
+    pub fn join_group(&mut self, now: Now, group: Group) -> Result<GroupId, Refused<Group>> {
+        let (now, request) = (self.advance_clock(now), group);
+        self.check_open()
+            .and_then(|()| self.groups.join(now, &request, &self.config.limits))
+            .inspect(|id| self.groups.refresh(now, *id, &mut self.actions))
+            .map_err(|reason| Refused { reason, request })
+    }
+
+    /// Leaves a group and wipes its keys. Facts that wait for a key are reported as `no_group`.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the client has already left the group.
+    pub fn leave_group(&mut self, now: Now, group: GroupId) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        let update = self.groups.leave(group).ok_or(Misuse::DeadHandle)?;
+        self.apply_key_update(update);
+        Ok(())
+    }
+
+    /// Mixes fresh random bytes into the source of nonces.
+    ///
+    /// A cloned or restored machine repeats the nonces of its original until this is called. Call
+    /// it before each sealed publication and each new link, with bytes from the operating system.
+    pub fn top_up_entropy(&mut self, bytes: &[u8]) {
+        self.entropy.top_up(bytes);
+    }
+
+    /// Returns the next action for the driver.
+    pub fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    /// Answers an [`Action::Ask`]. Answers may come in any order.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the question was already answered or has timed out.
+    /// [`Misuse::WrongAnswer`] if the answer is of another kind. The question then stays open.
+    pub fn answer(&mut self, now: Now, ask: AskId, answer: Answer) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        match (ask.parts_of(), answer) {
+            ((Asked::Signature, ..), Answer::Verified(valid)) => {
+                self.finish_check(ask, Some(valid))
+                    .ok_or(Misuse::DeadHandle)?;
+            }
+            ((Asked::Source, slot, turn), Answer::Source(answer)) => {
+                let released = self.admission.answer(now, LookupId { slot, turn }, answer);
+                self.resume_deferred(released.ok_or(Misuse::DeadHandle)?);
+            }
+            ((Asked::Keys, ..), Answer::KeyPeriods(answer)) => {
+                let answered = self.groups.answer(now, ask, answer);
+                let (update, in_time) = answered.ok_or(Misuse::DeadHandle)?;
+                self.apply_key_update(update);
+                in_time.then_some(()).ok_or(Misuse::DeadHandle)?;
+            }
+            _ => return Err(Misuse::WrongAnswer),
+        }
+        Ok(())
+    }
+
+    /// Reports that a dial failed. `reason` appears in the diagnostic and in
+    /// [`LinkStatus::dial_failure`]. The client dials again after a backoff.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`] if no dial to that station is in progress.
+    pub fn handle_dial_failed(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        reason: &'static str,
+    ) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        self.links
+            .dialler
+            .handle_dial_failed(now, station, reason)?;
+        self.report(DiagnosticCode::ConnectFailed, Some(station), reason);
+        Ok(())
+    }
+
+    /// Reports that a transport has connected or closed.
+    ///
+    /// # Errors
+    /// A [`Misuse`] indicates a bug in the driver. The call has then changed nothing.
+    pub fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse> {
+        let now = self.advance_clock(now);
+        match event {
+            LinkEvent::Up { dialled, binding } => {
+                let station = dialled.ok_or(Misuse::NotDialled)?;
+                let link = self.links.open(now, station, binding, &mut self.entropy)?;
+                self.links.connections.mark_ready(link, &mut self.actions);
+                if self.closed {
+                    self.end_link(link, Ending::Local(CloseReason::Normal));
+                }
+                Ok(link)
+            }
+            LinkEvent::Down { link, reason } => {
+                self.stop_link(link, Ending::Remote(reason));
+                self.links.remove(now, link).map(|()| link)
+            }
+        }
+    }
+
+    /// Ends a link. The client queues a `goodbye` and an [`Action::Close`].
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the link does not exist.
+    pub fn close_link(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        reason: CloseReason,
+    ) -> Result<(), Misuse> {
+        self.advance_clock(now);
+        self.links.connections.get(link).ok_or(Misuse::DeadHandle)?;
+        self.end_link(link, Ending::Local(reason));
+        Ok(())
+    }
+
+    /// Consumes the complete frames at the front of `input` and leaves the rest.
+    ///
+    /// # Errors
+    /// The error that ended the link, also on later calls. An [`Action::Close`] has been queued.
+    pub fn handle_input(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &mut BytesMut,
+    ) -> Result<Intake, LinkError> {
+        self.advance_clock(now);
+        let mut unread = &input[..];
+        let result = self.read_frames(link, &mut unread);
+        input.advance(input.len() - unread.len());
+        if let Err(error) = result {
+            self.end_link(link, Ending::Error(error));
+            input.clear();
+        }
+        self.links.connections.refresh(link, &mut self.actions);
+        result
+    }
+
+    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    ///
+    /// With [`Batches::Sign`], this signs the pending batch once the link has sent earlier ones.
+    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        let next = self.links.next_publication(link);
+        if next.is_none_or(|ticket| self.outbox.signed(ticket).is_none()) {
+            self.with_outbox(Outbox::sign_batch);
+        }
+        self.links
+            .poll_transmit(link, out, |ticket| self.outbox.signed(ticket))
+    }
+
+    /// Reports that the transport has accepted this many bytes.
+    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
+        let now = self.advance_clock(now);
+        self.links.connections.handle_written(now, link, bytes);
+        while let Some(ticket) = self.links.poll_written(link) {
+            self.actions
+                .extend(self.outbox.handle_written(link, ticket));
+        }
+    }
+
+    /// When the driver must next call [`handle_timeout`](Self::handle_timeout).
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_timer().map(|(at, _)| at)
+    }
+
+    /// Handles the timers that are due. After [`Turn::More`], call it again.
+    pub fn handle_timeout(&mut self, now: Now) -> Turn {
+        let (now, mut fired) = (self.advance_clock(now), 0);
+        while let Some((_, timer)) = self.next_timer().filter(|(at, _)| *at <= now.mono) {
+            if fired == TIMERS_PER_CALL {
+                return Turn::More;
+            }
+            self.fire(timer);
+            fired += 1;
+        }
+        Turn::Done
+    }
+}

@@ -1,0 +1,211 @@
+//! Connects both ends of a key pull to the calls and the records of a client.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+
+use zeroize::Zeroizing;
+
+use super::Client;
+use super::purpose::{Purpose, Waiter};
+use crate::call::{Call, CallError, CallId, Response, ServiceId};
+use crate::client::groups::KeyPull;
+use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
+use crate::distributor::{self, Distributor, DistributorConfig, DistributorStatus, NotReady};
+use crate::record::{Found, Query, Record, RecordError, Stored};
+use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
+
+impl Client {
+    /// Starts to hand out an organisation's group keys. The driver has no further duties.
+    ///
+    /// The organisation must have delegated this node as a distributor.
+    /// [`distributor_status`](Self::distributor_status) shows what is still missing.
+    ///
+    /// # Errors
+    /// A setting is invalid, the client trusts no key for the realm, or it cannot take on a
+    /// distributor.
+    pub fn start_distributor(
+        &mut self,
+        now: Now,
+        config: DistributorConfig,
+    ) -> Result<(), ConfigError> {
+        const UNAVAILABLE: ConfigError = ConfigError {
+            setting: "distributor",
+            must: "the only one on an open node that has room for a service",
+        };
+        let now = self.advance_clock(now);
+        let realm_key = self.realm_key(config.realm).ok_or(ConfigError {
+            setting: "trust",
+            must: "set to the realm's key",
+        })?;
+        if self.distribution.hosted.is_some() {
+            return Err(UNAVAILABLE);
+        }
+        let (realm, procedure) = (config.realm, distributor::procedure(&config.org));
+        let distributor = Distributor::new(now, config, self.config.signer.0.profile(), realm_key)?;
+        let service = self.serve(now, realm, &procedure).or(Err(UNAVAILABLE))?;
+        self.distribution.hosted = Some((service, Box::new(distributor)));
+        self.update_calls();
+        Ok(())
+    }
+
+    /// Stops the distributor, if there is one, and wipes its keys.
+    pub fn stop_distributor(&mut self, now: Now) {
+        if let Some((service, _)) = self.distribution.hosted.take() {
+            self.stop_serving(now, service);
+        }
+    }
+
+    /// The nodes to which the distributor gives no keys. `None` without a distributor.
+    ///
+    /// A change applies at once. The driver stores the set, and passes it to
+    /// [`DistributorConfig::removed`] in the next run.
+    pub fn removed_nodes(&mut self) -> Option<&mut BTreeSet<NodeId>> {
+        Some(&mut self.distribution.distributor()?.config.removed)
+    }
+
+    /// A snapshot of the distributor, if there is one.
+    pub fn distributor_status(&self) -> Option<DistributorStatus> {
+        let (service, distributor) = self.distribution.hosted.as_ref()?;
+        let mut status = distributor.status();
+        status.ready = match self.service_ready(*service) {
+            None => Err(NotReady::Starting),
+            Some(ready) => ready.map_err(NotReady::Calls).and(status.ready),
+        };
+        Some(status)
+    }
+
+    pub(super) fn renew_advertisement(&mut self) {
+        if let Some((service, distributor)) = &mut self.distribution.hosted
+            && let Some(query) = distributor.handle_timeout(self.now, self.id)
+        {
+            let waiter = Waiter::Renewal(*service);
+            self.look_up(query, waiter);
+        }
+    }
+
+    pub(super) fn serve_pulls(&mut self, service: ServiceId) {
+        while let Some(request) = self.poll_request(service)
+            && let Some(distributor) = self.distribution.distributor()
+        {
+            match distributor.handle_pull(self.now, request.caller, &request.body) {
+                Ok((query, pull)) => {
+                    self.look_up(query, Waiter::Membership(service, request.id, pull))
+                }
+                Err(refusal) => {
+                    self.queue_reply(request.id, Response::Failure(refusal));
+                }
+            }
+        }
+    }
+
+    fn look_up(&mut self, query: Query, waiter: Waiter) {
+        let purpose = Purpose::Distribution(Box::new(waiter));
+        if let Err(error) = self.records.find(self.now, purpose.clone(), query) {
+            self.records.report_found(self.now, purpose, Err(error));
+        }
+    }
+
+    pub(super) fn distribution_found(&mut self, waiter: Waiter, found: Found) {
+        match waiter {
+            Waiter::Distributors(mut pull) => {
+                pull.targets = found.iter().flatten().map(Record::signer_node).collect();
+                self.call_distributor(pull);
+            }
+            Waiter::Membership(service, request, pull) => {
+                let answer = match self.distribution.behind(service) {
+                    Some(own) => {
+                        own.handle_membership(self.now, &pull, found.map(drop), &mut self.entropy)
+                    }
+                    None => Err(UnopenedReason::NoDistributor.text()),
+                };
+                match answer {
+                    Ok(answer) => self.queue_reply(request, Response::Success(&answer)),
+                    Err(refusal) => self.queue_reply(request, Response::Failure(refusal)),
+                };
+            }
+            Waiter::Renewal(service) => {
+                let (now, signer) = (self.now, &*self.config.signer.0);
+                let purpose = Purpose::Distribution(Box::new(waiter));
+                if let Some(Distributor { authority, .. }) = self.distribution.behind(service)
+                    && let Some(advertisement) = authority.handle_lookup(now, found, signer)
+                    && let Err(error) = self.records.put(now, purpose, &advertisement)
+                {
+                    authority.finish_renewal(now.mono, Err(NotReady::Advertisement(error)));
+                }
+            }
+        }
+        self.update_calls();
+    }
+
+    pub(super) fn distribution_stored(&mut self, waiter: &Waiter, stored: Stored) {
+        if let Waiter::Renewal(service) = waiter
+            && let Some(Distributor { authority, .. }) = self.distribution.behind(*service)
+        {
+            let results = stored.into_iter().map(|(_, result)| result);
+            let anywhere = results.fold(Err(RecordError::NoStation), Result::or);
+            authority.finish_renewal(self.now.mono, anywhere.map_err(NotReady::Advertisement));
+            self.update_calls();
+        }
+    }
+
+    /// Starts the pulls that the keyrings have asked for. Without a link, they wait for one.
+    pub(super) fn start_pulls(&mut self) {
+        self.groups.pulls_due = None;
+        while self.calls.is_connected()
+            && let Some(pull) = self.groups.poll_pull()
+        {
+            if pull.targets.is_empty() {
+                let query = Query::Distributors(pull.realm, pull.org().into());
+                self.look_up(query, Waiter::Distributors(pull));
+            } else {
+                self.call_distributor(pull);
+            }
+        }
+    }
+
+    /// Calls the next target. All members try them in the same order, so they agree on the keys.
+    fn call_distributor(&mut self, mut pull: KeyPull) {
+        let call = pull.targets.pop_front().and_then(|target| {
+            let procedure = distributor::procedure(pull.org());
+            let call = Call::new(pull.realm, target, procedure, pull.body.clone());
+            let timeout = pull.deadline.saturating_since(self.now.mono);
+            self.start_call(call.timeout(timeout)).ok()
+        });
+        match call {
+            Some(call) => drop(self.distribution.pulls.insert(call, pull)),
+            None => self.answer_keyring(&pull, Err(UnopenedReason::NoDistributor)),
+        }
+    }
+
+    /// Handles a finished call. Returns `None` if it belongs to the application.
+    pub(super) fn finish_pull(&mut self, call: CallId) -> Option<()> {
+        let pull = self.distribution.pulls.remove(&call)?;
+        match self.poll_reply(call)? {
+            Ok(answer) => {
+                let keys = KeyPeriods::read(&Zeroizing::new(answer), &pull.prefix);
+                self.answer_keyring(&pull, keys.or(Err(UnopenedReason::NoDistributor)));
+            }
+            Err(CallError::NoResponder) => self.call_distributor(pull),
+            Err(error) => self.answer_keyring(&pull, Err(unopened_reason(&error))),
+        }
+        Some(())
+    }
+
+    fn answer_keyring(&mut self, pull: &KeyPull, keys: Result<KeyPeriods, UnopenedReason>) {
+        // This fails if the request has timed out, or the client has left the group.
+        self.answer(self.now, pull.ask, Answer::KeyPeriods(keys))
+            .ok();
+    }
+}
+
+fn unopened_reason(error: &CallError) -> UnopenedReason {
+    use UnopenedReason::{NoDistributor, NoGroup, NotAMember, TagInvalid};
+    match error {
+        CallError::Failed(text) => UnopenedReason::from_text(text)
+            .filter(|reason| !matches!(reason, NoGroup | TagInvalid))
+            .unwrap_or(NoDistributor),
+        CallError::PublishRefused(PublishRefusal::NotAllowed)
+        | CallError::SubscribeRefused(SubscribeRefusal::NotAllowed) => NotAMember,
+        _ => NoDistributor,
+    }
+}

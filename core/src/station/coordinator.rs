@@ -1,0 +1,385 @@
+//! The station itself. It owns the parts, and passes the results of one to the next.
+//!
+//! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
+//! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom. Each other
+//! file connects the part of the same name.
+
+mod anycast;
+mod backbone;
+mod input;
+mod mesh;
+mod own;
+mod publish;
+mod realms;
+mod records;
+mod routing;
+mod status;
+mod submission;
+mod subscribe;
+mod timers;
+
+use alloc::vec::Vec;
+
+use super::anycast_waits::AnycastWaits;
+use super::backbone::Backbone;
+use super::backpressure::Backpressure;
+use super::config::{StationConfig, ValidStationConfig};
+use super::dead_letters::{DeadLetter, DeadLetters};
+use super::duplicates::Duplicates;
+use super::fallback::Fallback;
+use super::links::Links;
+use super::logs::TopicLogs;
+use super::mesh::Mesh;
+use super::pending::PendingAnswers;
+use super::realms::Realms;
+use super::records::Records;
+use super::reports::Reports;
+use super::rotation::Rotation;
+use super::types::Queue;
+use crate::action::{Action, LinkEvent, Transmit};
+use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
+use crate::diagnostic::FaultCounts;
+use crate::error::Misuse;
+use crate::link::Binding;
+use crate::link::connection::{Ending, slept};
+use crate::rng::{Entropy, Seed};
+use crate::sequences::Sequences;
+use crate::time::{Duration, Instant, Now};
+use crate::verifier::Verifier;
+use crate::{LinkId, NodeId};
+
+/// How long a draining station keeps sending.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Counters of the station's own decisions. The parts count the rest.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    admitted: u64,
+    anycasts_unrouted: u64,
+    batch_signed: u64,
+    dedup_full: u64,
+    links_refused: u64,
+    peer_claims_dropped: u64,
+    peer_events_received: u64,
+    peer_events_sent: u64,
+    peer_holes: u64,
+    publications_refused: u64,
+    replayed: u64,
+    resumed: u64,
+    resumes_expired: u64,
+    subscriptions_refused: u64,
+    topics_evicted: u64,
+    topics_refused: u64,
+    turned_back: u64,
+}
+
+/// A relay with one identity. The driver supplies sockets and clocks.
+///
+/// The station verifies each publication once and appends it to the ring of its topic. Every
+/// subscription reads the ring at its own pace, so links have no queue of events. A subscriber
+/// that falls out of the ring receives `skipped` with the exact count. A returning subscriber
+/// resumes from its position, or learns that the position has expired.
+///
+/// Stations that list each other as [peers](StationConfig::peer) form a mesh. Each forwards the
+/// publications of its own nodes to the interested peers, and replays them after a short outage.
+/// Subscribers receive a gap for anything else. Stations in one process share no state.
+///
+/// Timers use the monotonic clock, and publications expire by the wall clock.
+/// [`StationLimits`](crate::StationLimits) bounds every table.
+#[derive(Debug)]
+pub struct Station {
+    config: StationConfig,
+    id: NodeId,
+    entropy: Entropy,
+    /// The time of the last input. The `poll_` methods use it.
+    now: Now,
+    links: Links,
+    realms: Realms,
+    logs: TopicLogs,
+    duplicates: Duplicates,
+    backpressure: Backpressure,
+    anycast_waits: AnycastWaits,
+    fallback: Fallback,
+    mesh: Mesh,
+    backbone: Backbone,
+    pending: PendingAnswers,
+    records: Records,
+    rotation: Rotation,
+    dead_letters: DeadLetters,
+    reports: Reports,
+    verifier: Verifier,
+    /// The sequence numbers of the station's own publications.
+    sequences: Sequences,
+    faults: FaultCounts,
+    counts: Counts,
+    draining: bool,
+    drain_deadline: Option<Instant>,
+    sweep_deadline: Option<Instant>,
+}
+
+impl Station {
+    /// Creates a station. `entropy` supplies nonces and run ids, and `seed` keys the hash tables.
+    pub fn new(config: ValidStationConfig, seed: Seed, mut entropy: Entropy, now: Now) -> Self {
+        let mut config = config.0;
+        let records = Records::new(
+            now,
+            &mut config.records,
+            config.signer.0.profile(),
+            config.limits.record_bytes,
+        );
+        let (signer, limits) = (&config.signer.0, &config.limits);
+        entropy.top_up(b"station");
+        let mut rng = seed.fork("station");
+        let mut station = Self {
+            id: config.id(),
+            now,
+            links: Links::new(&config),
+            realms: Realms::new(limits, &config.pinned, &mut entropy),
+            logs: TopicLogs::new(limits),
+            duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
+            backpressure: Backpressure::new(limits.ring_items),
+            anycast_waits: AnycastWaits::default(),
+            fallback: Fallback::new(limits),
+            mesh: Mesh::new(now, &config, seed),
+            backbone: Backbone::new(now.mono, config.backbone.as_ref(), limits, &mut entropy),
+            pending: PendingAnswers::default(),
+            records,
+            rotation: Rotation::default(),
+            dead_letters: DeadLetters::new(limits.dead_letters),
+            reports: Reports::default(),
+            verifier: Verifier::new(signer.profile(), limits.publishers, &mut rng),
+            sequences: Sequences::new(0, None, limits.topics),
+            faults: FaultCounts::default(),
+            counts: Counts::default(),
+            draining: false,
+            drain_deadline: None,
+            sweep_deadline: None,
+            entropy,
+            config,
+        };
+        for peer in core::mem::take(&mut station.config.peers) {
+            station.insert_peer(now, peer);
+        }
+        station
+    }
+
+    /// The identity of the station.
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// The authenticated identity at the other end of a link. `None` during the handshake.
+    pub fn peer_of(&self, link: LinkId) -> Option<NodeId> {
+        self.links.peer(link)
+    }
+
+    /// Mixes fresh random bytes into the source of nonces and run ids.
+    ///
+    /// Call this before each new link, so that clones of a running process use different nonces.
+    pub fn top_up_entropy(&mut self, bytes: &[u8]) {
+        self.entropy.top_up(bytes);
+    }
+
+    /// Records the time of an input, and returns it with a monotonic clock that never goes back.
+    #[inline]
+    fn advance_clock(&mut self, now: Now) -> Now {
+        let before = self.now;
+        if now != before {
+            self.now = now.after(before);
+            if slept(before, self.now, || self.poll_timeout()) {
+                self.links.probe_all(self.now);
+                self.reports
+                    .record(self.now, DiagnosticCode::ClockJumped, "");
+            }
+        }
+        self.now
+    }
+
+    /// Reports that a transport has come up or ended.
+    ///
+    /// # Errors
+    /// The driver closes the transport on [`Misuse::TooManyLinks`], and on [`Misuse::NotDialled`]
+    /// for a peer that is no longer needed. Other errors indicate a bug in the driver.
+    pub fn handle_link(&mut self, now: Now, event: LinkEvent) -> Result<LinkId, Misuse> {
+        let now = self.advance_clock(now);
+        match event {
+            LinkEvent::Up {
+                dialled: Some(peer),
+                binding,
+            } => self.handle_dialled(now, peer, binding),
+            LinkEvent::Up { binding, .. } => self.accept(now, binding),
+            LinkEvent::Down { link, reason } => {
+                self.stop_link(now, link, Ending::Remote(reason));
+                let removed = self.links.connections.remove(link);
+                if let Some(peer) = removed.ok_or(Misuse::DeadHandle)?.state.dialled {
+                    self.mesh.dialler.handle_down(now, peer, None, false);
+                }
+                Ok(link)
+            }
+        }
+    }
+
+    fn accept(&mut self, now: Now, binding: Binding) -> Result<LinkId, Misuse> {
+        if binding == Binding::Local && !self.config.allow_local {
+            return Err(Misuse::LocalNotAllowed);
+        }
+        let (used, limit) = (self.links.connections.len(), self.config.limits.links);
+        self.reports.check_usage(now, "links", used + 1, limit);
+        if used >= limit {
+            self.counts.links_refused += 1;
+            let reason = HandshakeRefusal::Full.text();
+            self.reports
+                .record(now, DiagnosticCode::HandshakeFailed, reason);
+            return Err(Misuse::TooManyLinks);
+        }
+        self.links.accept(now, binding, self.entropy.draw())
+    }
+
+    /// Closes a link: queues a `goodbye` and then a `Close` action.
+    ///
+    /// # Errors
+    /// [`Misuse::DeadHandle`] if the link does not exist.
+    pub fn close_link(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        reason: CloseReason,
+    ) -> Result<(), Misuse> {
+        let now = self.advance_clock(now);
+        self.links.connections.get(link).ok_or(Misuse::DeadHandle)?;
+        self.end_link(now, link, Ending::Local(reason));
+        Ok(())
+    }
+
+    /// Stops a link and asks the driver to close its transport.
+    fn end_link(&mut self, now: Now, link: LinkId, ending: Ending) {
+        if self.stop_link(now, link, ending) {
+            self.links.request_close(link, ending.reason());
+        }
+    }
+
+    /// Releases everything that the parts hold for a link. Returns `false` if it had already ended.
+    fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
+        self.unsubscribe_all(now, link);
+        self.backpressure.remove_link(link);
+        self.fallback.remove_link(link);
+        self.anycast_waits.remove_link(link);
+        self.records.remove_link(link);
+        let peer = self.links.station(link);
+        let Some((code, reason)) = self.links.stop(link, ending) else {
+            return false;
+        };
+        if let Some(peer) = peer {
+            if self.mesh.detach(now, peer, link) {
+                self.remove_queue(Queue::Feed(peer));
+                if ending.reason() != CloseReason::Replaced && !self.draining {
+                    self.report_peer(now, peer, code, reason);
+                }
+            }
+        } else if code != DiagnosticCode::LinkDown || matches!(ending, Ending::Error(_)) {
+            // A node's ordinary disconnect is not reported.
+            self.reports.record(now, code, reason);
+        }
+        true
+    }
+
+    /// Starts a graceful shutdown, which is complete when [`is_drained`](Self::is_drained) holds.
+    ///
+    /// New links, subscriptions and publications are refused with `draining`. Each link closes once
+    /// its events and answers are written, or after 5 s.
+    pub fn drain(&mut self, now: Now) {
+        let now = self.advance_clock(now);
+        if self.draining {
+            return;
+        }
+        self.draining = true;
+        self.mesh.dialler.close();
+        self.drain_deadline = Some(now.mono.saturating_add(DRAIN_TIMEOUT));
+        for link in self.links.ids() {
+            self.close_if_flushed(now, link);
+        }
+    }
+
+    fn close_if_flushed(&mut self, now: Now, link: LinkId) {
+        let has_output = |id| self.backbone.is_enabled() || self.logs.has_output(id);
+        if self.links.is_flushed(link, has_output) {
+            self.end_link(now, link, Ending::Local(CloseReason::Draining));
+        }
+    }
+
+    /// Whether all links are gone after [`drain`](Self::drain) or [`close`](Self::close).
+    pub fn is_drained(&self) -> bool {
+        self.draining && self.links.connections.len() == 0
+    }
+
+    /// Closes every link at once with `goodbye { draining }`, and refuses new links.
+    pub fn close(&mut self, now: Now) {
+        let now = self.advance_clock(now);
+        self.draining = true;
+        self.mesh.dialler.close();
+        for link in self.links.ids() {
+            self.end_link(now, link, Ending::Local(CloseReason::Draining));
+        }
+    }
+
+    /// Returns the next action for the driver.
+    pub fn poll_action(&mut self) -> Option<Action> {
+        self.links
+            .poll_action()
+            .or_else(|| self.reports.poll_action())
+            .or_else(|| self.mesh.poll_dial())
+    }
+
+    /// Returns the oldest dead letter. No action announces one, so poll after draining the actions.
+    ///
+    /// The station keeps at most `limits.dead_letters` of them, each for ten minutes.
+    pub fn poll_dead_letter(&mut self) -> Option<DeadLetter> {
+        self.dead_letters.pop()
+    }
+
+    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    ///
+    /// Answers go first, then anycast publications, then the subscriptions in turn. One call
+    /// appends several events if `out` has spare capacity.
+    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        self.links.poll_transmit(link, out, |state, out| {
+            if self.backbone.is_enabled() {
+                let counts = self.logs.output_counts();
+                let out =
+                    super::backbone::Output::new(self.now.wall, state.max_object, out, counts);
+                self.backbone.write(&mut state.turns, out);
+                return None;
+            }
+            let mut on_read = |queue| {
+                if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
+                    state.queues_read.push(queue);
+                }
+            };
+            if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
+                on_read(Queue::Feed(peer));
+                let (body, more) = self.mesh.write(peer, state.max_object, out);
+                state.feed_ready = more;
+                self.counts.peer_events_sent += u64::from(body.is_some());
+                return body;
+            }
+            let realm_offset = |realm: &_| self.realms.offset(realm);
+            let on_read = |topic| on_read(Queue::Topic(topic));
+            let writer = self.logs.writer(self.now, state.max_object, out);
+            writer.write(&mut state.turns, realm_offset, on_read)
+        })
+    }
+
+    /// Reports that the transport accepted `bytes`. This can release waiting publishers.
+    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
+        let now = self.advance_clock(now);
+        for queue in self.links.handle_written(now, link, bytes) {
+            self.release_publishers(queue);
+        }
+        if bytes > 0 {
+            self.retry_anycasts();
+        }
+        if self.draining {
+            self.close_if_flushed(now, link);
+        }
+    }
+}

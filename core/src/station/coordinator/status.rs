@@ -1,0 +1,131 @@
+//! The status and the memory report of a station.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use crate::limits::MemoryReport;
+use crate::station::status::{StationLink, StationStatus};
+
+impl Station {
+    /// Returns the current state and the counters.
+    pub fn status(&self) -> StationStatus {
+        let links = self
+            .links
+            .connections
+            .iter()
+            .map(|(link, connection)| StationLink {
+                link,
+                peer: connection.peer().map(|peer| peer.id),
+                role: connection.peer().map(|peer| peer.role),
+                since: connection.since().wall,
+                heard: connection.last_received().map(|at| at.wall),
+                round_trip: connection.link.answered().map(|probe| probe.round_trip()),
+                probes: connection.link.probes(),
+                subscriptions: connection.state.subscriptions.len(),
+                unanswered: connection.state.unanswered,
+            });
+        StationStatus {
+            id: self.id,
+            accepting: !self.draining && self.backbone.is_available(),
+            links: links.collect(),
+            peers: self.mesh.status(),
+            realms: self.realms.len(),
+            interests: self.realms.interests(),
+            topics: self.logs.len(),
+            subscriptions: self.logs.cursors(),
+            warnings: self.logs.warnings().cloned().collect(),
+            faults: self.faults.clone(),
+            counters: self.counters(),
+        }
+    }
+
+    fn counters(&self) -> Vec<(&'static str, u64)> {
+        let (counts, links, logs) = (self.counts, self.links.counts(), self.logs.counts());
+        let connections = self.links.connections.counts();
+        let mut counters = alloc::vec![
+            ("admitted", counts.admitted),
+            ("batch_signed", counts.batch_signed),
+            ("clock_jumps", connections.clock_jumps),
+            (
+                "dead_letters",
+                counts.anycasts_unrouted + links.anycasts_dropped
+            ),
+            ("dedup_full", counts.dedup_full),
+            ("events", logs.output.events + links.anycasts_sent),
+            ("flushes", links.flushes),
+            ("key_mismatches", connections.key_mismatches),
+            ("lingers_cut", self.realms.lingers_cut()),
+            ("links_failed", connections.links_failed),
+            ("links_refused", counts.links_refused),
+            ("peer_claims_dropped", counts.peer_claims_dropped),
+            ("peer_events_received", counts.peer_events_received),
+            ("peer_events_sent", counts.peer_events_sent),
+            ("peer_holes", counts.peer_holes),
+            ("publications_refused", counts.publications_refused),
+            ("readers_cut_off", logs.readers_cut_off),
+            ("reads_later", self.links.read_budget().delayed()),
+            ("replayed", counts.replayed),
+            ("resumed", counts.resumed),
+            ("resumes_expired", counts.resumes_expired),
+            ("ring_warnings", logs.ring_warnings),
+            ("rings_gave_up_budget", logs.evictions.budget),
+            ("rings_gave_up_expired", logs.evictions.expired),
+            ("rings_gave_up_overrun", logs.evictions.overrun),
+            ("skipped", logs.output.skipped),
+            ("skips", logs.output.skips),
+            ("stray_pongs", connections.stray_pongs),
+            ("subscriptions_refused", counts.subscriptions_refused),
+            ("topics_evicted", counts.topics_evicted),
+            ("topics_refused", counts.topics_refused),
+            ("turned_back", counts.turned_back),
+            ("unknown_frames", connections.unknown_frames),
+        ];
+        counters.extend(self.dead_letters.counters());
+        counters.extend(self.backbone.counters());
+        counters.extend(self.records.counters());
+        counters.sort_unstable();
+        counters
+    }
+
+    /// Returns the memory use of every table.
+    pub fn memory(&self) -> MemoryReport {
+        let Self {
+            links,
+            logs,
+            realms,
+            ..
+        } = self;
+        let limits = &self.config.limits;
+        let subscriptions = limits.links.saturating_mul(limits.subscriptions_per_link);
+        let mut report = MemoryReport::default();
+
+        let bytes = links.memory() + logs.batch_memory();
+        let capacity = limits.links + self.mesh.dialler.iter().len();
+        report.add("links", links.connections.len(), capacity, bytes);
+        let bytes = logs.cursor_memory() + self.pending.memory();
+        report.add("subscriptions", logs.cursors(), subscriptions, bytes);
+        let bytes = logs.memory() + self.backpressure.memory() + self.rotation.memory();
+        report.add("topics", logs.len(), limits.topics, bytes);
+        report.add("ring_bytes", logs.bytes(), limits.ring_bytes, logs.bytes());
+        let bytes = links.anycast_bytes();
+        report.add("ones_bytes", bytes, limits.ones_bytes(), bytes);
+        links.read_budget().report_memory(&mut report);
+        self.duplicates.report_memory(&mut report);
+        let keys = &self.verifier;
+        report.add("publishers", keys.len(), keys.capacity(), keys.memory());
+        let bytes = realms.memory();
+        report.add("realms", realms.len(), limits.subscribed_realms, bytes);
+        let (capacity, bytes) = (
+            subscriptions.saturating_add(limits.topics),
+            realms.interest_memory() + self.fallback.memory(),
+        );
+        report.add("interests", realms.interests(), capacity, bytes);
+        let timers = links.timers() + realms.timers() + logs.cursors() + self.backpressure.timers();
+        report.add("timers", timers, usize::MAX, timers * 48);
+        self.dead_letters.report_memory(&mut report);
+        self.backbone.report_memory(&mut report);
+        self.mesh.report_memory(limits, capacity, &mut report);
+        self.records.report_memory(&mut report);
+        report
+    }
+}

@@ -1,0 +1,47 @@
+//! A publication on its way through the station.
+
+use alloc::vec::Vec;
+
+use crate::code::PublishRefusal;
+use crate::station::mesh::Claimant;
+use crate::station::types::{Demand, Queue, Rejection, TopicId};
+use crate::wire::{Publication, Via};
+use crate::{NodeId, StationRef};
+
+pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
+
+/// A parsed publication and its source.
+pub(super) struct Submission<'a> {
+    pub(super) publication: Publication<'a>,
+    pub(super) sender: NodeId,
+    pub(super) via: Via,
+    /// Empty for a publication from a peer, because a publication makes only one hop.
+    pub(super) claimants: Vec<Claimant>,
+    /// The log of the topic, if it is open.
+    pub(super) topic: Option<TopicId>,
+    /// Whether the signature is known to be valid.
+    pub(super) verified: bool,
+}
+
+impl Submission<'_> {
+    /// The claimants that have a subscriber.
+    pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
+        let all = self.claimants.iter();
+        all.filter_map(|claimant| {
+            (claimant.terms.demand == Demand::Active).then_some(claimant.peer)
+        })
+    }
+
+    /// The peers that all get the publication. An anycast has none.
+    pub(super) fn feeds(&self) -> impl Iterator<Item = StationRef> {
+        let all = self.claimants.iter().map(|claimant| claimant.peer);
+        all.filter(|_| !self.publication.one)
+    }
+
+    pub(super) fn queues(&self, topic: Option<TopicId>) -> impl Iterator<Item = Queue> {
+        topic
+            .map(Queue::Topic)
+            .into_iter()
+            .chain(self.feeds().map(Queue::Feed))
+    }
+}
