@@ -7,7 +7,7 @@ use core::ops::Range;
 use crate::code::{ObjectFault, UnopenedReason};
 use crate::crypto::{OpenError, PeriodKey, Profile, Subkey};
 use crate::time::WallMs;
-use crate::wire::{self, Body, PayloadError, Publication, Via};
+use crate::wire::{self, Body, Freshness, PayloadError, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId, StationRef};
 
 /// A verified, wanted, readable publication. Cloning shares its bytes.
@@ -92,9 +92,8 @@ impl Delivery {
         }
     }
 
-    /// See [`Publication::freshness`].
-    pub(crate) fn freshness(&self, wall: WallMs) -> Result<(), ObjectFault> {
-        wire::freshness(self.published_at, self.expires_at, wall).map_err(|(fault, _)| fault)
+    pub(crate) fn check_dates(&self, freshness: Freshness) -> Result<(), ObjectFault> {
+        freshness.check(self.published_at, self.expires_at)
     }
 
     fn view(&self, range: &Range<u32>) -> &[u8] {

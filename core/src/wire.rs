@@ -10,6 +10,7 @@ pub mod cbor;
 mod fields;
 mod frames;
 mod framing;
+mod freshness;
 #[cfg(feature = "alloc")]
 mod lookahead;
 pub mod object;
@@ -41,6 +42,8 @@ pub use framing::{
 pub(crate) use framing::{EVENT_REST, EventStart, event_rest, whole_frame};
 #[cfg(feature = "alloc")]
 pub use framing::{begin_frame, end_frame, event_head, publish_head};
+pub(crate) use freshness::Freshness;
+pub use freshness::SKEW_MS;
 #[cfg(feature = "alloc")]
 pub(crate) use lookahead::Lookahead;
 pub use object::Object;
@@ -52,11 +55,7 @@ pub use payload::{
 };
 #[cfg(feature = "alloc")]
 pub use positions::{LanePosition, Positions, PositionsFault, StationPosition};
-#[cfg(feature = "alloc")]
-pub(crate) use publication::freshness;
-pub use publication::{
-    Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Publication, SKEW_MS, Sealed,
-};
+pub use publication::{Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Publication, Sealed};
 
 #[doc(hidden)]
 pub use crate::deprecated::Split;

@@ -18,7 +18,7 @@ use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{Lookahead, Object, Publication, SKEW_MS};
+use crate::wire::{Freshness, Lookahead, Object, Publication};
 
 /// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
 const BURST_TIME: Duration = Duration::from_secs(5);
@@ -80,7 +80,7 @@ impl Duplicates {
     #[inline]
     pub(super) fn check_unparsed(
         &self,
-        now: Now,
+        freshness: Freshness,
         object: &Object<'_>,
         ahead: &mut Lookahead<'_>,
     ) -> Result<Probe, ObjectFault> {
@@ -93,8 +93,8 @@ impl Duplicates {
             found = self.dedup.expiry_by_id(hash);
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.
-        match found.filter(|_| self.newest <= now.wall.saturating_add(SKEW_MS)) {
-            Some(until) if now.wall > until => Err(ObjectFault::Expired),
+        match found.filter(|_| !freshness.is_early(self.newest)) {
+            Some(until) if freshness.is_expired(until) => Err(ObjectFault::Expired),
             Some(_) => Err(ObjectFault::Duplicate),
             None => Ok(Probe {
                 signature,
@@ -104,21 +104,17 @@ impl Duplicates {
         }
     }
 
-    /// Rejects all remaining copies. A copy that is out of date is counted as out of date.
+    /// Returns the fingerprint of a new publication, and `None` for all remaining copies.
     pub(super) fn check(
         &self,
-        now: Now,
         publication: &Publication<'_>,
         probe: &Probe,
-    ) -> Result<Fingerprint, ObjectFault> {
+    ) -> Option<Fingerprint> {
         let hash = probe.hash.unwrap_or_else(|| publication.hash());
         if probe.found.is_some() || probe.hash.is_none() && self.contains(&hash) {
-            publication
-                .freshness(now.wall)
-                .map_err(|(fault, _)| fault)?;
-            return Err(ObjectFault::Duplicate);
+            return None;
         }
-        Ok(Fingerprint {
+        Some(Fingerprint {
             hash,
             keyed: self.dedup.keyed_hash(&hash),
             signature: probe.signature,

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use super::batch::{BatchProof, RootCache, RootSlot, SignedRoot};
 use super::cbor::{Counter, Sink, Writer};
+use super::freshness::{Freshness, SKEW_MS};
 use super::object::{Object, PUBLICATION_LABEL, object_len, signature_id};
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey};
@@ -23,9 +24,6 @@ pub const MAX_TTL_MS: u32 = 3_600_000;
 
 /// The time to live of a publication without `ttl_ms`, in milliseconds.
 pub const DEFAULT_TTL_MS: u32 = 600_000;
-
-/// The tolerated clock skew, in milliseconds.
-pub const SKEW_MS: u64 = 300_000;
 
 /// The content of a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,26 +181,20 @@ impl<'a> Publication<'a> {
     /// # Errors
     /// `not_yet_valid` or `expired`, with the distance from the period in milliseconds.
     pub fn freshness(&self, wall: WallMs) -> Result<(), (ObjectFault, u64)> {
-        freshness(self.published_at, self.expires_at(), wall)
+        let freshness = Freshness::at(wall);
+        self.check_dates(freshness).map_err(|fault| {
+            let distance = match fault {
+                ObjectFault::NotYetValid => self.published_at.since(freshness.latest()),
+                _ => wall.since(self.expires_at()),
+            };
+            (fault, distance.unsigned_abs())
+        })
     }
-}
 
-/// See [`Publication::freshness`].
-pub(crate) fn freshness(
-    published_at: WallMs,
-    expires_at: WallMs,
-    wall: WallMs,
-) -> Result<(), (ObjectFault, u64)> {
-    let latest = wall.saturating_add(SKEW_MS);
-    if published_at > latest {
-        let early = published_at.since(latest);
-        return Err((ObjectFault::NotYetValid, early.unsigned_abs()));
+    #[inline]
+    pub(crate) fn check_dates(&self, freshness: Freshness) -> Result<(), ObjectFault> {
+        freshness.check(self.published_at, self.expires_at())
     }
-    if wall > expires_at {
-        let late = wall.since(expires_at);
-        return Err((ObjectFault::Expired, late.unsigned_abs()));
-    }
-    Ok(())
 }
 
 /// An unsigned publication. The caller must validate the topic and payload, and keep numbers below

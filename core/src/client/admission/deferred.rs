@@ -12,6 +12,7 @@ use crate::collections::arena::{Arena, inner_handle};
 use crate::deadlines::Deadlines;
 use crate::inbound::verdicts::LookupId;
 use crate::time::{Instant, Now, WallMs};
+use crate::wire::Freshness;
 
 inner_handle!(/** A deferred fact. */ DeferredId);
 
@@ -165,7 +166,7 @@ impl DeferredFacts {
         let lookup = self.timers.pop_due(now.mono)?;
         let Queue { waiters, timer } = self.queues.get_mut(&lookup)?;
         let expired = waiters
-            .extract_if(.., |w| now.wall > w.expires_at)
+            .extract_if(.., |w| Freshness::at(now.wall).is_expired(w.expires_at))
             .collect();
         let next = waiters.iter().map(|waiter| waiter.deadline(now)).min();
         self.timers.set(lookup, timer, next);

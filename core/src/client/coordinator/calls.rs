@@ -191,6 +191,7 @@ impl Client {
     }
 
     fn receive_call_message(&mut self, address: Address, object: &[u8]) -> Result<(), ObjectFault> {
+        let freshness = self.freshness();
         let (now, profile, calls) = (self.now, self.config.signer.0.profile(), &mut self.calls);
         let publication = &Publication::parse(object, profile)?;
         if !calls
@@ -203,9 +204,7 @@ impl Client {
             return Err(ObjectFault::Malformed);
         };
         let message = Message::decode(payload).ok_or(ObjectFault::Malformed)?;
-        publication
-            .freshness(now.wall)
-            .map_err(|(fault, _)| fault)?;
+        publication.check_dates(freshness)?;
         let mut verified = Ok(());
         let verify = || {
             verified = Publication::open(object, profile).map(drop);

@@ -18,11 +18,13 @@ use crate::client::duplicates::Probe;
 use crate::client::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::Delivery;
-use crate::wire::{Lookahead, Object, Publication, Via, capability};
+use crate::wire::{Freshness, Lookahead, Object, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId};
 
 /// The subscriptions that may still get the current publication.
 type Readers = Vec<SubscriptionId>;
+/// Whether the current publication is up to date, and otherwise why not.
+type Dates = Result<(), ObjectFault>;
 
 impl Client {
     /// Receives one publication. The error is the reason under which a rejected one is counted.
@@ -35,12 +37,20 @@ impl Client {
         ahead: &mut Lookahead<'_>,
     ) -> Result<(), ObjectFault> {
         // Most copies are recognised by their signature bytes, before anything is parsed.
-        let probe = self.duplicates.check_unparsed(self.now, object, ahead)?;
+        let probe = self
+            .duplicates
+            .check_unparsed(self.freshness(), object, ahead)?;
         let mut readers = mem::take(&mut self.readers);
         let result = self.check(object, &probe, via, origin, &mut readers);
         self.readers = readers;
         self.duplicates.hash_first = result.is_ok();
         result
+    }
+
+    /// The dates that this client accepts now.
+    #[inline]
+    pub(super) fn freshness(&self) -> Freshness {
+        Freshness::at(self.now.wall)
     }
 
     /// Runs the checks up to the signature, cheapest first.
@@ -72,12 +82,15 @@ impl Client {
         }
 
         // 2. Seen before? An out-of-date publication continues only if a reader is missing it.
-        let fingerprint = self.duplicates.check(self.now, publication, probe)?;
+        let dates = publication.check_dates(self.freshness());
+        let Some(fingerprint) = self.duplicates.check(publication, probe) else {
+            return dates.and(Err(ObjectFault::Duplicate));
+        };
         let lane = topic
             .filter(|_| !publication.one)
             .map(|topic| LaneKey { publisher, topic });
         let (epoch, seq) = (publication.epoch.unwrap_or(0), publication.seq);
-        if let (Err((fault, _)), Some(lane)) = (publication.freshness(self.now.wall), &lane)
+        if let (Err(fault), Some(lane)) = (dates, &lane)
             && readers
                 .iter()
                 .all(|id| self.subscriptions.is_reported(*id, lane, epoch, seq))
@@ -95,7 +108,7 @@ impl Client {
             return Err(ObjectFault::SourceRefused);
         }
         if self.admission.uses_lookups()
-            && self.screen(publication, &fingerprint, lane, origin, readers)?
+            && self.screen(publication, dates, &fingerprint, lane, origin, readers)?
         {
             return Ok(());
         }
@@ -111,7 +124,7 @@ impl Client {
             .checks
             .verify(publication, &fingerprint, root.as_ref())?
         {
-            self.accept(incoming(), topic, readers);
+            self.accept(incoming(), dates, topic, readers);
         } else if self.checks.has_room(&fingerprint, bytes)
             && self.with_subscriptions(|all, host| all.make_room(host, bytes))
         {
@@ -128,6 +141,7 @@ impl Client {
     fn screen(
         &mut self,
         publication: &Publication<'_>,
+        dates: Dates,
         fingerprint: &Fingerprint,
         lane: Option<LaneKey>,
         origin: Origin,
@@ -135,8 +149,7 @@ impl Client {
     ) -> Result<bool, ObjectFault> {
         self.expire_lookups();
         let (now, publisher) = (self.now, publication.publisher);
-        let freshness = publication.freshness(now.wall).map_err(|(fault, _)| fault);
-        let stale = freshness.is_err();
+        let stale = dates.is_err();
         // An existing lane may be waiting for this number, and only a verified fact can release it.
         if readers.iter().any(|&id| {
             lane.is_some_and(|lane| self.subscriptions.has_lane(id, &lane))
@@ -164,7 +177,7 @@ impl Client {
                 self.admission.count(id, rejection);
             }
         }
-        freshness.and(result)
+        dates.and(result)
     }
 
     /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
@@ -196,13 +209,22 @@ impl Client {
                 self.drop_unverified(&publisher, &incoming.fingerprint, &readers, reason);
             }
             Some(Ok(())) if readers.is_empty() => {}
-            Some(Ok(())) => self.accept(incoming, topic, &mut readers),
+            Some(Ok(())) => {
+                let dates = delivery.check_dates(self.freshness());
+                self.accept(incoming, dates, topic, &mut readers);
+            }
         }
         self.readers = readers;
     }
 
     /// Takes over a verified publication, and drops it if it is out of date.
-    fn accept(&mut self, incoming: Incoming, topic: Option<TopicId>, readers: &mut Readers) {
+    fn accept(
+        &mut self,
+        incoming: Incoming,
+        dates: Dates,
+        topic: Option<TopicId>,
+        readers: &mut Readers,
+    ) {
         let (now, origin) = (self.now, incoming.origin);
         let topic = self.subscriptions.retain_topic(topic, &incoming.delivery);
         let fact = Fact::new(
@@ -215,7 +237,7 @@ impl Client {
         if offer.anycast {
             self.pick_anycast_reader(key.publisher, origin, readers);
         }
-        if let Err(fault) = fact.delivery.freshness(now.wall) {
+        if let Err(fault) = dates {
             self.reports.faults.add(fault);
             let reported = |id| {
                 self.subscriptions
@@ -334,7 +356,7 @@ impl Client {
             if is_last {
                 self.subscriptions.refund(bytes, publisher);
             }
-            let expired = self.now.wall > fact.offer.until;
+            let expired = self.freshness().is_expired(fact.offer.until);
             let expired = expired.then_some(Rejection::Dropped(DropReason::HoldExpired));
             let fate = match released.rejection.or(expired) {
                 Some(rejection) => self.reject(&fact, &waiter.readers, rejection),

@@ -14,7 +14,7 @@ use crate::embedded::{Event, Fact, Notice};
 use crate::inbound::continuity::Advance;
 use crate::inbound::lane::LaneConfig;
 use crate::wire::capability::BATCH;
-use crate::wire::{self, Body, Frame, Phase, Publication};
+use crate::wire::{self, Body, Frame, Freshness, Phase, Publication};
 use crate::{LinkError, Now};
 
 // The `inline(never)` attributes keep the stack frames of separate steps from adding up.
@@ -148,7 +148,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TO
                 id, accepted_at, ..
             },
         ) = (self.now, &self.subscriptions[index]);
-        if let Err((fault, _)) = publication.freshness(now.wall) {
+        if let Err(fault) = publication.check_dates(Freshness::at(now.wall)) {
             return Err(match self.inbox.pass_over(now, *id, publication) {
                 true => Rejection::Discarded(fault),
                 false => Rejection::Dropped(DropReason::OutOfDate),
