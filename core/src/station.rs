@@ -7,13 +7,14 @@
 //! |---|---|
 //! | `Links` | connections, their output queues, the budget for long frames |
 //! | `Realms` | filters and their subscribers, topic names, offsets |
-//! | `TopicLogs` | retained publications, and each subscription's cursor in them |
+//! | `Subscriptions` | each subscription's cursor, and the timer of its `progress` |
+//! | `Logs` | each realm's log, and the place of each cursor in it |
 //! | `Duplicates` | the publications that were already admitted |
 //! | `Fallback` | the filters whose readers need single signatures |
 //! | `Backpressure` | publishers that wait for slow subscribers |
 //! | `AnycastWaits` | publishers that wait for room in an anycast queue |
 //! | `Mesh` | peers, their claims and the publications retained for them |
-//! | `Backbone` | the external logs, which replace the rings and the mesh |
+//! | `Relay` | anycast publications that the driver carries to a station |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who is admitted to each realm |
 //! | `Rotation` | the anycast pointers in a mesh |
@@ -21,10 +22,10 @@
 //! | `Reports` | diagnostics for the operator |
 
 mod anycast_waits;
-mod backbone;
 mod backpressure;
 mod config;
 mod coordinator;
+mod cursor;
 mod dead_letters;
 mod duplicates;
 mod fallback;
@@ -35,11 +36,13 @@ mod mesh;
 mod pending;
 mod realms;
 mod records;
+mod relay;
 mod reports;
 mod rotation;
 mod round_robin;
 mod shares;
 mod status;
+mod subscriptions;
 mod types;
 
 pub use self::config::{StationConfig, ValidStationConfig};

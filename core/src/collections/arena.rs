@@ -235,6 +235,58 @@ impl<H: Handle, T> Arena<H, T> {
     }
 }
 
+/// Further values for some handles of an [`Arena`]. Remove a value before its slot is reused.
+#[derive(Debug)]
+pub(crate) struct ArenaMap<H, T> {
+    slots: Vec<Option<(H, T)>>,
+}
+
+impl<H, T> Default for ArenaMap<H, T> {
+    fn default() -> Self {
+        Self { slots: Vec::new() }
+    }
+}
+
+impl<H: Handle + PartialEq, T> ArenaMap<H, T> {
+    pub(crate) fn insert(&mut self, handle: H, value: T) {
+        let index = handle.parts().0 as usize;
+        if self.slots.len() <= index {
+            self.slots.resize_with(index + 1, || None);
+        }
+        self.slots[index] = Some((handle, value));
+    }
+
+    pub(crate) fn get(&self, handle: H) -> Option<&T> {
+        let (owner, value) = self.slots.get(handle.parts().0 as usize)?.as_ref()?;
+        (*owner == handle).then_some(value)
+    }
+
+    #[inline]
+    pub(crate) fn get_mut(&mut self, handle: H) -> Option<&mut T> {
+        let (owner, value) = self.slots.get_mut(handle.parts().0 as usize)?.as_mut()?;
+        (*owner == handle).then_some(value)
+    }
+
+    pub(crate) fn remove(&mut self, handle: H) -> Option<T> {
+        let slot = self.slots.get_mut(handle.parts().0 as usize)?;
+        let (_, value) = slot.take_if(|(owner, _)| *owner == handle)?;
+        while self.slots.pop_if(|slot| slot.is_none()).is_some() {}
+        if self.slots.len() < self.slots.capacity() / 4 {
+            self.slots.shrink_to(self.slots.len() + SPARE_SLOTS);
+        }
+        Some(value)
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
+        self.slots.iter().flatten().map(|(_, value)| value)
+    }
+
+    /// The bytes of the slots, without what the values allocate.
+    pub(crate) fn memory(&self) -> usize {
+        self.slots.capacity() * size_of::<Option<(H, T)>>()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -418,7 +418,9 @@ impl Oracle {
         if run.known.len() <= number {
             run.known.resize(number + 1, false);
         }
-        let live = crate::wire::freshness(fact.published_at, fact.expires_at, wall).is_ok();
+        let live = crate::wire::Freshness::at(wall)
+            .check(fact.published_at, fact.expires_at)
+            .is_ok();
         match (run.known[number], live) {
             (_, true) if refused => {
                 self.refused_at_limit += 1;

@@ -1,13 +1,14 @@
 //! The configuration of a [`crate::Station`] and its validation.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use sha2::{Digest, Sha256};
 
-use super::backbone::BackboneConfig;
+use super::logs::{ENTRY_OVERHEAD, LogChoice};
 use super::records::{Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
@@ -24,6 +25,26 @@ pub(super) const PEER_LIMIT: ConfigError = ConfigError {
     must: "at least the number of peers, and at most 1000",
 };
 
+#[derive(Debug)]
+struct BackboneConfig {
+    realms: BTreeSet<RealmId>,
+    max_entry: usize,
+}
+
+impl BackboneConfig {
+    /// Validates the settings, and returns the longest publication that fits into an entry.
+    fn max_object(&self) -> Result<usize, ConfigError> {
+        let refuse = |setting, must| Err(ConfigError { setting, must });
+        if self.realms.is_empty() {
+            return refuse("backbone.realms", "at least one realm");
+        }
+        if self.max_entry < 1024 {
+            return refuse("backbone.max_entry", "at least 1024 bytes");
+        }
+        Ok(self.max_entry - ENTRY_OVERHEAD)
+    }
+}
+
 /// A builder for the settings of a station. The defaults are safe.
 #[derive(Debug)]
 pub struct StationConfig {
@@ -36,7 +57,7 @@ pub struct StationConfig {
     pub(crate) limits: StationLimits,
     pub(crate) peers: Vec<NodeId>,
     mesh_name: Option<String>,
-    pub(super) backbone: Option<BackboneConfig>,
+    backbone: Option<BackboneConfig>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
     pub(super) records: RecordsConfig,
@@ -205,6 +226,29 @@ impl StationConfig {
             | capability::CALLS
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
+    }
+
+    pub(super) fn log_choice(&self) -> LogChoice {
+        LogChoice {
+            external: self.backbone_realms(),
+            max_entry: self
+                .backbone
+                .as_ref()
+                .map_or(0, |backbone| backbone.max_entry),
+            budget: self.backbone_budget(),
+            others_in_memory: self.backbone.is_none(),
+        }
+    }
+
+    /// The realms whose log and whose anycast the driver provides.
+    pub(super) fn backbone_realms(&self) -> BTreeSet<RealmId> {
+        let realms = self.backbone.iter().flat_map(|backbone| &backbone.realms);
+        realms.copied().collect()
+    }
+
+    /// The bytes for each of the four queues and caches of a backbone.
+    pub(super) fn backbone_budget(&self) -> usize {
+        self.limits.ring_bytes / 8
     }
 
     pub(super) fn id(&self) -> NodeId {

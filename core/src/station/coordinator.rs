@@ -1,42 +1,43 @@
 //! The station itself. It owns the parts, and passes the results of one to the next.
 //!
 //! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
-//! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom. Each other
-//! file connects the part of the same name.
+//! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
+//! `transmit` serves a link. `backbone` is the driver's side of the external logs and the relay.
+//! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
 
 mod anycast;
 mod backbone;
 mod input;
+mod logs;
 mod mesh;
 mod own;
 mod publish;
 mod realms;
 mod records;
-mod routing;
 mod status;
 mod submission;
 mod subscribe;
 mod timers;
-
-use alloc::vec::Vec;
+mod transmit;
 
 use super::anycast_waits::AnycastWaits;
-use super::backbone::Backbone;
 use super::backpressure::Backpressure;
 use super::config::{StationConfig, ValidStationConfig};
 use super::dead_letters::{DeadLetter, DeadLetters};
 use super::duplicates::Duplicates;
 use super::fallback::Fallback;
 use super::links::Links;
-use super::logs::TopicLogs;
+use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
 use super::pending::PendingAnswers;
 use super::realms::Realms;
 use super::records::Records;
+use super::relay::Relay;
 use super::reports::Reports;
 use super::rotation::Rotation;
+use super::subscriptions::Subscriptions;
 use super::types::Queue;
-use crate::action::{Action, LinkEvent, Transmit};
+use crate::action::{Action, LinkEvent};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::diagnostic::FaultCounts;
 use crate::error::Misuse;
@@ -59,6 +60,7 @@ struct Counts {
     batch_signed: u64,
     dedup_full: u64,
     links_refused: u64,
+    output: OutputCounts,
     peer_claims_dropped: u64,
     peer_events_received: u64,
     peer_events_sent: u64,
@@ -75,9 +77,9 @@ struct Counts {
 
 /// A relay with one identity. The driver supplies sockets and clocks.
 ///
-/// The station verifies each publication once and appends it to the ring of its topic. Every
-/// subscription reads the ring at its own pace, so links have no queue of events. A subscriber
-/// that falls out of the ring receives `skipped` with the exact count. A returning subscriber
+/// The station verifies each publication once and appends it to the log of its realm. Every
+/// subscription reads the log at its own pace, so links have no queue of events. A subscriber
+/// that falls out of the log receives `skipped` with the exact count. A returning subscriber
 /// resumes from its position, or learns that the position has expired.
 ///
 /// Stations that list each other as [peers](StationConfig::peer) form a mesh. Each forwards the
@@ -95,13 +97,14 @@ pub struct Station {
     now: Now,
     links: Links,
     realms: Realms,
-    logs: TopicLogs,
+    subscriptions: Subscriptions,
+    logs: Logs,
     duplicates: Duplicates,
     backpressure: Backpressure,
     anycast_waits: AnycastWaits,
     fallback: Fallback,
     mesh: Mesh,
-    backbone: Backbone,
+    relay: Relay,
     pending: PendingAnswers,
     records: Records,
     rotation: Rotation,
@@ -135,13 +138,14 @@ impl Station {
             now,
             links: Links::new(&config),
             realms: Realms::new(limits, &config.pinned, &mut entropy),
-            logs: TopicLogs::new(limits),
+            subscriptions: Subscriptions::default(),
+            logs: Logs::new(now.mono, &config.log_choice(), limits, &mut entropy),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             backpressure: Backpressure::new(limits.ring_items),
             anycast_waits: AnycastWaits::default(),
             fallback: Fallback::new(limits),
             mesh: Mesh::new(now, &config, seed),
-            backbone: Backbone::new(now.mono, config.backbone.as_ref(), limits, &mut entropy),
+            relay: Relay::new(config.backbone_realms(), config.backbone_budget()),
             pending: PendingAnswers::default(),
             records,
             rotation: Rotation::default(),
@@ -301,8 +305,7 @@ impl Station {
     }
 
     fn close_if_flushed(&mut self, now: Now, link: LinkId) {
-        let has_output = |id| self.backbone.is_enabled() || self.logs.has_output(id);
-        if self.links.is_flushed(link, has_output) {
+        if self.links.is_flushed(link) {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
     }
@@ -335,51 +338,5 @@ impl Station {
     /// The station keeps at most `limits.dead_letters` of them, each for ten minutes.
     pub fn poll_dead_letter(&mut self) -> Option<DeadLetter> {
         self.dead_letters.pop()
-    }
-
-    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
-    ///
-    /// Answers go first, then anycast publications, then the subscriptions in turn. One call
-    /// appends several events if `out` has spare capacity.
-    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
-        self.links.poll_transmit(link, out, |state, out| {
-            if self.backbone.is_enabled() {
-                let counts = self.logs.output_counts();
-                let out =
-                    super::backbone::Output::new(self.now.wall, state.max_object, out, counts);
-                self.backbone.write(&mut state.turns, out);
-                return None;
-            }
-            let mut on_read = |queue| {
-                if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
-                    state.queues_read.push(queue);
-                }
-            };
-            if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
-                on_read(Queue::Feed(peer));
-                let (body, more) = self.mesh.write(peer, state.max_object, out);
-                state.feed_ready = more;
-                self.counts.peer_events_sent += u64::from(body.is_some());
-                return body;
-            }
-            let realm_offset = |realm: &_| self.realms.offset(realm);
-            let on_read = |topic| on_read(Queue::Topic(topic));
-            let writer = self.logs.writer(self.now, state.max_object, out);
-            writer.write(&mut state.turns, realm_offset, on_read)
-        })
-    }
-
-    /// Reports that the transport accepted `bytes`. This can release waiting publishers.
-    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
-        let now = self.advance_clock(now);
-        for queue in self.links.handle_written(now, link, bytes) {
-            self.release_publishers(queue);
-        }
-        if bytes > 0 {
-            self.retry_anycasts();
-        }
-        if self.draining {
-            self.close_if_flushed(now, link);
-        }
     }
 }

@@ -10,7 +10,7 @@ use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
 use crate::time::{Instant, WallMs};
 use crate::topic::filter_trie::FilterTrie;
-use crate::wire::Publication;
+use crate::wire::{Freshness, Publication};
 use crate::{LinkId, PublicationHash, RealmId};
 
 /// The readers of one filter that need single signatures.
@@ -128,7 +128,8 @@ impl Fallback {
 
     /// Forgets the missed publications that have expired.
     pub(super) fn sweep(&mut self, wall: WallMs) {
-        self.missed.retain(|(expiry, _)| *expiry >= wall);
+        self.missed
+            .retain(|(expiry, _)| !Freshness::at(wall).is_expired(*expiry));
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

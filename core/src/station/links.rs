@@ -432,14 +432,14 @@ impl Links {
     }
 
     /// Whether a live link has written all its events and answers.
-    pub(super) fn is_flushed(&self, link: LinkId, has_output: impl Fn(CursorId) -> bool) -> bool {
+    pub(super) fn is_flushed(&self, link: LinkId) -> bool {
         self.connections.get(link).is_some_and(|connection| {
             connection.is_live()
                 && connection.link.written() == connection.link.queued()
                 && connection.state.anycasts.is_empty()
                 && connection.state.unanswered == 0
                 && !connection.state.feed_ready
-                && !connection.state.turns.iter().any(has_output)
+                && connection.state.turns.is_empty()
         })
     }
 

@@ -2,10 +2,9 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use super::types::{CursorId, FilterKey};
+use super::types::{Attached, CursorId, FilterKey};
 use crate::deadlines::Deadlines;
 use crate::time::{Duration, Instant};
-use crate::wire::Subscribed;
 
 /// The longest wait for the peers.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -14,7 +13,7 @@ const BATCH_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(super) struct PendingAnswers {
-    answers: BTreeMap<CursorId, (Instant, FilterKey, Subscribed)>,
+    answers: BTreeMap<CursorId, (Instant, FilterKey, Attached)>,
     by_filter: BTreeMap<FilterKey, BTreeSet<CursorId>>,
     deadlines: Deadlines<CursorId>,
     extended: BTreeSet<CursorId>,
@@ -26,7 +25,7 @@ impl PendingAnswers {
         now: Instant,
         cursor: CursorId,
         key: FilterKey,
-        answer: Subscribed,
+        answer: Attached,
     ) {
         let deadline = now.saturating_add(MAX_WAIT);
         self.deadlines.insert(deadline, cursor);
@@ -37,7 +36,7 @@ impl PendingAnswers {
         self.answers.insert(cursor, (deadline, key, answer));
     }
 
-    pub(super) fn remove(&mut self, cursor: CursorId) -> Option<(FilterKey, Subscribed)> {
+    pub(super) fn remove(&mut self, cursor: CursorId) -> Option<(FilterKey, Attached)> {
         let (deadline, key, answer) = self.answers.remove(&cursor)?;
         self.deadlines.cancel(Some(deadline), cursor);
         self.extended.remove(&cursor);
@@ -47,10 +46,6 @@ impl PendingAnswers {
             self.by_filter.remove(&key);
         }
         Some((key, answer))
-    }
-
-    pub(super) fn contains(&self, cursor: CursorId) -> bool {
-        self.answers.contains_key(&cursor)
     }
 
     pub(super) fn filter(&self, cursor: CursorId) -> Option<&FilterKey> {

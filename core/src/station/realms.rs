@@ -10,7 +10,9 @@ use core::cmp::Reverse;
 
 use super::shares::Shares;
 use super::status::{RealmInfo, TopicInfo};
-use super::types::{CursorId, Demand, FilterKey, LINGER, Rejection, TopicId, new_run};
+use super::types::{
+    CursorId, Demand, FilterKey, LINGER, RealmIndex, Recording, Rejection, TopicId, new_run,
+};
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
@@ -94,17 +96,6 @@ impl Realm {
         all.filter(|(name, _)| topic::matches(filter, name))
             .collect()
     }
-}
-
-/// The recorded history that a new subscription can read.
-#[derive(Debug)]
-pub(super) struct Recording {
-    /// The current position of the realm.
-    pub(super) position: Position,
-    /// The offset since which the filter has been recorded without a break.
-    pub(super) floor: u64,
-    /// The matching topics, sorted.
-    pub(super) topics: Vec<TopicId>,
 }
 
 /// The changes that peers must learn of. `None` until the station has a peer.
@@ -333,13 +324,6 @@ impl Realms {
         self.end_interests(id, &filters)
     }
 
-    /// The subscriptions that match a topic. `None` if not even a lingering interest matches.
-    pub(super) fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
-        let interests = self.table.get(id)?.interests.matching(name);
-        let all = interests.iter().flat_map(|interest| &interest.subscribers);
-        (!interests.is_empty()).then(|| all.copied().collect())
-    }
-
     /// The subscriptions that match a topic, rotated so that each comes first in turn.
     pub(super) fn anycast_candidates(&mut self, id: &RealmId, name: &str) -> Vec<CursorId> {
         let mut candidates = self.subscribers(id, name).unwrap_or_default();
@@ -349,16 +333,6 @@ impl Realms {
             candidates.rotate_left(first.unwrap_or(0));
         }
         candidates
-    }
-
-    pub(super) fn topic(&self, id: &RealmId, name: &str) -> Option<TopicId> {
-        self.table.get(id)?.topics.get(name).copied()
-    }
-
-    pub(super) fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
-        if let Some(realm) = self.table.get_mut(id) {
-            realm.topics.insert(name.into(), topic);
-        }
     }
 
     /// Removes a topic. A matching filter can no longer resume from before `last_offset`.
@@ -468,18 +442,6 @@ impl Realms {
         names.into_iter().map(info).collect()
     }
 
-    pub(super) fn offset(&self, id: &RealmId) -> u64 {
-        self.table.get(id).map_or(0, |realm| realm.offset)
-    }
-
-    /// Assigns the offset of a new publication.
-    pub(super) fn next_offset(&mut self, id: &RealmId) -> u64 {
-        self.table.get_mut(id).map_or(0, |realm| {
-            realm.offset += 1;
-            realm.offset
-        })
-    }
-
     pub(super) fn len(&self) -> usize {
         self.table.len()
     }
@@ -504,5 +466,34 @@ impl Realms {
         let realms = self.table.values();
         let tries: usize = realms.map(|realm| realm.interests.memory()).sum();
         tries + self.lingering.memory()
+    }
+}
+
+impl RealmIndex for Realms {
+    fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
+        let interests = self.table.get(id)?.interests.matching(name);
+        let all = interests.iter().flat_map(|interest| &interest.subscribers);
+        (!interests.is_empty()).then(|| all.copied().collect())
+    }
+
+    fn topic(&self, id: &RealmId, name: &str) -> Option<TopicId> {
+        self.table.get(id)?.topics.get(name).copied()
+    }
+
+    fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.topics.insert(name.into(), topic);
+        }
+    }
+
+    fn offset(&self, id: &RealmId) -> u64 {
+        self.table.get(id).map_or(0, |realm| realm.offset)
+    }
+
+    fn next_offset(&mut self, id: &RealmId) -> u64 {
+        self.table.get_mut(id).map_or(0, |realm| {
+            realm.offset += 1;
+            realm.offset
+        })
     }
 }

@@ -60,7 +60,8 @@ impl RoundRobin {
         self.others.clear();
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = CursorId> + '_ {
+    #[cfg(test)]
+    fn iter(&self) -> impl Iterator<Item = CursorId> + '_ {
         self.first.into_iter().chain(self.others.iter().copied())
     }
 

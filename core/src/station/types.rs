@@ -2,13 +2,14 @@
 
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
 use crate::collections::arena::arena_handle;
 use crate::rng::Entropy;
 use crate::time::{Duration, Now};
-use crate::wire::{Frame, Publication};
+use crate::wire::{Frame, Position, Publication, ResumeOutcome};
 use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
 /// The lowest `max_frame` of a station in a mesh.
@@ -24,13 +25,16 @@ pub(super) struct CursorId {
 }
 arena_handle!(CursorId);
 
-/// A topic that has a log.
+/// A topic that has a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TopicId {
     index: u32,
     generation: u32,
 }
 arena_handle!(TopicId);
+
+/// The link and the id of a `publish`.
+pub(super) type Origin = (LinkId, u64);
 
 /// A filter in its realm. The tables of all peers share the text.
 pub(super) type FilterKey = (RealmId, Arc<str>);
@@ -80,6 +84,44 @@ pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
     let mut run = [0; 8];
     run.copy_from_slice(&entropy.draw()[..8]);
     RunId::new(run)
+}
+
+/// The recorded history that a new subscription can read.
+#[derive(Debug)]
+pub(super) struct Recording {
+    /// The current position of the realm.
+    pub(super) position: Position,
+    /// The offset since which the filter has been recorded without a break.
+    pub(super) floor: u64,
+    /// The matching topics, sorted.
+    pub(super) topics: Vec<TopicId>,
+}
+
+/// Where a cursor begins.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attached {
+    /// The position at which a replay ends.
+    pub(super) position: Position,
+    pub(super) resume: ResumeOutcome,
+}
+
+impl Attached {
+    pub(super) fn is_resumed(&self) -> bool {
+        matches!(self.resume, ResumeOutcome::Resumed { .. })
+    }
+}
+
+/// What a log needs to know about the filters and the topics of a realm.
+pub(super) trait RealmIndex {
+    /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
+    fn subscribers(&self, realm: &RealmId, name: &str) -> Option<Vec<CursorId>>;
+    /// The ring of a topic.
+    fn topic(&self, realm: &RealmId, name: &str) -> Option<TopicId>;
+    fn add_topic(&mut self, realm: &RealmId, name: &str, topic: TopicId);
+    /// The last offset that was assigned in a realm's rings.
+    fn offset(&self, realm: &RealmId) -> u64;
+    /// Assigns the offset of a new publication.
+    fn next_offset(&mut self, realm: &RealmId) -> u64;
 }
 
 /// The operations that the mesh needs on its links.

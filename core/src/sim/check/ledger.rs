@@ -271,7 +271,9 @@ impl Run {
         self.oracle.publications[number as usize]
             .fact
             .is_some_and(|fact| {
-                crate::wire::freshness(fact.published_at, fact.expires_at, wall).is_ok()
+                crate::wire::Freshness::at(wall)
+                    .check(fact.published_at, fact.expires_at)
+                    .is_ok()
             })
     }
 

@@ -3,23 +3,34 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::routing::Destination;
-use super::submission::{Checked, Submission};
+use super::submission::{Checked, Destination, Submission};
 use crate::code::PublishRefusal;
-use crate::station::types::{CursorId, PeerLinks};
+use crate::station::types::{CursorId, Origin, PeerLinks, RealmIndex};
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, StationRef, call};
 
 impl Station {
-    /// Whether an anycast from a node waits because all its subscribers' queues are full.
+    /// The `publish` of an anycast for which the driver chooses the station.
+    pub(super) fn relay_origin(&self, input: &Submission<'_>) -> Option<Origin> {
+        let publication = &input.publication;
+        input
+            .origin
+            .filter(|_| publication.one && self.relay.carries(&publication.realm))
+    }
+
+    /// Whether an anycast from a node waits because the relay or all its subscribers' queues are
+    /// full.
     ///
-    /// A call never waits, so that one slow caller cannot delay the replies to others.
+    /// A call never waits for a subscriber, so that one slow caller cannot delay the replies to
+    /// others.
     pub(super) fn defer_anycast(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
         let publication = &input.publication;
+        if self.relay_origin(input).is_some() {
+            return self.relay.is_full();
+        }
         if !publication.one
             || !self.links.has_batches(link)
-            || self.backbone.is_enabled()
             || call::is_call_topic(publication.topic)
         {
             return false;
@@ -28,7 +39,7 @@ impl Station {
             .realms
             .subscribers(&publication.realm, publication.topic)
             .unwrap_or_default();
-        local.retain(|cursor| !self.pending.contains(*cursor));
+        local.retain(|cursor| self.subscriptions.is_accepted(*cursor));
         let is_full = input.active_peers().next().is_none()
             && self
                 .choose_local(&local, publication)
@@ -56,13 +67,13 @@ impl Station {
         input: &Submission<'_>,
     ) -> Checked<Destination> {
         let publication = &input.publication;
-        let result = if self.mesh.is_empty() {
+        let result = if let Some(origin) = self.relay_origin(input) {
+            Ok(Destination::Relay(origin))
+        } else if self.mesh.is_empty() {
             let mut local = self
                 .realms
                 .anycast_candidates(&publication.realm, publication.topic);
-            local.retain(|cursor| {
-                !self.pending.contains(*cursor) && !self.backbone.is_pending(*cursor)
-            });
+            local.retain(|cursor| self.subscriptions.is_accepted(*cursor));
             match local.is_empty() {
                 true => Ok(Destination::Nowhere),
                 false => self.choose_local(&local, publication),
@@ -82,7 +93,9 @@ impl Station {
         cursors: &[CursorId],
         publication: &Publication<'_>,
     ) -> Checked<Destination> {
-        let addresses = cursors.iter().filter_map(|id| self.logs.address(*id));
+        let addresses = cursors
+            .iter()
+            .filter_map(|id| self.subscriptions.address(*id));
         let (link, id) = self
             .links
             .choose_anycast(addresses, publication.bytes.len())?;
@@ -134,15 +147,17 @@ impl Station {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
         let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
         if input.publication.batch.is_some() {
-            cursors.retain(|cursor| !self.logs.needs_single(*cursor));
+            cursors.retain(|cursor| !self.subscriptions.needs_single(*cursor));
         }
         if input.via == Via::Mesh
-            && cursors.iter().all(|cursor| self.pending.contains(*cursor))
+            && cursors
+                .iter()
+                .all(|cursor| !self.subscriptions.is_accepted(*cursor))
             && let Some(sender) = self.mesh.find(input.sender)
         {
             self.answer_for_anycast(now, sender, &cursors)?;
         }
-        cursors.retain(|cursor| !self.pending.contains(*cursor));
+        cursors.retain(|cursor| self.subscriptions.is_accepted(*cursor));
         Ok(cursors)
     }
 

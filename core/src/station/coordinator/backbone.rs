@@ -1,26 +1,26 @@
-//! How a station on a backbone publishes, subscribes and talks to its driver.
+//! The driver's side of the external logs and of the relay for anycast.
 
 use alloc::vec::Vec;
 
 use super::Station;
-use super::submission::{Checked, Submission};
+use super::submission::Submission;
+use crate::LinkId;
 use crate::backbone::{Event, Request};
 use crate::code::{CloseReason, ObjectFault, PublishRefusal, SubscribeRefusal};
-use crate::error::Refusal;
 use crate::link::connection::Ending;
-use crate::station::backbone::{Decoder, Effect, Subscriber};
-use crate::station::types::{CursorId, PeerLinks};
+use crate::station::logs::{Decoder, Effect};
+use crate::station::types::{Origin, RealmIndex};
 use crate::time::Now;
-use crate::wire::{
-    Frame, Lookahead, Publication, Publish, ResumeOutcome, Route, Subscribe, Via, capability,
-};
-use crate::{LinkId, RealmId};
+use crate::wire::{Lookahead, Publication, Via};
 
 impl Station {
     /// Returns the next request to the [backbone](crate::backbone). No action announces one, so
     /// poll after every other call, including `poll_transmit`.
     pub fn poll_backbone(&mut self) -> Option<Request> {
-        self.backbone.poll_request()
+        // A new interest comes before the append whose return accepts its subscription.
+        self.relay
+            .poll_request()
+            .or_else(|| self.logs.poll_request())
     }
 
     /// Handles input from the [backbone](crate::backbone). An unknown realm or id is ignored.
@@ -40,12 +40,14 @@ impl Station {
             faults: &mut self.faults,
         };
         match event {
-            Event::Following { realm } => self.backbone.log(&realm)?.handle_following(now.mono),
-            Event::Appended { realm, stored } => self.backbone.log(&realm)?.handle_appended(stored),
+            Event::Following { realm } => self.logs.external(&realm)?.handle_following(now.mono),
+            Event::Appended { realm, stored } => {
+                self.logs.external(&realm)?.handle_appended(stored)
+            }
             Event::Next { realm, entry } => {
                 let matching =
                     |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
-                let log = self.backbone.log(&realm)?;
+                let log = self.logs.external(&realm)?;
                 return Some(log.handle_next(
                     now.mono,
                     &entry,
@@ -55,52 +57,33 @@ impl Station {
                 ));
             }
             Event::Read { realm, entries } => {
-                let log = self.backbone.log(&realm)?;
+                let log = self.logs.external(&realm)?;
                 return Some(log.handle_read(now.mono, &entries, decoder));
             }
             Event::Forwarded { id, result } => {
-                let (origin, object) = self.backbone.settle(id)?;
+                let (origin, object) = self.relay.settle(id)?;
                 self.answer_anycast(now, origin, &object, result);
             }
         }
         None
     }
 
-    pub(super) fn backbone_timeout(&mut self, now: Now) {
-        let effects = self.backbone.handle_timeout(now.mono);
-        self.apply(now, effects);
-    }
-
-    fn apply(&mut self, now: Now, effects: Vec<Effect>) {
+    pub(super) fn apply(&mut self, now: Now, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Stored {
-                    link,
-                    id,
+                    origin: (link, id),
                     subscribers,
                 } => {
                     self.counts.admitted += 1;
                     self.answer_if_live(link, id, subscribers);
                 }
                 Effect::Undecided(link) => self.close_undecided(now, link),
-                Effect::Accept(link, answer) => {
-                    if let ResumeOutcome::Resumed { count } = answer.resume {
-                        self.counts.resumed += 1;
-                        self.counts.replayed += count;
-                    } else if answer.resume != ResumeOutcome::None {
-                        self.counts.resumes_expired += 1;
-                    }
-                    self.links.answer(link, &Frame::Subscribed(answer));
-                }
+                Effect::Attached(cursor, attached) => self.handle_attached(now, cursor, attached),
                 Effect::Withdraw(realm) => {
                     self.withdraw(now, SubscribeRefusal::Draining, |_, other| other == realm);
                 }
-                // An earlier effect may have ended the subscription.
-                Effect::Wake(cursor) => {
-                    if let Some((link, _)) = self.logs.address(cursor) {
-                        self.links.wake(link, cursor);
-                    }
-                }
+                Effect::Wake(cursor) => self.wake(cursor),
                 Effect::Report(code, reason) => self.reports.record(now, code, reason),
             }
         }
@@ -124,58 +107,10 @@ impl Station {
         self.end_link(now, link, Ending::Local(CloseReason::Draining));
     }
 
-    /// Whether to ignore a `publish` during a shutdown. A refusal would be final, but a publisher
-    /// resends what is unanswered when the link closes.
-    pub(super) fn leaves_unanswered(&self, publish: &Publish<'_>) -> bool {
-        self.draining && self.backbone.is_enabled() && publish.route == Route::All
-    }
-
-    /// Verifies a publication and passes it to the backbone, which answers it later.
-    pub(super) fn publish_on_backbone(
-        &mut self,
-        now: Now,
-        origin: (LinkId, u64),
-        input: &Submission<'_>,
-    ) -> Checked<()> {
-        let publication = &input.publication;
-        let log = self.backbone.log(&publication.realm);
-        if !log.ok_or(PublishRefusal::NotAllowed)?.is_available() {
-            return Err(PublishRefusal::Draining.into());
-        }
-        if !input.verified {
-            let verdict = self.verifier.verify(publication);
-            verdict.map_err(|fault| self.count_fault(fault))?;
-        }
-        let freshness = publication.freshness(now.wall);
-        freshness.map_err(|(fault, _)| self.count_fault(fault))?;
-        // The station that takes an anycast counts it.
-        self.counts.batch_signed += u64::from(publication.batch.is_some() && !publication.one);
-        self.backbone.submit(now.mono, Some(origin), publication);
-        Ok(())
-    }
-
-    /// Queues a publication of the station itself. Returns the number of local subscriptions.
-    pub(super) fn append_own(
-        &mut self,
-        now: Now,
-        publication: &Publication<'_>,
-    ) -> Result<u64, Refusal> {
-        let log = self.backbone.log(&publication.realm);
-        if !log.ok_or(Refusal::NoStation)?.is_available() || self.backbone.is_full(publication) {
-            return Err(Refusal::WouldBlock);
-        }
-        self.counts.admitted += 1;
-        self.backbone.submit(now.mono, None, publication);
-        let cursors = self
-            .realms
-            .subscribers(&publication.realm, publication.topic);
-        Ok(cursors.map_or(0, |cursors| cursors.len() as u64))
-    }
-
     fn answer_anycast(
         &mut self,
         now: Now,
-        (link, id): (LinkId, u64),
+        (link, id): Origin,
         object: &[u8],
         result: Option<Result<bool, PublishRefusal>>,
     ) {
@@ -216,7 +151,7 @@ impl Station {
         if cursors
             .iter()
             .flatten()
-            .all(|cursor| self.backbone.is_pending(*cursor))
+            .all(|cursor| !self.subscriptions.is_accepted(*cursor))
         {
             return Ok(false);
         }
@@ -227,41 +162,6 @@ impl Station {
         let admitted = self
             .admit(now, &input, &mut Lookahead::default())
             .map_err(|refused| refused.reason)?;
-        Ok(admitted.subscribers > 0)
-    }
-
-    pub(super) fn check_backbone_subscribe(
-        &mut self,
-        link: LinkId,
-        realm: &RealmId,
-    ) -> Result<(), SubscribeRefusal> {
-        // A log holds each publication in one form, so nobody can ask for single signatures.
-        let can_verify = !self.config.batch_signatures || self.links.has_batches(link);
-        match self.backbone.log(realm).filter(|_| can_verify) {
-            Some(log) if log.is_available() => Ok(()),
-            Some(_) => Err(SubscribeRefusal::Draining),
-            None => Err(SubscribeRefusal::NotAllowed),
-        }
-    }
-
-    /// Passes a registered subscription to the backbone, which answers it later.
-    pub(super) fn subscribe_on_backbone(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        cursor: CursorId,
-        request: &Subscribe<'_>,
-    ) {
-        let to = Subscriber {
-            link,
-            id: request.id,
-            filter: request.filter.into(),
-            checked: self
-                .links
-                .connections
-                .supports(link, capability::CHECKED_POSITIONS),
-        };
-        self.backbone
-            .subscribe(now.mono, request.realm, cursor, to, request.resume);
+        Ok(admitted.subscribers != Some(0))
     }
 }

@@ -213,7 +213,8 @@ impl Station {
             sender: peer.id,
             via: Via::Mesh,
             claimants: Vec::new(),
-            topic: self.log_of(&publication),
+            origin: None,
+            topic: self.ring_of(&publication),
             verified: false,
         };
         if peer.may_wait(now.mono) && self.defer(now, link, &input) {
@@ -272,7 +273,7 @@ impl Station {
                 }
             }
         }
-        self.logs.set_horizon(self.mesh.horizon());
+        self.logs.rings.set_horizon(self.mesh.horizon());
     }
 
     fn terms(&self, key: &FilterKey, demand: Demand) -> Terms {
@@ -289,9 +290,10 @@ impl Station {
             self.counts.peer_holes += 1;
             self.reports
                 .record_for(now, DiagnosticCode::DeliveryGap, peer, reason);
-            if let Some(link) = self.logs.add_hole(*cursor, hole) {
-                self.links.wake(link, *cursor);
+            if let Some(found) = self.subscriptions.get_mut(*cursor) {
+                found.add_hole(hole);
             }
+            self.wake(*cursor);
         }
     }
 

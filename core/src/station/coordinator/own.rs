@@ -3,8 +3,10 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use crate::code::PublishRefusal;
 use crate::error::{Refusal, Refused};
 use crate::request::Publish;
+use crate::station::types::RealmIndex;
 use crate::time::Now;
 use crate::topic;
 use crate::wire::{self, Body, Draft, Lookahead, PayloadError, Publication};
@@ -67,14 +69,21 @@ impl Station {
             .map_err(|_| Refusal::Signer)?;
         let publication =
             Publication::parse(&object, signer.profile()).or(Err(Refusal::WouldBlock))?;
-        let subscribers = if self.backbone.is_enabled() {
-            self.append_own(now, &publication)?
-        } else {
-            let input = self.direct(self.id, publication);
-            let admitted = self.admit(now, &input, &mut Lookahead::default());
-            admitted.or(Err(Refusal::WouldBlock))?.subscribers
-        };
+        if self.is_log_full(&publication) {
+            return Err(Refusal::WouldBlock);
+        }
+        let input = self.direct(self.id, publication);
+        let admitted = self.admit(now, &input, &mut Lookahead::default());
+        let admitted = admitted.map_err(|rejection| match rejection.reason {
+            PublishRefusal::NotAllowed => Refusal::NoStation,
+            _ => Refusal::WouldBlock,
+        })?;
         self.sequences.commit(realm, topic, false, number);
-        Ok(subscribers)
+        let local = || {
+            self.realms
+                .subscribers(&realm, topic)
+                .map_or(0, |all| all.len() as u64)
+        };
+        Ok(admitted.subscribers.unwrap_or_else(local))
     }
 }

@@ -1,23 +1,29 @@
-//! The path of a publication through a station: check, verify, route and answer.
+//! The path of a publication through a station:
+//!
+//! ```text
+//! check ─► copy? ─► verify ─► route ─┬─► anycast
+//!                                    └─► the realm's log, and the peers
+//! ```
 
 use super::Station;
-use super::routing::Destination;
-use super::submission::{Checked, Submission};
+use super::submission::{Checked, Destination, Submission};
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
 use crate::station::backpressure::{Answer, Released};
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
+use crate::station::logs::Slot;
 use crate::station::types::{PeerLinks, Queue, Rejection, TopicId};
 use crate::time::Now;
-use crate::wire::{self, Frame, Lookahead, Publication, Route, Via};
+use crate::wire::{self, Frame, Freshness, Lookahead, Publication, Route, Via};
 use crate::{LinkId, NodeId, call};
 
 /// The result of admitting a publication.
 pub(super) struct Admitted {
-    pub(super) subscribers: u64,
-    /// The log to which the publication was appended.
+    /// `None` if the log or the relay reports the number later.
+    pub(super) subscribers: Option<u64>,
+    /// The ring to which the publication was appended.
     topic: Option<TopicId>,
 }
 
@@ -39,35 +45,36 @@ impl Station {
         let id = frame.id;
         let mut checked = self.check_publish(now, link, sender, frame);
         if let Ok(input) = &mut checked {
-            input.verified = verified;
+            (input.origin, input.verified) = (Some((link, id)), verified);
             if self.turn_back(link, id, input) {
                 return Intake::Open;
             }
-            if self.defer(now, link, input)
-                || self.defer_anycast(now, link, input)
-                || self.backbone.is_full(&input.publication)
-            {
+            if self.defer(now, link, input) || self.defer_anycast(now, link, input) {
                 return Intake::Later;
             }
         }
         self.backpressure.end_deferral(link);
         self.links.begin_publish(link);
-        if let Ok(input) = &checked
-            && self.backbone.is_enabled()
-        {
-            if let Err(rejection) = self.publish_on_backbone(now, (link, id), input) {
-                self.refuse_publish(now, link, id, rejection);
-            }
-            return Intake::Open;
-        }
         match checked.and_then(|input| Ok((self.admit(now, &input, ahead)?, input))) {
-            Ok((Admitted { subscribers, topic }, input)) => {
+            Ok((
+                Admitted {
+                    subscribers: None, ..
+                },
+                _,
+            )) => {}
+            Ok((
+                Admitted {
+                    subscribers: Some(subscribers),
+                    topic,
+                },
+                input,
+            )) => {
                 let answer = Answer {
                     link,
                     id,
                     subscribers,
                 };
-                let lag = &mut (&mut self.logs, &mut self.mesh);
+                let lag = &mut (&mut self.logs.rings, &mut self.mesh);
                 let delayed = input
                     .queues(topic)
                     .any(|queue| self.backpressure.delay(now.mono, queue, answer, lag));
@@ -78,6 +85,16 @@ impl Station {
             Err(rejection) => self.refuse_publish(now, link, id, rejection),
         }
         Intake::Open
+    }
+
+    /// Whether to ignore a `publish` during a shutdown, because another station can store it in
+    /// the same log. A refusal would be final, but a publisher resends what is unanswered.
+    pub(super) fn leaves_unanswered(&self, frame: &wire::Publish<'_>) -> bool {
+        let is_shared = || {
+            let publication = Publication::parse(frame.publication, self.config.signer.0.profile());
+            Some(self.logs.get(&publication.ok()?.realm)?.is_shared())
+        };
+        self.draining && frame.route == Route::All && is_shared() == Some(true)
     }
 
     pub(super) fn refuse_publish(
@@ -109,15 +126,16 @@ impl Station {
         true
     }
 
-    /// Whether a publication must wait because it would overrun a subscriber or a peer.
+    /// Whether a publication must wait because it would overrun a subscriber, a peer or its log.
     pub(super) fn defer(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
         let publication = &input.publication;
         let queues = input.queues(input.topic);
-        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
         let flow_control = self.links.connections.has_flow_control(link);
         let length = publication.bytes.len();
         self.backpressure
             .defer(now.mono, queues, link, flow_control, length, lag)
+            || self.is_log_full(publication)
     }
 
     /// Runs the checks that need no signature verification.
@@ -169,7 +187,8 @@ impl Station {
             publication,
             sender,
             via: Via::Direct,
-            topic: self.log_of(&publication),
+            origin: None,
+            topic: self.ring_of(&publication),
             verified: false,
         }
     }
@@ -207,23 +226,17 @@ impl Station {
     ) -> Checked<Admitted> {
         let publication = &input.publication;
         let remote = input.active_peers().count() as u64;
-        let lookup = self.duplicates.check(now, publication, ahead, |hash| {
-            if !input.verified {
-                self.verifier.verify_hashed(publication, hash)?;
-            }
-            publication.freshness(now.wall).map_err(|(fault, _)| fault)
-        });
-        self.schedule_sweep(now);
-        let fingerprint = match lookup.map_err(|fault| self.count_fault(fault))? {
-            Lookup::New(fingerprint) => fingerprint,
-            Lookup::Evicted => {
+        let fingerprint = match self.verify(now, input, ahead)? {
+            Some(Lookup::New(fingerprint)) => Some(fingerprint),
+            None => None,
+            Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
             }
-            Lookup::Unforwarded(entry, local) if input.via == Via::Direct => {
+            Some(Lookup::Unforwarded(entry, local)) if input.via == Via::Direct => {
                 return self.admit_copy(now, input, local + remote, Some(entry));
             }
-            Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers) => {
+            Some(Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers)) => {
                 return self.admit_copy(now, input, subscribers, None);
             }
         };
@@ -232,23 +245,94 @@ impl Station {
             false => self.route(now, input)?,
         };
         let subscribers = match &destination {
-            Destination::Nowhere => remote,
-            Destination::Log(topic) => self.logs.subscribers(*topic) + remote,
-            Destination::NewLog(cursors) => cursors.len() as u64 + remote,
-            Destination::Anycast(..) | Destination::Peer(_) => 1,
+            Destination::Nowhere => Some(remote),
+            Destination::Log(slot) => slot.readers.map(|local| local + remote),
+            Destination::Anycast(..) | Destination::Peer(_) => Some(1),
+            Destination::Relay(_) => None,
         };
-        self.duplicates
-            .insert(now, publication, &fingerprint, input.via, subscribers)
-            .map_err(|_| self.dedup_full())?;
-        self.counts.admitted += 1;
-        self.counts.batch_signed += u64::from(publication.batch.is_some());
+        if let Some(fingerprint) = &fingerprint {
+            self.duplicates
+                .insert(
+                    now,
+                    publication,
+                    fingerprint,
+                    input.via,
+                    subscribers.unwrap_or(1),
+                )
+                .map_err(|_| self.dedup_full())?;
+        }
+        // A publication whose answer is outstanding counts when it is stored. The station that
+        // takes a relayed anycast counts that.
+        let is_relayed = matches!(destination, Destination::Relay(_));
+        self.counts.admitted += u64::from(subscribers.is_some() || input.origin.is_none());
+        self.counts.batch_signed += u64::from(publication.batch.is_some() && !is_relayed);
         let topic = self.deliver(now, input, destination);
         self.mesh
             .forward(input.feeds(), publication.bytes, &mut self.links);
-        if subscribers == 0 && (input.via == Via::Direct || publication.one) {
+        if subscribers == Some(0) && (input.via == Via::Direct || publication.one) {
             self.add_dead_letter(now, input);
         }
         Ok(Admitted { subscribers, topic })
+    }
+
+    /// Recognises a copy, and checks the signature and the dates of any other publication.
+    ///
+    /// `None` means that this station does not track the copies of the publication.
+    fn verify(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+        ahead: &mut Lookahead<'_>,
+    ) -> Checked<Option<Lookup>> {
+        let publication = &input.publication;
+        let log = self
+            .logs
+            .get(&publication.realm)
+            .ok_or(PublishRefusal::NotAllowed)?;
+        if !log.is_available() {
+            return Err(PublishRefusal::Draining.into());
+        }
+        // Copies meet in a shared log, or at the station that takes a relayed anycast.
+        let is_untracked = match publication.one {
+            true => self.relay_origin(input).is_some(),
+            false => log.is_shared(),
+        };
+        let mut verify = |hash: Option<&_>| {
+            match hash {
+                _ if input.verified => {}
+                Some(hash) => self.verifier.verify_hashed(publication, hash)?,
+                None => self.verifier.verify(publication)?,
+            }
+            publication.check_dates(Freshness::at(now.wall))
+        };
+        let lookup = match is_untracked {
+            true => verify(None).map(|()| None),
+            false => self
+                .duplicates
+                .check(now, publication, ahead, |hash| verify(Some(hash)))
+                .map(Some),
+        };
+        self.schedule_sweep(now);
+        lookup.map_err(|fault| self.count_fault(fault).into())
+    }
+
+    /// Queues or appends a publication, and returns its ring if it has one.
+    fn deliver(&mut self, now: Now, input: &Submission<'_>, to: Destination) -> Option<TopicId> {
+        let publication = &input.publication;
+        match to {
+            Destination::Nowhere => {}
+            Destination::Log(slot) => return self.append(now, input, &slot),
+            Destination::Anycast(link, id) => {
+                self.links
+                    .queue_anycast(link, id, input.via, publication.bytes)
+            }
+            Destination::Peer(peer) => {
+                self.mesh
+                    .forward([peer], publication.bytes, &mut self.links)
+            }
+            Destination::Relay(origin) => self.relay.forward(origin, publication),
+        }
+        None
     }
 
     /// Passes a copy on to those whom the original could not reach.
@@ -270,15 +354,16 @@ impl Station {
                 .map_err(|fault| self.count_fault(fault))?;
         }
         self.faults.add(ObjectFault::Duplicate);
-        if let Some(topic) = topic {
+        if topic.is_some() {
             self.fallback.remove_missed(copy);
-            self.deliver(now, input, Destination::Log(topic));
+            self.append(now, input, &Slot::default());
         }
         if let Some(entry) = unforwarded {
             self.duplicates.set_forwarded(entry, copy, subscribers);
             self.mesh
                 .forward(input.feeds(), copy.bytes, &mut self.links);
         }
+        let subscribers = Some(subscribers);
         Ok(Admitted { subscribers, topic })
     }
 
@@ -306,7 +391,7 @@ impl Station {
 
     /// Lets the publishers of a queue continue if its readers are close enough again.
     pub(super) fn release_publishers(&mut self, queue: Queue) {
-        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
         let released = self.backpressure.release(queue, lag);
         self.resume_publishers(released);
     }

@@ -29,16 +29,9 @@ impl Station {
     /// Peers claim topics by hash, so their topics are not included.
     pub fn topics(&self, realm: RealmId) -> Vec<TopicInfo> {
         let mut topics = self.realms.list_topics(realm);
-        for info in &mut topics {
-            if let Some(log) = self
-                .realms
-                .topic(&realm, &info.name)
-                .and_then(|topic| self.logs.get(topic))
-            {
-                log.describe(info);
-            }
+        if let Some(log) = self.logs.get(&realm) {
+            log.describe(&realm, &self.realms, &mut topics);
         }
-        self.backbone.describe(&realm, &mut topics);
         topics
     }
 }

@@ -26,21 +26,21 @@ impl Station {
             });
         StationStatus {
             id: self.id,
-            accepting: !self.draining && self.backbone.is_available(),
+            accepting: !self.draining && self.logs.are_available(),
             links: links.collect(),
             peers: self.mesh.status(),
             realms: self.realms.len(),
             interests: self.realms.interests(),
-            topics: self.logs.len(),
-            subscriptions: self.logs.cursors(),
-            warnings: self.logs.warnings().cloned().collect(),
+            topics: self.logs.rings.len(),
+            subscriptions: self.subscriptions.len(),
+            warnings: self.logs.rings.warnings().cloned().collect(),
             faults: self.faults.clone(),
             counters: self.counters(),
         }
     }
 
     fn counters(&self) -> Vec<(&'static str, u64)> {
-        let (counts, links, logs) = (self.counts, self.links.counts(), self.logs.counts());
+        let (counts, links, rings) = (self.counts, self.links.counts(), self.logs.rings.counts());
         let connections = self.links.connections.counts();
         let mut counters = alloc::vec![
             ("admitted", counts.admitted),
@@ -51,7 +51,7 @@ impl Station {
                 counts.anycasts_unrouted + links.anycasts_dropped
             ),
             ("dedup_full", counts.dedup_full),
-            ("events", logs.output.events + links.anycasts_sent),
+            ("events", counts.output.events + links.anycasts_sent),
             ("flushes", links.flushes),
             ("key_mismatches", connections.key_mismatches),
             ("lingers_cut", self.realms.lingers_cut()),
@@ -62,17 +62,17 @@ impl Station {
             ("peer_events_sent", counts.peer_events_sent),
             ("peer_holes", counts.peer_holes),
             ("publications_refused", counts.publications_refused),
-            ("readers_cut_off", logs.readers_cut_off),
+            ("readers_cut_off", rings.readers_cut_off),
             ("reads_later", self.links.read_budget().delayed()),
             ("replayed", counts.replayed),
             ("resumed", counts.resumed),
             ("resumes_expired", counts.resumes_expired),
-            ("ring_warnings", logs.ring_warnings),
-            ("rings_gave_up_budget", logs.evictions.budget),
-            ("rings_gave_up_expired", logs.evictions.expired),
-            ("rings_gave_up_overrun", logs.evictions.overrun),
-            ("skipped", logs.output.skipped),
-            ("skips", logs.output.skips),
+            ("ring_warnings", rings.ring_warnings),
+            ("rings_gave_up_budget", rings.evictions.budget),
+            ("rings_gave_up_expired", rings.evictions.expired),
+            ("rings_gave_up_overrun", rings.evictions.overrun),
+            ("skipped", counts.output.skipped),
+            ("skips", counts.output.skips),
             ("stray_pongs", connections.stray_pongs),
             ("subscriptions_refused", counts.subscriptions_refused),
             ("topics_evicted", counts.topics_evicted),
@@ -81,7 +81,7 @@ impl Station {
             ("unknown_frames", connections.unknown_frames),
         ];
         counters.extend(self.dead_letters.counters());
-        counters.extend(self.backbone.counters());
+        counters.extend(self.logs.counters());
         counters.extend(self.records.counters());
         counters.sort_unstable();
         counters
@@ -89,24 +89,29 @@ impl Station {
 
     /// Returns the memory use of every table.
     pub fn memory(&self) -> MemoryReport {
-        let Self {
-            links,
-            logs,
-            realms,
-            ..
-        } = self;
+        let (links, rings, realms) = (&self.links, &self.logs.rings, &self.realms);
         let limits = &self.config.limits;
         let subscriptions = limits.links.saturating_mul(limits.subscriptions_per_link);
         let mut report = MemoryReport::default();
 
-        let bytes = links.memory() + logs.batch_memory();
+        let bytes = links.memory() + rings.batch_memory();
         let capacity = limits.links + self.mesh.dialler.iter().len();
         report.add("links", links.connections.len(), capacity, bytes);
-        let bytes = logs.cursor_memory() + self.pending.memory();
-        report.add("subscriptions", logs.cursors(), subscriptions, bytes);
-        let bytes = logs.memory() + self.backpressure.memory() + self.rotation.memory();
-        report.add("topics", logs.len(), limits.topics, bytes);
-        report.add("ring_bytes", logs.bytes(), limits.ring_bytes, logs.bytes());
+        let bytes = self.subscriptions.memory() + rings.reader_memory() + self.pending.memory();
+        report.add(
+            "subscriptions",
+            self.subscriptions.len(),
+            subscriptions,
+            bytes,
+        );
+        let bytes = rings.memory() + self.backpressure.memory() + self.rotation.memory();
+        report.add("topics", rings.len(), limits.topics, bytes);
+        report.add(
+            "ring_bytes",
+            rings.bytes(),
+            limits.ring_bytes,
+            rings.bytes(),
+        );
         let bytes = links.anycast_bytes();
         report.add("ones_bytes", bytes, limits.ones_bytes(), bytes);
         links.read_budget().report_memory(&mut report);
@@ -120,10 +125,13 @@ impl Station {
             realms.interest_memory() + self.fallback.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
-        let timers = links.timers() + realms.timers() + logs.cursors() + self.backpressure.timers();
+        let timers = links.timers()
+            + realms.timers()
+            + self.subscriptions.len()
+            + self.backpressure.timers();
         report.add("timers", timers, usize::MAX, timers * 48);
         self.dead_letters.report_memory(&mut report);
-        self.backbone.report_memory(&mut report);
+        self.logs.report_memory(self.relay.memory(), &mut report);
         self.mesh.report_memory(limits, capacity, &mut report);
         self.records.report_memory(&mut report);
         report

@@ -2,10 +2,10 @@
 
 use super::Station;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
-use crate::station::realms::Recording;
-use crate::station::types::{CursorId, FilterKey, PeerLinks, Queue, Rejection};
+use crate::station::cursor::Support;
+use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::time::Now;
-use crate::wire::{Frame, Position, Refused, ResumeOutcome, Subscribe, Subscribed};
+use crate::wire::{Frame, Refused, ResumeOutcome, Subscribe, Subscribed, capability};
 use crate::{LinkId, NodeId, RealmId, call, topic};
 
 impl Station {
@@ -16,37 +16,132 @@ impl Station {
         node: NodeId,
         request: &Subscribe<'_>,
     ) {
-        let id = request.id;
-        match self.subscribe(now, link, node, request) {
-            Ok((cursor, _)) if self.backbone.is_enabled() => {
-                self.subscribe_on_backbone(now, link, cursor, request)
-            }
-            Ok((cursor, answer)) if self.mesh.is_empty() => self.answer(now, cursor, answer),
-            Ok((cursor, answer)) => {
-                let key = (request.realm, request.filter.into());
-                if !matches!(answer.resume, ResumeOutcome::Resumed { .. }) {
-                    self.logs.begin_wait(cursor);
-                }
-                self.pending
-                    .insert(now.mono, cursor, FilterKey::clone(&key), answer);
-                self.update_mesh(now);
-                self.answer_if_confirmed(now, &key);
-            }
+        match self.check_subscribe(now, link, node, request) {
+            Ok(support) => self.subscribe(now, link, node, request, support),
             Err(Rejection { reason, limit }) => {
                 self.counts.subscriptions_refused += 1;
                 self.reports
                     .record(now, DiagnosticCode::RegistrationRefused, reason.text());
+                let id = request.id;
                 self.links
                     .answer(link, &Frame::Refused(Refused { id, reason, limit }));
             }
         }
     }
 
-    fn answer(&mut self, now: Now, cursor: CursorId, answer: Subscribed) {
-        if let Some((link, _)) = self.logs.address(cursor) {
-            self.links.answer(link, &Frame::Subscribed(answer));
-            if self.logs.start(now, cursor, &answer) {
-                self.links.wake(link, cursor);
+    fn check_subscribe(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        node: NodeId,
+        request: &Subscribe<'_>,
+    ) -> Result<Support, Rejection<SubscribeRefusal>> {
+        use SubscribeRefusal::{BadFilter, Draining, NotAllowed};
+        if self.draining {
+            return Err(Draining.into());
+        }
+        topic::check_filter(request.filter).map_err(|_| BadFilter)?;
+        if !call::may_subscribe(node, request.filter) {
+            return Err(BadFilter.into());
+        }
+        let support = Support {
+            needs_single: self.config.batch_signatures && !self.links.has_batches(link),
+            checked_positions: self
+                .links
+                .connections
+                .supports(link, capability::CHECKED_POSITIONS),
+        };
+        let log = self.logs.get(&request.realm).ok_or(NotAllowed)?;
+        // This station cannot ask the publishers at other stations for single signatures.
+        if support.needs_single && log.is_shared() {
+            return Err(NotAllowed.into());
+        }
+        if !log.is_available() {
+            return Err(Draining.into());
+        }
+        if !self.records.admits(now, request.realm, node) {
+            return Err(NotAllowed.into());
+        }
+        self.links
+            .check_subscribe(link, topic::has_wildcard(request.filter))?;
+        self.realms.check_subscribe(node, request)?;
+        Ok(support)
+    }
+
+    /// Registers a subscription with every part, and attaches its cursor to the realm's log.
+    fn subscribe(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        node: NodeId,
+        request: &Subscribe<'_>,
+        support: Support,
+    ) {
+        if !self.realms.serves(&request.realm) {
+            let (used, limit) = (self.realms.len() + 1, self.config.limits.subscribed_realms);
+            self.reports
+                .check_usage(now, "subscribed_realms", used, limit);
+        }
+        let id = self
+            .subscriptions
+            .insert(now.mono, link, node, request, support);
+        let Some((cursor, log)) = self
+            .subscriptions
+            .get(id)
+            .zip(self.logs.get_mut(&request.realm))
+        else {
+            return;
+        };
+        if support.needs_single && self.fallback.add_reader(&cursor.key) {
+            self.realms.repeat_demand(&cursor.key);
+        }
+        self.links
+            .subscribe(link, request.id, id, topic::has_wildcard(request.filter));
+        self.relay.add_filter(&cursor.key);
+        let recording = self.realms.subscribe(node, request, id, &mut self.entropy);
+        if let Some(attached) = log.attach(now, id, cursor, &recording, request.resume) {
+            self.handle_attached(now, id, attached);
+        }
+    }
+
+    /// Answers a subscription whose log has placed it, or lets the answer wait for the peers.
+    pub(super) fn handle_attached(&mut self, now: Now, id: CursorId, attached: Attached) {
+        let Some(key) = self.subscriptions.get(id).map(|cursor| cursor.key.clone()) else {
+            return;
+        };
+        if let ResumeOutcome::Resumed { count } = attached.resume {
+            self.counts.resumed += 1;
+            self.counts.replayed += count;
+        } else if attached.resume != ResumeOutcome::None {
+            self.counts.resumes_expired += 1;
+        }
+        if self.mesh.is_empty() {
+            return self.answer(now, id, attached);
+        }
+        if let Some(log) = self.logs.get_mut(&key.0).filter(|_| !attached.is_resumed()) {
+            log.hold(id);
+        }
+        self.pending.insert(now.mono, id, key.clone(), attached);
+        self.update_mesh(now);
+        self.answer_if_confirmed(now, &key);
+    }
+
+    /// Sends `subscribed`, and lets the cursor read.
+    fn answer(&mut self, now: Now, id: CursorId, mut attached: Attached) {
+        if let Some(cursor) = self.subscriptions.get_mut(id)
+            && let Some(log) = self.logs.get_mut(cursor.realm())
+        {
+            let has_output = log.start(now, id, cursor, &mut attached, &self.realms);
+            cursor.is_accepted = true;
+            cursor.began = (!attached.is_resumed()).then_some(now);
+            let answer = Subscribed {
+                id: cursor.id,
+                position: attached.position,
+                resume: attached.resume,
+            };
+            self.links.answer(cursor.link, &Frame::Subscribed(answer));
+            if has_output || cursor.progress_due {
+                self.wake(id);
             }
         }
     }
@@ -62,10 +157,7 @@ impl Station {
 
     /// Answers a waiting subscription. A peer that does not hold its filter causes a hole.
     pub(super) fn answer_pending(&mut self, now: Now, cursor: CursorId) {
-        if let Some((key, mut answer)) = self.pending.remove(cursor) {
-            if self.logs.end_wait(now, cursor) {
-                answer.position.offset = self.realms.offset(&key.0);
-            }
+        if let Some((key, answer)) = self.pending.remove(cursor) {
             self.mesh.rely_on(now, &key);
             self.answer(now, cursor, answer);
         }
@@ -73,7 +165,7 @@ impl Station {
 
     pub(super) fn pending_timeout(&mut self, now: Now) {
         if let Some(cursor) = self.pending.pop_due(now.mono) {
-            let would_skip = self.logs.needs_single(cursor)
+            let would_skip = self.subscriptions.needs_single(cursor)
                 && self
                     .pending
                     .filter(cursor)
@@ -90,109 +182,32 @@ impl Station {
         }
     }
 
-    fn subscribe(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        node: NodeId,
-        request: &Subscribe<'_>,
-    ) -> Result<(CursorId, Subscribed), Rejection<SubscribeRefusal>> {
-        if self.draining {
-            return Err(SubscribeRefusal::Draining.into());
-        }
-        topic::check_filter(request.filter).map_err(|_| SubscribeRefusal::BadFilter)?;
-        if !call::may_subscribe(node, request.filter) {
-            return Err(SubscribeRefusal::BadFilter.into());
-        }
-        if self.backbone.is_enabled() {
-            self.check_backbone_subscribe(link, &request.realm)?;
-        }
-        if !self.records.admits(now, request.realm, node) {
-            return Err(SubscribeRefusal::NotAllowed.into());
-        }
-        let wildcard = topic::has_wildcard(request.filter);
-        self.links.check_subscribe(link, wildcard)?;
-        self.realms.check_subscribe(node, request)?;
-        if !self.realms.serves(&request.realm) {
-            let (used, limit) = (self.realms.len() + 1, self.config.limits.subscribed_realms);
-            self.reports
-                .check_usage(now, "subscribed_realms", used, limit);
-        }
-
-        let single = self.config.batch_signatures && !self.links.has_batches(link);
-        if single {
-            let key = (request.realm, request.filter.into());
-            if self.fallback.add_reader(&key) {
-                self.realms.repeat_demand(&key);
-            }
-        }
-        let cursor = self.logs.add_cursor(now.mono, link, node, request, single);
-        self.links.subscribe(link, request.id, cursor, wildcard);
-        let recording = self
-            .realms
-            .subscribe(node, request, cursor, &mut self.entropy);
-        let from = request.resume.filter(|_| !self.backbone.is_enabled());
-        let resume = self.position_cursor(now, cursor, &recording, from);
-        let answer = Subscribed {
-            id: request.id,
-            position: recording.position,
-            resume,
-        };
-        Ok((cursor, answer))
-    }
-
-    /// Starts a cursor after `resume` if the replay would be complete, and otherwise at the end.
-    ///
-    /// A complete replay needs a position of the current run that lies within the recording. No
-    /// matching publication after that position may be evicted, expired or unreadable.
-    fn position_cursor(
-        &mut self,
-        now: Now,
-        cursor: CursorId,
-        recording: &Recording,
-        resume: Option<Position>,
-    ) -> ResumeOutcome {
-        let (current, topics) = (recording.position, &recording.topics);
-        let mut outcome = ResumeOutcome::None;
-        if let Some(from) = resume {
-            let floor = self
-                .logs
-                .complete_after(now.wall, cursor, topics)
-                .max(recording.floor);
-            if from.run == current.run && (floor..=current.offset).contains(&from.offset) {
-                let count = self.logs.attach(now, cursor, topics, from.offset);
-                self.counts.resumed += 1;
-                self.counts.replayed += count;
-                return ResumeOutcome::Resumed { count };
-            }
-            self.counts.resumes_expired += 1;
-            outcome = ResumeOutcome::Expired { oldest: floor + 1 };
-        }
-        self.logs.attach(now, cursor, topics, current.offset);
-        outcome
-    }
-
     /// Ends a subscription. An unknown id is ignored.
     pub(super) fn handle_unsubscribe(&mut self, now: Now, link: LinkId, id: u64) {
         if let Some(id) = self.links.unsubscribe(link, id)
-            && let Some(cursor) = self.logs.remove_cursor(id)
+            && let Some(cursor) = self.subscriptions.remove(id)
         {
             self.pending.remove(id);
-            self.backbone.unsubscribe(id);
-            if cursor.needs_single
-                && let key = (cursor.realm, cursor.filter.as_str().into())
-                && let Some(ended) = self.fallback.remove_reader(now.mono, key)
+            self.relay.remove_filter(&cursor.key);
+            if cursor.support.needs_single
+                && let Some(ended) = self.fallback.remove_reader(now.mono, cursor.key.clone())
             {
                 self.realms.repeat_demand(&ended);
             }
             // This subscription may have been the slowest one.
-            for (topic, _) in cursor.topics() {
+            let realm = *cursor.realm();
+            for topic in self
+                .logs
+                .get_mut(&realm)
+                .map(|log| log.detach(id))
+                .unwrap_or_default()
+            {
                 self.release_publishers(Queue::Topic(topic));
             }
             let unwanted =
                 self.realms
-                    .unsubscribe(now.mono, cursor.node, cursor.realm, &cursor.filter, id);
-            self.close_logs(unwanted);
+                    .unsubscribe(now.mono, cursor.node, realm, cursor.filter(), id);
+            self.close_rings(unwanted);
             self.update_mesh(now);
         }
     }
@@ -216,7 +231,7 @@ impl Station {
         reason: SubscribeRefusal,
         select: impl FnMut(NodeId, RealmId) -> bool,
     ) -> usize {
-        let (selected, limit) = (self.logs.select(select), None);
+        let (selected, limit) = (self.subscriptions.select(select), None);
         for &(link, id) in &selected {
             self.handle_unsubscribe(now, link, id);
             self.links

@@ -43,9 +43,9 @@ impl Station {
             (self.realms.poll_timeout(), Self::realms_timeout),
             (self.fallback.poll_timeout(), Self::fallback_timeout),
             (self.mesh.poll_timeout(), Self::mesh_timeout),
-            (self.backbone.poll_timeout(), Self::backbone_timeout),
-            (self.pending.poll_timeout(), Self::pending_timeout),
             (self.logs.poll_timeout(), Self::logs_timeout),
+            (self.pending.poll_timeout(), Self::pending_timeout),
+            (self.subscriptions.poll_timeout(), Self::progress_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),
             (self.anycast_waits.poll_timeout(), Self::anycast_timeout),
             (self.records.poll_timeout(), Self::records_timeout),
@@ -71,17 +71,22 @@ impl Station {
 
     fn realms_timeout(&mut self, now: Now) {
         let unwanted = self.realms.handle_timeout(now.mono);
-        self.close_logs(unwanted);
+        self.close_rings(unwanted);
     }
 
     fn logs_timeout(&mut self, now: Now) {
-        if let Some((link, cursor)) = self.logs.handle_timeout(now.mono) {
-            self.links.wake(link, cursor);
+        let effects = self.logs.handle_timeout(now.mono);
+        self.apply(now, effects);
+    }
+
+    fn progress_timeout(&mut self, now: Now) {
+        if let Some(cursor) = self.subscriptions.handle_timeout(now.mono) {
+            self.wake(cursor);
         }
     }
 
     fn backpressure_timeout(&mut self, now: Now) {
-        let lag = &mut (&mut self.logs, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
         let released = self.backpressure.handle_timeout(now.mono, lag);
         if let Some(queue) = released.stalled {
             let limit = match queue {
@@ -98,13 +103,13 @@ impl Station {
     }
 
     fn sweep(&mut self, now: Now) {
-        self.logs.expire(now.wall);
+        self.logs.rings.expire(now.wall);
         self.duplicates.sweep(now);
         self.fallback.sweep(now.wall);
         self.verifier.sweep();
         self.dead_letters.sweep(now.mono);
         self.sweep_deadline = None;
-        if self.logs.bytes() > 0
+        if self.logs.rings.bytes() > 0
             || !self.duplicates.is_empty()
             || !self.verifier.is_empty()
             || !self.dead_letters.is_empty()

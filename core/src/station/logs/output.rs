@@ -1,19 +1,22 @@
-//! Writes the `event`, `skipped` and `progress` frames of a link's subscriptions.
+//! Writes the frames of a link's subscriptions, for every kind of log.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{BatchCache, BatchLimits, Output};
-use super::cursor::Cursor;
-use super::topic_log::{Loss, TopicLog};
-use crate::RealmId;
+use crate::action::COPIED_BODY;
 use crate::code::SkipReason;
-use crate::collections::arena::Arena;
-use crate::station::round_robin::RoundRobin;
-use crate::station::types::{CursorId, TopicId};
+use crate::station::cursor::Cursor;
 use crate::time::{Duration, Now};
-use crate::wire::{Frame, NUMBER_LIMIT, Progress, Skipped};
+use crate::wire::{
+    Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Position, Progress, Skipped, Via,
+    event_head,
+};
+
+/// The most bytes that one call appends. This amortises the lookup of the link.
+const MAX_BYTES: usize = 16 * 1024;
+/// The longest event that is copied instead of shared.
+const MAX_COPIED: usize = EventStart::MOST + EVENT_REST + COPIED_BODY;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct OutputCounts {
@@ -24,137 +27,132 @@ pub(in crate::station) struct OutputCounts {
     pub(in crate::station) skipped: u64,
 }
 
-/// The state that one `poll_transmit` call works on.
-pub(in crate::station) struct FrameWriter<'a> {
+/// Publications that a reader will not receive. They were admitted between `from` and `to` ago.
+#[derive(Debug)]
+pub(super) struct Loss {
+    /// 0 if the number is unknown.
+    pub(super) count: u64,
+    pub(super) from: Duration,
+    pub(super) to: Duration,
+    pub(super) reason: SkipReason,
+}
+
+/// The result of one `poll_transmit`: bytes appended to the driver's buffer, then a shared body.
+#[derive(Debug)]
+pub(in crate::station) struct Output<'a> {
     pub(super) now: Now,
-    pub(super) horizon: Option<Now>,
+    /// The longest object that the link accepts, in bytes.
     pub(super) max_object: usize,
-    pub(super) logs: &'a mut Arena<TopicId, TopicLog>,
-    pub(super) cursors: &'a mut Arena<CursorId, Cursor>,
-    pub(super) batches: &'a mut BatchCache,
+    /// Whether no other subscription of the link is waiting for its turn.
+    pub(in crate::station) is_alone: bool,
+    pub(super) bytes: &'a mut Vec<u8>,
+    /// No frame may be written after this is set.
+    pub(in crate::station) shared: Option<Bytes>,
     pub(super) counts: &'a mut OutputCounts,
-    pub(super) out: Output<'a>,
+    before: usize,
+    end: usize,
 }
 
-impl FrameWriter<'_> {
-    /// Serves the subscriptions in `turns` until the output is full. Returns the shared body.
-    ///
-    /// `on_read` is called with every topic in which a cursor advances.
+impl<'a> Output<'a> {
+    /// Allows one frame, and as many more as `bytes` holds without growing.
     #[inline]
-    pub(in crate::station) fn write(
-        mut self,
-        turns: &mut RoundRobin,
-        realm_offset: impl Fn(&RealmId) -> u64,
-        mut on_read: impl FnMut(TopicId),
-    ) -> Option<Bytes> {
-        while let Some(id) = turns.first().filter(|_| !self.out.is_full()) {
-            let Some(cursor) = self.cursors.get_mut(id) else {
-                turns.pop();
-                continue;
-            };
-            // A `progress` precedes the unread events and does not use up the turn.
-            let progress = core::mem::take(&mut cursor.progress_due);
-            if progress {
-                let end = realm_offset(&cursor.realm);
-                write_holes(self.now, cursor, self.out.bytes);
-                write_progress(
-                    self.now,
-                    self.horizon,
-                    self.logs,
-                    cursor,
-                    end,
-                    self.out.bytes,
-                );
-            } else if let Some(unread) = cursor.unread()
-                && let Some(log) = self.logs.get_mut(unread.topic)
-            {
-                on_read(unread.topic);
-                let limits = BatchLimits {
-                    wall: self.now.wall,
-                    max_object: self.max_object,
-                    many: turns.is_alone(),
-                };
-                let (reader, out) = (log.reader(unread.slot), &mut self.out);
-                let (events, next) = self
-                    .batches
-                    .write(unread.topic, reader, cursor, limits, out);
-                self.counts.events += events;
-                if events > 0 {
-                    cursor.advance(next);
-                } else {
-                    let (loss, next) = log.skip(unread.slot, self.now, self.horizon);
-                    cursor.advance(next);
-                    write_skipped(&loss, cursor, self.counts, out.bytes);
-                }
-            } else {
-                cursor.advance(None);
-            }
-            cursor.check_replay_end();
-            if !cursor.has_output() {
-                cursor.queued = false;
-                turns.pop();
-            } else if !progress {
-                turns.rotate();
-            }
+    pub(in crate::station) fn new(
+        now: Now,
+        max_object: usize,
+        bytes: &'a mut Vec<u8>,
+        counts: &'a mut OutputCounts,
+    ) -> Self {
+        let before = bytes.len();
+        let room = bytes.capacity() - before;
+        Self {
+            now,
+            max_object,
+            is_alone: false,
+            bytes,
+            shared: None,
+            counts,
+            before,
+            end: before + room.min(MAX_BYTES),
         }
-        self.out.shared
     }
-}
 
-#[cold]
-fn write_holes(now: Now, cursor: &mut Cursor, out: &mut Vec<u8>) {
-    for hole in core::mem::take(&mut cursor.holes) {
+    /// Whether the next frame must wait for the next call.
+    #[inline]
+    pub(in crate::station) fn is_full(&self) -> bool {
+        self.shared.is_some()
+            || self.bytes.len() + MAX_COPIED > self.end && self.bytes.len() > self.before
+    }
+
+    pub(super) fn fits(&self, bytes: usize) -> bool {
+        self.shared.is_none() && self.bytes.len() + bytes <= self.end
+    }
+
+    /// Writes an event with a copy of `object`.
+    pub(super) fn event(&mut self, cursor: &Cursor, via: Via, offset: u64, object: &[u8]) {
+        event_head(self.bytes, cursor.id, via, offset, object.len());
+        self.bytes.extend_from_slice(object);
+        self.counts.events += 1;
+    }
+
+    /// Writes an event whose part after the id is already encoded. A long one is shared.
+    #[inline(always)]
+    pub(super) fn encoded_event(&mut self, start: &EventStart, rest: &Bytes) {
+        start.put(self.bytes, rest.len());
+        if rest.len() > COPIED_BODY {
+            self.shared = Some(rest.clone());
+        } else {
+            self.bytes.extend_from_slice(rest);
+        }
+        self.counts.events += 1;
+    }
+
+    #[cold]
+    pub(super) fn skipped(&mut self, cursor: &Cursor, loss: &Loss) {
+        // The window is rounded outwards so that it contains every lost publication.
         let skipped = Skipped {
             id: cursor.id,
-            from: millis_rounded_up(now.longest_since(hole.from)),
-            to: 0,
-            count: 0,
-            reason: SkipReason::PeerInterrupted,
-            peer: Some(hole.peer),
+            from: millis_rounded_up(loss.from),
+            to: loss.to.as_millis() as u64,
+            count: loss.count,
+            reason: loss.reason,
+            peer: None,
         };
-        Frame::Skipped(skipped).encode_framed(out);
+        Frame::Skipped(skipped).encode_framed(self.bytes);
+        self.counts.skips += 1;
+        self.counts.skipped += loss.count;
     }
-}
 
-#[cold]
-fn write_progress(
-    now: Now,
-    horizon: Option<Now>,
-    logs: &Arena<TopicId, TopicLog>,
-    cursor: &Cursor,
-    realm_offset: u64,
-    out: &mut Vec<u8>,
-) {
-    let unread = cursor.unread();
-    let since = unread.and_then(|unread| Some(logs.get(unread.topic)?.unread_since(unread.slot)));
-    let age = |since| millis_rounded_up(now.longest_since(since));
-    // A node takes 0 to mean that the station has everything, which no station of a mesh knows.
-    let behind_peers = horizon.map_or(0, |horizon| age(horizon).max(1));
-    let progress = Progress {
-        id: cursor.id,
-        offset: unread.map_or(realm_offset, |unread| unread.offset - 1),
-        behind_ms: since.map_or(0, age).max(behind_peers),
-    };
-    Frame::Progress(progress).encode_framed(out);
-}
+    /// Reports the holes that peers have left in a subscription.
+    #[cold]
+    pub(in crate::station) fn holes(&mut self, cursor: &mut Cursor) {
+        for hole in core::mem::take(&mut cursor.holes) {
+            let skipped = Skipped {
+                id: cursor.id,
+                from: millis_rounded_up(self.now.longest_since(hole.from)),
+                to: 0,
+                count: 0,
+                reason: SkipReason::PeerInterrupted,
+                peer: Some(hole.peer),
+            };
+            Frame::Skipped(skipped).encode_framed(self.bytes);
+        }
+    }
 
-#[cold]
-fn write_skipped(loss: &Loss, cursor: &mut Cursor, counts: &mut OutputCounts, out: &mut Vec<u8>) {
-    // The window is rounded outwards so that it contains every lost publication.
-    let skipped = Skipped {
-        id: cursor.id,
-        from: millis_rounded_up(loss.from),
-        to: loss.to.as_millis() as u64,
-        count: loss.count,
-        reason: loss.reason,
-        peer: None,
-    };
-    Frame::Skipped(skipped).encode_framed(out);
-    counts.skips += 1;
-    counts.skipped += loss.count;
-    // If no event follows, a `progress` moves the subscriber's position past the loss. A resume
-    // would otherwise report the loss again.
-    cursor.progress_due |= cursor.unread().is_none();
+    /// Says that the subscriber has everything up to `offset`, and everything older than `behind`.
+    #[cold]
+    pub(super) fn progress(&mut self, cursor: &Cursor, offset: u64, behind: Duration) {
+        let progress = Progress {
+            id: cursor.id,
+            offset,
+            behind_ms: millis_rounded_up(behind),
+        };
+        Frame::Progress(progress).encode_framed(self.bytes);
+    }
+
+    pub(super) fn checkpoint(&mut self, cursor: &Cursor, position: Position) {
+        let id = cursor.id;
+        Frame::Checkpoint(Checkpoint { id, position }).encode_framed(self.bytes);
+    }
 }
 
 fn millis_rounded_up(age: Duration) -> u64 {

@@ -1,19 +1,23 @@
-//! Anycast publications on their way to another station, and the filters that attract them here.
+//! Anycast through the driver: publications on their way to a station, and the filters that attract
+//! them here.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::appends::Origin;
+use super::types::{FilterKey, Origin};
+use crate::RealmId;
 use crate::backbone::Request;
-use crate::station::types::FilterKey;
 use crate::wire::Publication;
 
 /// The most anycast publications without an answer.
 const MAX_UNANSWERED: usize = 4096;
 
 #[derive(Debug, Default)]
-pub(super) struct Anycasts {
+pub(super) struct Relay {
+    /// The realms whose anycast publications the driver carries.
+    realms: BTreeSet<RealmId>,
+    max_bytes: usize,
     /// The number of subscriptions to each filter.
     filters: BTreeMap<FilterKey, usize>,
     /// The filters whose state differs from what the driver knows.
@@ -24,8 +28,23 @@ pub(super) struct Anycasts {
     bytes: usize,
 }
 
-impl Anycasts {
-    pub(super) fn add_filter(&mut self, key: FilterKey) {
+impl Relay {
+    pub(super) fn new(realms: BTreeSet<RealmId>, max_bytes: usize) -> Self {
+        Self {
+            realms,
+            max_bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn carries(&self, realm: &RealmId) -> bool {
+        self.realms.contains(realm)
+    }
+
+    pub(super) fn add_filter(&mut self, key: &FilterKey) {
+        if !self.carries(&key.0) {
+            return;
+        }
         let count = self.filters.entry(key.clone()).or_default();
         *count += 1;
         if *count == 1 {
@@ -33,24 +52,26 @@ impl Anycasts {
         }
     }
 
-    pub(super) fn remove_filter(&mut self, key: FilterKey) {
-        match self.filters.get_mut(&key) {
+    pub(super) fn remove_filter(&mut self, key: &FilterKey) {
+        match self.filters.get_mut(key) {
             Some(count @ 2..) => *count -= 1,
-            _ => {
-                self.filters.remove(&key);
+            Some(_) => {
+                self.filters.remove(key);
                 self.toggle(key);
             }
+            None => {}
         }
     }
 
-    fn toggle(&mut self, key: FilterKey) {
-        if !self.changed.remove(&key) {
-            self.changed.insert(key);
+    fn toggle(&mut self, key: &FilterKey) {
+        if !self.changed.remove(key) {
+            self.changed.insert(key.clone());
         }
     }
 
-    pub(super) fn is_full(&self, max_bytes: usize) -> bool {
-        self.unanswered.len() >= MAX_UNANSWERED || self.bytes > max_bytes
+    /// Whether a publication must wait until earlier ones are answered.
+    pub(super) fn is_full(&self) -> bool {
+        self.unanswered.len() >= MAX_UNANSWERED || self.bytes > self.max_bytes
     }
 
     pub(super) fn forward(&mut self, origin: Origin, publication: &Publication<'_>) {

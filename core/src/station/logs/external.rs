@@ -1,20 +1,34 @@
-//! A station's view of the log of one realm: whether it is continuous, and whether it responds.
+//! The log of one realm that the driver stores: whether it is continuous, and whether it responds.
+//!
+//! Cursors read it through a bounded cache, so a slow subscriber never holds up a publisher.
+
+mod appends;
+mod cache;
+mod effect;
+mod entry;
+mod reader;
+mod readers;
+mod resume;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::appends::{Appends, Origin};
-use super::cache::{Cache, Place};
-use super::entry::{self, Decoder, OFFSETS, Recent, VerifiedEntry};
-use super::subscriptions::Subscriptions;
-use super::types::{Effect, Output, Subscriber};
+use self::appends::Appends;
+use self::cache::{Cache, Place};
+pub(in crate::station) use self::effect::Effect;
+pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
+use self::entry::{OFFSETS, Recent, VerifiedEntry};
+use self::readers::Readers;
+use super::interface::{Log, NewEntry, Slot, Written};
+use super::output::Output;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
 use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::rng::Entropy;
-use crate::station::logs::PROGRESS_INTERVAL;
-use crate::station::types::{CursorId, new_run};
-use crate::time::{Duration, Instant};
+use crate::station::cursor::Cursor;
+use crate::station::status::TopicInfo;
+use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Recording, TopicId, new_run};
+use crate::time::{Duration, Instant, Now};
 use crate::wire::{NUMBER_LIMIT, Position};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
@@ -42,12 +56,12 @@ enum Read {
 }
 
 #[derive(Debug)]
-pub(in crate::station) struct Log {
+pub(in crate::station) struct ExternalLog {
     realm: RealmId,
     appends: Appends,
     cache: Cache,
     recent: Recent,
-    pub(super) subscriptions: Subscriptions,
+    readers: Readers,
     follower: Follower,
     read: Read,
     is_available: bool,
@@ -56,13 +70,12 @@ pub(in crate::station) struct Log {
     heartbeat: Duration,
     /// The start of an outage while entries are unconfirmed, and otherwise the next heartbeat.
     deadline: Instant,
-    progress_at: Instant,
     pub(super) invalid_entries: u64,
     pub(super) outages: u64,
     pub(super) resets: u64,
 }
 
-impl Log {
+impl ExternalLog {
     /// The unconfirmed entries, the tail and the pages may each use `budget` bytes.
     pub(super) fn new(
         now: Instant,
@@ -76,26 +89,17 @@ impl Log {
             appends: Appends::new(new_run(entropy), max_entry),
             cache: Cache::new(budget),
             recent: Recent::default(),
-            subscriptions: Subscriptions::new(new_run(entropy)),
+            readers: Readers::new(new_run(entropy)),
             follower: Follower::NotStarted,
             read: Read::Idle,
             is_available: true,
             budget,
             heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
             deadline: now,
-            progress_at: now.saturating_add(PROGRESS_INTERVAL),
             invalid_entries: 0,
             outages: 0,
             resets: 0,
         }
-    }
-
-    pub(in crate::station) fn is_available(&self) -> bool {
-        self.is_available
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.is_available && self.appends.bytes() > self.budget
     }
 
     /// Prepares for an append, which the log must answer in time.
@@ -106,28 +110,13 @@ impl Log {
         &mut self.appends
     }
 
-    pub(super) fn append(&mut self, now: Instant, origin: Option<Origin>, object: &[u8]) {
-        self.timed_appends(now).push(origin, object);
-    }
-
-    pub(super) fn subscribe(
-        &mut self,
-        now: Instant,
-        cursor: CursorId,
-        to: Subscriber,
-        resume: Option<Position>,
-    ) {
-        let sync = self.timed_appends(now).begin();
-        self.subscriptions.insert(cursor, to, resume, sync);
-    }
-
     pub(super) fn poll_request(&mut self) -> Option<Request> {
         let realm = self.realm;
         if self.follower == Follower::NotStarted {
             return None;
         }
         if matches!(self.read, Read::Idle)
-            && let Some(from) = self.subscriptions.poll_read()
+            && let Some(from) = self.readers.poll_read()
         {
             self.read = Read::From(from);
             return Some(Request::Read { realm, from });
@@ -169,9 +158,9 @@ impl Log {
         self.cache.push(verified);
         if let Some(own) = own {
             self.deadline = now.saturating_add(OUTAGE);
-            self.subscriptions
+            self.readers
                 .handle_synced(now, own.number, &self.cache, &mut effects);
-            if self.subscriptions.is_syncing(own.number) {
+            if self.readers.is_syncing(own.number) {
                 self.appends.begin();
             }
             if !core::mem::replace(&mut self.is_available, true) {
@@ -201,7 +190,7 @@ impl Log {
         if follower != Follower::Running || entry.sequence != head.sequence + 1 {
             // A position from before a rollback may still match, but its successors are lost.
             let floor = (entry.sequence <= head.sequence).then_some(entry.sequence + 1);
-            self.subscriptions.restart(new_run(entropy), floor);
+            self.readers.restart(new_run(entropy), floor);
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
             self.recent = Recent::default();
@@ -226,7 +215,7 @@ impl Log {
         if entry.damaged {
             self.report_invalid(effects);
             if let Some(end) = self.cache.end() {
-                self.subscriptions
+                self.readers
                     .wake_all(effects, |reader| reader.add_unread(end, u64::MAX, 0));
             }
         }
@@ -237,16 +226,15 @@ impl Log {
             let until = place.offset() + run.len() as u64;
             let count = run.iter().filter(|item| !item.is_copy).count() as u64;
             for cursor in &cursors {
-                self.subscriptions.wake(*cursor, effects, |reader| {
+                self.readers.wake(*cursor, effects, |reader| {
                     reader.add_unread(place, until, count)
                 });
             }
             // Other stations may have subscribers.
             let subscribers = cursors.len().max(1) as u64;
             let waiting = origins.by_ref().take(run.len()).flatten();
-            effects.extend(waiting.map(|&(link, id)| Effect::Stored {
-                link,
-                id,
+            effects.extend(waiting.map(|&origin| Effect::Stored {
+                origin,
                 subscribers,
             }));
             place.index += run.len();
@@ -279,27 +267,17 @@ impl Log {
                 self.report_invalid(&mut effects);
             }
             self.cache.add_page(page.into_iter());
-            self.subscriptions
+            self.readers
                 .handle_read(now, from, &self.cache, &mut effects);
         }
         effects
     }
 
-    /// Writes the frames of one subscription. Returns whether it needs another turn.
-    pub(super) fn write(&mut self, cursor: CursorId, out: &mut Output<'_>) -> bool {
-        self.subscriptions.write(cursor, &self.cache, out)
-    }
-
     pub(super) fn poll_timeout(&self) -> Instant {
-        self.deadline.min(self.progress_at)
+        self.deadline
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.progress_at <= now {
-            self.progress_at = now.saturating_add(PROGRESS_INTERVAL);
-            self.subscriptions
-                .wake_all(effects, |reader| reader.progress_due = true);
-        }
         if self.deadline > now {
             return;
         }
@@ -316,9 +294,87 @@ impl Log {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.appends.bytes()
-            + self.cache.memory()
-            + self.recent.memory()
-            + self.subscriptions.memory()
+        self.appends.bytes() + self.cache.memory() + self.recent.memory() + self.readers.memory()
+    }
+}
+
+impl Log for ExternalLog {
+    fn is_available(&self) -> bool {
+        self.is_available
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_available && self.appends.bytes() > self.budget
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn locate(&self, _: &NewEntry<'_>, _: &dyn RealmIndex) -> Option<Slot> {
+        Some(Slot::default())
+    }
+
+    /// The cursors wake, and the publisher gets its answer, when the entry is read back.
+    fn append(
+        &mut self,
+        now: Now,
+        entry: &NewEntry<'_>,
+        _: &Slot,
+        _: &mut dyn RealmIndex,
+        _: &mut dyn FnMut(CursorId),
+    ) -> Option<TopicId> {
+        self.timed_appends(now.mono)
+            .push(entry.origin, entry.publication.bytes);
+        None
+    }
+
+    fn attach(
+        &mut self,
+        now: Now,
+        id: CursorId,
+        cursor: &Cursor,
+        _: &Recording,
+        resume: Option<Position>,
+    ) -> Option<Attached> {
+        let sync = self.timed_appends(now.mono).begin();
+        self.readers.insert(id, cursor, resume, sync);
+        None
+    }
+
+    /// No cursor of this log slows a publisher down.
+    fn hold(&mut self, _: CursorId) {}
+
+    fn start(
+        &mut self,
+        _: Now,
+        _: CursorId,
+        _: &mut Cursor,
+        _: &mut Attached,
+        _: &dyn RealmIndex,
+    ) -> bool {
+        true
+    }
+
+    fn write(
+        &mut self,
+        id: CursorId,
+        cursor: &mut Cursor,
+        _: &dyn RealmIndex,
+        out: &mut Output<'_>,
+    ) -> Written {
+        Written {
+            has_more: self.readers.write(id, cursor, &self.cache, out),
+            ring: None,
+        }
+    }
+
+    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+        self.readers.remove(id);
+        Vec::new()
+    }
+
+    fn describe(&self, _: &RealmId, _: &dyn RealmIndex, topics: &mut [TopicInfo]) {
+        self.readers.describe(topics);
     }
 }

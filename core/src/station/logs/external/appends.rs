@@ -9,13 +9,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::entry::{self, LENGTH_BYTES, MAX_PUBLICATIONS};
+use crate::station::types::Origin;
 use crate::{LinkId, RunId};
 
 /// An entry exceeds this length only if it has a single publication.
 const TARGET_BYTES: usize = 256 * 1024;
-
-/// The link and the id of a `publish`.
-pub(super) type Origin = (LinkId, u64);
 
 #[derive(Debug)]
 pub(super) struct Unconfirmed {

@@ -4,84 +4,21 @@
 //! and patching the ids costs less than half as much as encoding each event. The second
 //! subscription that reads from a position caches its frames for the following ones.
 
-use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
 
-use super::cursor::Cursor;
 use super::topic_log::{LogEntry, ReaderOffset};
-use crate::action::COPIED_BODY;
 use crate::ring::HeapRing;
+use crate::station::logs::output::Output;
 use crate::station::types::TopicId;
 use crate::time::{Now, WallMs};
-use crate::wire::{EVENT_REST, EventStart};
+use crate::wire::{EventStart, Freshness};
 
-/// The most bytes that one call appends. This amortises the lookup of the link.
-const MAX_BYTES: usize = 16 * 1024;
-/// The longest event that is copied instead of shared.
-const MAX_COPIED: usize = EventStart::MOST + EVENT_REST + COPIED_BODY;
 /// The fewest publications that form a batch.
 const MIN_BATCH: u64 = 4;
 /// The number of cached batches. Together they fill one write.
 const CACHED: usize = 4;
-
-/// The result of one `poll_transmit`: bytes appended to the driver's buffer, then a shared body.
-#[derive(Debug)]
-pub(super) struct Output<'a> {
-    pub(super) bytes: &'a mut Vec<u8>,
-    pub(super) shared: Option<Bytes>,
-    before: usize,
-    end: usize,
-}
-
-impl<'a> Output<'a> {
-    /// Allows one frame, and as many more as `bytes` holds without growing.
-    #[inline]
-    pub(super) fn new(bytes: &'a mut Vec<u8>) -> Self {
-        let before = bytes.len();
-        let room = bytes.capacity() - before;
-        Self {
-            bytes,
-            shared: None,
-            before,
-            end: before + room.min(MAX_BYTES),
-        }
-    }
-
-    /// Whether the next frame must wait for the next call.
-    #[inline]
-    pub(super) fn is_full(&self) -> bool {
-        self.shared.is_some()
-            || self.bytes.len() + MAX_COPIED > self.end && self.bytes.len() > self.before
-    }
-
-    /// Writes one event.
-    #[inline(always)]
-    fn put(&mut self, start: &EventStart, entry: &LogEntry) {
-        start.put(self.bytes, entry.rest.len());
-        if entry.rest.len() > COPIED_BODY {
-            self.shared = Some(entry.rest.clone());
-        } else {
-            self.bytes.extend_from_slice(&entry.rest);
-        }
-    }
-
-    fn fits(&self, bytes: usize) -> bool {
-        self.shared.is_none() && self.bytes.len() + bytes <= self.end
-    }
-}
-
-/// Conditions on the events that one link receives.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct BatchLimits {
-    /// The current time. Expired publications are not sent.
-    pub(super) wall: WallMs,
-    /// The longest object that the peer accepts, in bytes.
-    pub(super) max_object: usize,
-    /// Whether several events may be sent, because no other subscription of the link is waiting.
-    pub(super) many: bool,
-}
 
 /// A position in a topic, and the encoded length of the event prefix that holds the id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,18 +47,12 @@ struct Batch {
 
 impl Batch {
     /// Whether the whole batch is valid for a subscription that reads up to the offset `until`.
-    fn is_valid_for(
-        &self,
-        ring: &HeapRing<LogEntry>,
-        until: u64,
-        limits: BatchLimits,
-        out: &Output<'_>,
-    ) -> bool {
+    fn is_valid_for(&self, ring: &HeapRing<LogEntry>, until: u64, out: &Output<'_>) -> bool {
         !self.frames.is_empty()
             && self.key.is_some_and(|key| key.from >= ring.start())
-            && self.max_object <= limits.max_object
+            && self.max_object <= out.max_object
             && self.offset < until
-            && self.earliest >= limits.wall
+            && !Freshness::at(out.now.wall).is_expired(self.earliest)
             && out.fits(self.frames.len())
     }
 
@@ -165,23 +96,24 @@ pub(super) struct BatchCache {
 impl BatchCache {
     /// Writes the next event or batch. Returns the number of events and the next unread offset.
     ///
-    /// No event is written if the subscription is caught up or a loss must be reported first.
+    /// A batch ends before the offset `until`. No event is written if the subscription is caught up
+    /// or a loss must be reported first.
     #[inline]
     pub(super) fn write(
         &mut self,
         id: TopicId,
         (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
-        cursor: &Cursor,
-        limits: BatchLimits,
+        start: &EventStart,
+        until: u64,
         out: &mut Output<'_>,
     ) -> (u64, Option<u64>) {
-        if limits.many && ring.lag(reader.next) >= MIN_BATCH {
-            return self.write_many(id, (reader, ring), cursor, limits, out);
+        if out.is_alone && ring.lag(reader.next) >= MIN_BATCH {
+            return self.write_many(id, (reader, ring), start, until, out);
         }
-        let Some(entry) = reader.entry(ring, limits.wall, limits.max_object) else {
+        let Some(entry) = reader.entry(ring, out.now.wall, out.max_object) else {
             return (0, None);
         };
-        out.put(&cursor.start, entry);
+        out.encoded_event(start, &entry.rest);
         reader.advance(entry);
         (1, reader.next_offset(ring))
     }
@@ -191,11 +123,10 @@ impl BatchCache {
         &mut self,
         id: TopicId,
         (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
-        cursor: &Cursor,
-        limits: BatchLimits,
+        start: &EventStart,
+        until: u64,
         out: &mut Output<'_>,
     ) -> (u64, Option<u64>) {
-        let (start, until) = (&cursor.start, cursor.next_of_other_topics());
         let key = BatchKey {
             topic: id,
             from: reader.next,
@@ -203,16 +134,17 @@ impl BatchCache {
             needs_single: reader.needs_single,
         };
         let known = self.batches.iter().find(|one| one.key == Some(key));
-        if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, limits, out)) {
+        if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, out)) {
             batch.write(start, out);
+            out.counts.events += batch.to - key.from;
             reader.advance_to(batch.to, batch.horizon);
             return (batch.to - key.from, reader.next_offset(ring));
         }
         let (before, mut events) = (out.bytes.len(), 0);
-        while let Some(entry) = reader.entry(ring, limits.wall, limits.max_object)
+        while let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
             && (events == 0 || entry.offset < until && !out.is_full())
         {
-            out.put(start, entry);
+            out.encoded_event(start, &entry.rest);
             reader.advance(entry);
             events += 1;
         }
@@ -248,7 +180,7 @@ impl BatchCache {
     /// Drops batches that contain an expired publication.
     pub(super) fn expire(&mut self, wall: WallMs) {
         for batch in &mut self.batches {
-            if batch.earliest < wall {
+            if Freshness::at(wall).is_expired(batch.earliest) {
                 *batch = Batch::default();
             }
         }

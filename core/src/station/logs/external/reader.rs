@@ -1,21 +1,21 @@
 //! The place of one accepted subscription in the log, and the frames that it sends.
 
-use alloc::vec::Vec;
-
 use super::cache::{Cache, Place, Step};
 use super::entry::{Item, Recent};
 use super::resume::Replay;
-use super::types::{Output, Subscriber};
 use crate::code::SkipReason;
-use crate::wire::{Checkpoint, Frame, Position, Progress, Skipped, Via, event_head};
+use crate::station::cursor::Cursor;
+use crate::station::logs::output::{Loss, Output};
+use crate::time::Duration;
+use crate::wire::{Freshness, Position, Via};
 use crate::{RunId, WallMs};
 
 /// Ages are this much too long, in ms, because the log stamps its entries with another clock.
 const CLOCK_MARGIN_MS: u64 = 1000;
 
-/// Publications that the subscriber does not get.
+/// A loss that may still grow.
 #[derive(Clone, Copy, Debug)]
-struct Loss {
+struct OpenLoss {
     since: WallMs,
     /// 0 if the number is unknown.
     count: u64,
@@ -43,8 +43,7 @@ pub(super) struct Reader {
     replayed: Option<Recent>,
     /// The end of a replay after which the subscriber is still behind.
     progress_at: Option<u64>,
-    pub(super) progress_due: bool,
-    loss: Option<Loss>,
+    loss: Option<OpenLoss>,
     /// The matching publications since the subscription was accepted.
     pub(super) published: u64,
     /// The publications that are known to be unsent.
@@ -91,13 +90,13 @@ impl Reader {
         }
     }
 
-    pub(super) fn write(&mut self, to: &Subscriber, cache: &Cache, out: &mut Output<'_>) -> Stop {
+    pub(super) fn write(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
         let stop = self.write_events(to, cache, out);
         // A loss may continue on the next page.
-        if stop == Stop::CaughtUp || self.progress_due {
+        if stop == Stop::CaughtUp || to.progress_due {
             self.write_loss(to, out);
         }
-        if core::mem::take(&mut self.progress_due)
+        if core::mem::take(&mut to.progress_due)
             && let Some(place) = self.place.or_else(|| cache.end())
         {
             self.write_progress(to, place, out);
@@ -105,7 +104,7 @@ impl Reader {
         stop
     }
 
-    fn write_events(&mut self, to: &Subscriber, cache: &Cache, out: &mut Output<'_>) -> Stop {
+    fn write_events(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
         while let Some(mut place) = self.place.filter(|place| place.offset() < self.last_wanted) {
             if self
                 .progress_at
@@ -117,7 +116,7 @@ impl Reader {
             if out.is_full() {
                 return Stop::OutputFull;
             }
-            let step = cache.advance(&mut place, &to.filter);
+            let step = cache.advance(&mut place, to.filter());
             self.place = Some(place);
             match step {
                 Step::Item(item) => self.write_item(to, place, item, out),
@@ -134,38 +133,30 @@ impl Reader {
         Stop::CaughtUp
     }
 
-    fn write_item(&mut self, to: &Subscriber, place: Place, item: &Item, out: &mut Output<'_>) {
+    fn write_item(&mut self, to: &mut Cursor, place: Place, item: &Item, out: &mut Output<'_>) {
         let replayed = self.replayed.as_mut();
         if replayed.map_or(item.is_copy, |recent| !recent.insert(item.digest)) {
             return;
         }
         self.lag = self.lag.saturating_sub(1);
-        let loss = |reason| Loss {
+        let loss = |reason| OpenLoss {
             since: place.stored_at,
             count: 1,
             reason,
         };
-        if item.expires_at < out.wall {
+        if Freshness::at(out.now.wall).is_expired(item.expires_at) {
             self.add_loss(to, loss(SkipReason::Expired), out);
         } else if item.object.len() > out.max_object {
             self.add_loss(to, loss(SkipReason::TooLarge), out);
         } else {
             self.write_loss(to, out);
             let index = place.index - 1;
-            self.write_checkpoint(to, Place { index, ..place }, out.bytes);
-            event_head(
-                out.bytes,
-                to.id,
-                Via::Mesh,
-                place.offset(),
-                item.object.len(),
-            );
-            out.bytes.extend_from_slice(&item.object);
-            out.counts.events += 1;
+            self.write_checkpoint(to, Place { index, ..place }, out);
+            out.event(to, Via::Mesh, place.offset(), &item.object);
         }
     }
 
-    fn add_loss(&mut self, to: &Subscriber, loss: Loss, out: &mut Output<'_>) {
+    fn add_loss(&mut self, to: &mut Cursor, loss: OpenLoss, out: &mut Output<'_>) {
         match &mut self.loss {
             Some(earlier) if earlier.reason == loss.reason => earlier.count += loss.count,
             _ => {
@@ -175,54 +166,32 @@ impl Reader {
         }
     }
 
-    fn write_loss(&mut self, to: &Subscriber, out: &mut Output<'_>) {
-        if let Some(Loss {
-            since,
-            count,
-            reason,
-        }) = self.loss.take()
-        {
-            let (id, from) = (to.id, age_ms(out.wall, since));
-            Frame::Skipped(Skipped {
-                id,
-                from,
-                to: 0,
-                count,
-                reason,
-                peer: None,
-            })
-            .encode_framed(out.bytes);
-            out.counts.skips += 1;
-            out.counts.skipped += count;
+    fn write_loss(&mut self, to: &mut Cursor, out: &mut Output<'_>) {
+        if let Some(open) = self.loss.take() {
+            let loss = Loss {
+                count: open.count,
+                from: age(out.now.wall, open.since),
+                to: Duration::ZERO,
+                reason: open.reason,
+            };
+            out.skipped(to, &loss);
             // The subscriber's position must pass the loss, or a resume would report it again.
-            self.progress_due = true;
+            to.progress_due = true;
         }
     }
 
-    fn write_progress(&mut self, to: &Subscriber, place: Place, out: &mut Output<'_>) {
+    fn write_progress(&mut self, to: &mut Cursor, place: Place, out: &mut Output<'_>) {
         self.write_loss(to, out);
-        self.write_checkpoint(to, place, out.bytes);
-        let progress = Progress {
-            id: to.id,
-            offset: place.offset(),
-            behind_ms: age_ms(out.wall, place.stored_at),
-        };
-        Frame::Progress(progress).encode_framed(out.bytes);
+        self.write_checkpoint(to, place, out);
+        out.progress(to, place.offset(), age(out.now.wall, place.stored_at));
     }
 
-    fn write_checkpoint(&mut self, to: &Subscriber, place: Place, out: &mut Vec<u8>) {
-        if let Some(run) = place.check.filter(|_| to.checked)
+    fn write_checkpoint(&mut self, to: &Cursor, place: Place, out: &mut Output<'_>) {
+        if let Some(run) = place.check.filter(|_| to.support.checked_positions)
             && self.announced.replace(run) != Some(run)
         {
-            let position = Position {
-                run,
-                offset: place.offset(),
-            };
-            Frame::Checkpoint(Checkpoint {
-                id: to.id,
-                position,
-            })
-            .encode_framed(out);
+            let offset = place.offset();
+            out.checkpoint(to, Position { run, offset });
         }
     }
 
@@ -231,14 +200,14 @@ impl Reader {
     }
 }
 
-fn unknown_loss(since: WallMs) -> Loss {
-    Loss {
+fn unknown_loss(since: WallMs) -> OpenLoss {
+    OpenLoss {
         since,
         count: 0,
         reason: SkipReason::Overrun,
     }
 }
 
-fn age_ms(now: WallMs, then: WallMs) -> u64 {
-    now.since(then).max(0).unsigned_abs() + CLOCK_MARGIN_MS
+fn age(now: WallMs, then: WallMs) -> Duration {
+    Duration::from_millis(now.since(then).max(0).unsigned_abs() + CLOCK_MARGIN_MS)
 }

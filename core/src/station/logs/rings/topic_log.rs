@@ -9,13 +9,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::buffers::EntryBuffers;
-use super::cursor::Cursor;
+use super::reader::Reader;
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
+use crate::station::logs::output::Loss;
 use crate::station::status::TopicInfo;
 use crate::station::types::{CursorId, RingWarning};
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{EVENT_REST, Publication, Via};
+use crate::wire::{EVENT_REST, Freshness, Publication, Via};
 use crate::{NodeId, RealmId};
 
 /// The shortest interval between two capacity warnings for one topic.
@@ -56,6 +57,11 @@ impl LogEntry {
             expires_at: publication.expires_at(),
         }
     }
+
+    #[inline]
+    fn is_expired(&self, wall: WallMs) -> bool {
+        Freshness::at(wall).is_expired(self.expires_at)
+    }
 }
 
 /// The position of one cursor in one topic.
@@ -88,7 +94,7 @@ impl ReaderOffset {
 
     #[inline]
     fn can_use(&self, entry: &LogEntry, wall: WallMs) -> bool {
-        entry.expires_at >= wall && !(self.needs_single && entry.batch_signed)
+        !(entry.is_expired(wall) || self.needs_single && entry.batch_signed)
     }
 
     /// Moves past `entry`, which is the next one.
@@ -116,15 +122,6 @@ pub(in crate::station) struct Evictions {
     pub(in crate::station) budget: u64,
     pub(in crate::station) expired: u64,
     pub(in crate::station) overrun: u64,
-}
-
-/// Publications that a reader will not receive. They were admitted between `from` and `to` ago.
-#[derive(Debug)]
-pub(super) struct Loss {
-    pub(super) count: u64,
-    pub(super) from: Duration,
-    pub(super) to: Duration,
-    pub(super) reason: SkipReason,
 }
 
 #[derive(Debug)]
@@ -176,7 +173,7 @@ impl TopicLog {
         &mut self,
         horizon: Now,
         id: CursorId,
-        cursor: &Cursor,
+        cursor: &Reader,
         after: u64,
     ) -> (u32, u64) {
         let next = self.ring.partition_point(|entry| entry.offset <= after);
@@ -243,7 +240,7 @@ impl TopicLog {
     /// Evicts expired entries from the start only, so that positions stay contiguous.
     pub(super) fn expire(&mut self, wall: WallMs, evictions: &mut Evictions) {
         while let Some(oldest) = self.ring.get(self.ring.start())
-            && oldest.expires_at < wall
+            && oldest.is_expired(wall)
         {
             self.evict(SkipReason::Expired, evictions);
         }
@@ -266,11 +263,11 @@ impl TopicLog {
     pub(super) fn complete_after(&mut self, wall: WallMs, evictions: &mut Evictions) -> u64 {
         self.expire(wall, evictions);
         let mut floor = self.evicted_offset;
-        if self.earliest_expiry < wall {
+        if Freshness::at(wall).is_expired(self.earliest_expiry) {
             self.earliest_expiry = WallMs::new(u64::MAX);
             for entry in (self.ring.start()..self.ring.end()).filter_map(|at| self.ring.get(at)) {
                 self.earliest_expiry = self.earliest_expiry.min(entry.expires_at);
-                if entry.expires_at < wall {
+                if entry.is_expired(wall) {
                     floor = entry.offset;
                 }
             }
@@ -377,7 +374,7 @@ impl TopicLog {
     }
 
     /// Fills in the figures of the ring.
-    pub(in crate::station) fn describe(&self, info: &mut TopicInfo) {
+    pub(super) fn describe(&self, info: &mut TopicInfo) {
         let lags = self.readers.iter().map(|reader| self.ring.lag(reader.next));
         info.lag = lags.max().unwrap_or(0);
         (info.published, info.retained) = (self.ring.end(), self.ring.len());

@@ -1,16 +1,12 @@
-//! The reading state of one subscription across all topics that it matches.
+//! The place of one cursor in all rings that its filter matches.
 //!
 //! A cursor reads its topics in the order of the realm's offsets.
 
 use alloc::collections::BinaryHeap;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use crate::station::types::{Hole, TopicId};
-use crate::time::{Instant, Now};
-use crate::wire::{EventStart, Subscribe};
-use crate::{LinkId, NodeId, RealmId};
+use crate::station::types::TopicId;
 
 /// The next unread publication in one topic.
 #[derive(Clone, Copy, Debug)]
@@ -21,18 +17,10 @@ pub(super) struct Unread {
     pub(super) slot: u32,
 }
 
-#[derive(Debug)]
-pub(in crate::station) struct Cursor {
-    pub(super) link: LinkId,
-    /// The id of the `subscribe`.
-    pub(super) id: u64,
-    /// The encoded prefix of this subscription's events.
-    pub(super) start: EventStart,
-    pub(in crate::station) node: NodeId,
-    pub(in crate::station) realm: RealmId,
-    pub(in crate::station) filter: String,
-    /// Whether the link lacks the capability `batch` at a station that has it.
-    pub(in crate::station) needs_single: bool,
+#[derive(Debug, Default)]
+pub(super) struct Reader {
+    /// Whether the subscriber cannot verify batch-signed entries.
+    pub(super) needs_single: bool,
     /// Whether the subscription is new and its answer waits for the peers. It is owed nothing yet.
     pub(super) waiting: bool,
     /// The reader slot in each topic, sorted by topic.
@@ -41,49 +29,20 @@ pub(in crate::station) struct Cursor {
     oldest: Option<Unread>,
     /// The next unread offset in each other topic.
     others: BinaryHeap<Reverse<(u64, TopicId)>>,
-    /// Whether the cursor is waiting for a turn on its link, or for its `subscribed`.
-    pub(super) queued: bool,
-    pub(super) progress_due: bool,
-    pub(super) progress_at: Instant,
     /// The last offset of a replay that must be followed by a `progress`.
     pub(super) replay_end: Option<u64>,
-    /// When the subscription began. `None` if it continues an earlier one.
-    pub(super) began: Option<Now>,
-    /// The holes to report with the next `progress`, at most one per peer.
-    pub(super) holes: Vec<Hole>,
 }
 
-impl Cursor {
-    pub(super) fn new(
-        link: LinkId,
-        node: NodeId,
-        request: &Subscribe<'_>,
-        needs_single: bool,
-        progress_at: Instant,
-    ) -> Self {
+impl Reader {
+    pub(super) fn new(needs_single: bool) -> Self {
         Self {
-            link,
-            id: request.id,
-            start: EventStart::new(request.id),
-            node,
-            realm: request.realm,
-            filter: request.filter.into(),
             needs_single,
-            waiting: false,
-            slots: Vec::new(),
-            oldest: None,
-            others: BinaryHeap::new(),
-            queued: true,
-            progress_due: false,
-            replay_end: None,
-            began: None,
-            holes: Vec::new(),
-            progress_at,
+            ..Self::default()
         }
     }
 
     /// Each topic with the reader slot in it.
-    pub(in crate::station) fn topics(&self) -> impl Iterator<Item = (TopicId, u32)> {
+    pub(super) fn topics(&self) -> impl Iterator<Item = (TopicId, u32)> {
         self.slots.iter().copied()
     }
 
@@ -158,38 +117,15 @@ impl Cursor {
         }
     }
 
-    pub(super) fn add_hole(&mut self, mut hole: Hole) {
-        hole.from = self
-            .began
-            .filter(|at| at.mono > hole.from.mono)
-            .unwrap_or(hole.from);
-        match self.holes.iter_mut().find(|old| old.peer == hole.peer) {
-            Some(old) => old.from = core::cmp::min_by_key(old.from, hole.from, |at| at.mono),
-            None => self.holes.push(hole),
-        }
-        self.progress_due = true;
-    }
-
-    /// Makes a `progress` due if the cursor has passed `replay_end`.
+    /// Returns `true` once, when the cursor has passed `replay_end`.
     #[inline]
-    pub(super) fn check_replay_end(&mut self) {
+    pub(super) fn ends_replay(&mut self) -> bool {
         let passed = |end: &mut u64| self.oldest.is_none_or(|unread| unread.offset > *end);
-        self.progress_due |= self.replay_end.take_if(passed).is_some();
-    }
-
-    pub(super) fn has_output(&self) -> bool {
-        self.progress_due || self.oldest.is_some()
-    }
-
-    /// Whether the cursor has output but no turn on its link. The caller must then queue it.
-    pub(super) fn needs_turn(&mut self) -> bool {
-        self.has_output() && !core::mem::replace(&mut self.queued, true)
+        self.replay_end.take_if(passed).is_some()
     }
 
     pub(super) fn memory(&self) -> usize {
         self.slots.capacity() * size_of::<(TopicId, u32)>()
             + self.others.capacity() * size_of::<(u64, TopicId)>()
-            + self.filter.capacity()
-            + self.holes.capacity() * size_of::<Hole>()
     }
 }

@@ -1,16 +1,20 @@
-//! The subscriptions of one realm, from the request until they read the log.
+//! The cursors of one external log, from the request until they read the log.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::cache::{Cache, Place};
+use super::effect::Effect;
 use super::reader::{Reader, Stop};
 use super::resume::{Resume, Verdict};
-use super::types::{Effect, Output, Subscriber};
-use crate::station::types::CursorId;
+use crate::RunId;
+use crate::station::cursor::Cursor;
+use crate::station::logs::output::Output;
+use crate::station::status::TopicInfo;
+use crate::station::types::{Attached, CursorId};
 use crate::time::Instant;
-use crate::wire::{Position, ResumeOutcome, Subscribed};
-use crate::{RunId, TopicInfo};
+use crate::wire::{Position, ResumeOutcome};
 
 /// Each resume scans the cache, so a crowd of them must not start in one call.
 const RESUMES_PER_ENTRY: usize = 32;
@@ -27,10 +31,10 @@ enum State {
 
 #[derive(Debug)]
 struct Subscription {
-    to: Subscriber,
+    filter: Arc<str>,
+    /// Whether the link uses checked positions.
+    checked: bool,
     state: State,
-    /// Whether the subscription is waiting for a turn on its link.
-    queued: bool,
 }
 
 impl Subscription {
@@ -43,15 +47,13 @@ impl Subscription {
     ) {
         if let State::Reading(reader) = &mut self.state {
             change(reader);
-            if !core::mem::replace(&mut self.queued, true) {
-                effects.push(Effect::Wake(cursor));
-            }
+            effects.push(Effect::Wake(cursor));
         }
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Subscriptions {
+pub(super) struct Readers {
     /// The run of the positions that are not checked.
     run: RunId,
     /// No resume may start before the entry with this number.
@@ -64,7 +66,7 @@ pub(super) struct Subscriptions {
     last_read: Option<CursorId>,
 }
 
-impl Subscriptions {
+impl Readers {
     pub(super) fn new(run: RunId) -> Self {
         Self {
             run,
@@ -79,29 +81,24 @@ impl Subscriptions {
     pub(super) fn insert(
         &mut self,
         cursor: CursorId,
-        to: Subscriber,
+        to: &Cursor,
         resume: Option<Position>,
         sync: u64,
     ) {
-        let (state, queued) = (State::Syncing(sync, resume), false);
-        self.table
-            .insert(cursor, Subscription { to, state, queued });
+        let subscription = Subscription {
+            filter: Arc::clone(&to.key.1),
+            checked: to.support.checked_positions,
+            state: State::Syncing(sync, resume),
+        };
+        self.table.insert(cursor, subscription);
         self.syncing.insert((sync, cursor));
     }
 
-    pub(super) fn remove(&mut self, cursor: CursorId) -> Option<Subscriber> {
-        let removed = self.table.remove(&cursor)?;
-        if let State::Syncing(sync, _) = removed.state {
+    pub(super) fn remove(&mut self, cursor: CursorId) {
+        if let Some(State::Syncing(sync, _)) = self.table.remove(&cursor).map(|found| found.state) {
             self.syncing.remove(&(sync, cursor));
         }
         self.blocked.remove(&cursor);
-        Some(removed.to)
-    }
-
-    pub(super) fn is_accepted(&self, cursor: CursorId) -> bool {
-        self.table
-            .get(&cursor)
-            .is_some_and(|found| matches!(found.state, State::Reading(_)))
     }
 
     /// Starts the subscriptions that waited for the station's entry `number`, which is the head.
@@ -124,7 +121,12 @@ impl Subscriptions {
         };
         let starting: Vec<_> = self.syncing.extract_if(.., starts).collect();
         for (_, cursor) in starting {
-            let Some(Subscription { to, state, .. }) = self.table.get_mut(&cursor) else {
+            let Some(&mut Subscription {
+                checked,
+                ref mut state,
+                ..
+            }) = self.table.get_mut(&cursor)
+            else {
                 continue;
             };
             let State::Syncing(_, Some(position)) = *state else {
@@ -137,8 +139,8 @@ impl Subscriptions {
                 );
                 continue;
             };
-            let from = Place::at_offset(position.offset, to.checked.then_some(position.run));
-            if (to.checked || position.run == self.run)
+            let from = Place::at_offset(position.offset, checked.then_some(position.run));
+            if (checked || position.run == self.run)
                 && (self.floor..=end.sequence).contains(&from.sequence)
             {
                 *state = State::Resuming(Resume::new(now, from), live);
@@ -164,10 +166,10 @@ impl Subscriptions {
         read: Option<u64>,
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(Subscription { to, state, .. }) = self.table.get_mut(&cursor)
+        if let Some(Subscription { filter, state, .. }) = self.table.get_mut(&cursor)
             && let State::Resuming(ref mut resume, live) = *state
         {
-            match resume.advance(now, cache, &to.filter, read) {
+            match resume.advance(now, cache, filter, read) {
                 Verdict::Covered(replay) => {
                     let end = Place::at_offset(replay.until, replay.from.check);
                     let outcome = ResumeOutcome::Resumed {
@@ -203,23 +205,15 @@ impl Subscriptions {
         effects: &mut Vec<Effect>,
     ) {
         if let Some(subscription) = self.table.get_mut(&cursor) {
-            let Subscriber {
-                link, id, checked, ..
-            } = subscription.to;
             let position = Position {
-                run: live.check.filter(|_| checked).unwrap_or(self.run),
+                run: live
+                    .check
+                    .filter(|_| subscription.checked)
+                    .unwrap_or(self.run),
                 offset: live.offset(),
             };
-            effects.push(Effect::Accept(
-                link,
-                Subscribed {
-                    id,
-                    resume,
-                    position,
-                },
-            ));
+            effects.push(Effect::Attached(cursor, Attached { position, resume }));
             subscription.state = State::Reading(reader);
-            subscription.wake(cursor, effects, |_| ());
         }
     }
 
@@ -266,21 +260,23 @@ impl Subscriptions {
     }
 
     /// Writes the frames of one subscription. Returns whether it needs another turn.
-    pub(super) fn write(&mut self, cursor: CursorId, cache: &Cache, out: &mut Output<'_>) -> bool {
-        let Some(Subscription {
-            to,
-            state: State::Reading(reader),
-            queued,
-        }) = self.table.get_mut(&cursor)
+    pub(super) fn write(
+        &mut self,
+        id: CursorId,
+        cursor: &mut Cursor,
+        cache: &Cache,
+        out: &mut Output<'_>,
+    ) -> bool {
+        let Some(State::Reading(reader)) = self.table.get_mut(&id).map(|found| &mut found.state)
         else {
+            cursor.progress_due = false;
             return false;
         };
-        let stop = reader.write(to, cache, out);
+        let stop = reader.write(cursor, cache, out);
         if let Stop::Needs(sequence) = stop {
-            self.blocked.insert(cursor, sequence);
+            self.blocked.insert(id, sequence);
         }
-        *queued = stop == Stop::OutputFull;
-        *queued
+        stop == Stop::OutputFull
     }
 
     /// Invalidates the unchecked positions, and with a `floor` all that lie before that entry.
@@ -290,9 +286,9 @@ impl Subscriptions {
 
     /// Fills in the figures of each subscribed filter. `topics` is sorted by name.
     pub(super) fn describe(&self, topics: &mut [TopicInfo]) {
-        for Subscription { to, state, .. } in self.table.values() {
+        for Subscription { filter, state, .. } in self.table.values() {
             if let State::Reading(reader) = state
-                && let Ok(index) = topics.binary_search_by_key(&&*to.filter, |info| &info.name)
+                && let Ok(index) = topics.binary_search_by_key(&&**filter, |info| &info.name)
             {
                 let info = &mut topics[index];
                 info.published = info.published.max(reader.published);

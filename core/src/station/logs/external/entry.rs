@@ -23,7 +23,7 @@ const MAGIC: &[u8; 8] = b"TIDINGS\x01";
 const HEADER_BYTES: usize = 24;
 pub(super) const LENGTH_BYTES: usize = 4;
 /// The bytes that an entry adds to a single publication.
-pub(super) const OVERHEAD: usize = HEADER_BYTES + LENGTH_BYTES;
+pub(in crate::station) const ENTRY_OVERHEAD: usize = HEADER_BYTES + LENGTH_BYTES;
 /// The offsets per entry. The first one stands for the place before its publications.
 pub(super) const OFFSETS: u64 = 1024;
 pub(super) const MAX_PUBLICATIONS: usize = OFFSETS as usize - 1;

@@ -1,0 +1,82 @@
+//! Serves the subscriptions of a link in turn.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use crate::LinkId;
+use crate::action::Transmit;
+use crate::station::logs::Output;
+use crate::station::types::{CursorId, Queue};
+use crate::time::Now;
+
+impl Station {
+    /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
+    ///
+    /// Answers go first, then anycast publications, then the subscriptions in turn. One call
+    /// appends several events if `out` has spare capacity.
+    pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
+        self.links.poll_transmit(link, out, |state, out| {
+            let mut on_read = |queue| {
+                if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
+                    state.queues_read.push(queue);
+                }
+            };
+            if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
+                on_read(Queue::Feed(peer));
+                let (body, more) = self.mesh.write(peer, state.max_object, out);
+                state.feed_ready = more;
+                self.counts.peer_events_sent += u64::from(body.is_some());
+                return body;
+            }
+            let turns = &mut state.turns;
+            let mut out = Output::new(self.now, state.max_object, out, &mut self.counts.output);
+            while let Some(id) = turns.first().filter(|_| !out.is_full()) {
+                let cursor = self.subscriptions.get_mut(id);
+                let Some((log, cursor)) =
+                    cursor.and_then(|cursor| Some((self.logs.get_mut(cursor.realm())?, cursor)))
+                else {
+                    turns.pop();
+                    continue;
+                };
+                // A `progress` does not use up the turn.
+                let keeps_turn = cursor.progress_due;
+                if cursor.progress_due {
+                    out.holes(cursor);
+                }
+                out.is_alone = turns.is_alone();
+                let written = log.write(id, cursor, &self.realms, &mut out);
+                if let Some(topic) = written.ring {
+                    on_read(Queue::Topic(topic));
+                }
+                if !written.has_more && !cursor.progress_due {
+                    cursor.queued = false;
+                    turns.pop();
+                } else if !keeps_turn {
+                    turns.rotate();
+                }
+            }
+            out.shared
+        })
+    }
+
+    /// Gives a cursor that has output a turn on its link.
+    pub(super) fn wake(&mut self, id: CursorId) {
+        if let Some(link) = self.subscriptions.wake(id) {
+            self.links.wake(link, id);
+        }
+    }
+
+    /// Reports that the transport accepted `bytes`. This can release waiting publishers.
+    pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
+        let now = self.advance_clock(now);
+        for queue in self.links.handle_written(now, link, bytes) {
+            self.release_publishers(queue);
+        }
+        if bytes > 0 {
+            self.retry_anycasts();
+        }
+        if self.draining {
+            self.close_if_flushed(now, link);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The state of one subscription that is the same for every kind of log.
+
+use alloc::vec::Vec;
+
+use super::types::{FilterKey, Hole};
+use crate::time::{Instant, Now};
+use crate::wire::EventStart;
+use crate::{LinkId, NodeId, RealmId};
+
+/// What the link of a subscription supports.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Support {
+    /// Whether the link lacks the capability `batch` at a station that has it.
+    pub(super) needs_single: bool,
+    pub(super) checked_positions: bool,
+}
+
+/// One subscription. Its log keeps the place at which it reads.
+#[derive(Debug)]
+pub(super) struct Cursor {
+    pub(super) link: LinkId,
+    /// The id of the `subscribe`.
+    pub(super) id: u64,
+    /// The encoded prefix of this subscription's events.
+    pub(super) start: EventStart,
+    pub(super) node: NodeId,
+    pub(super) key: FilterKey,
+    pub(super) support: Support,
+    /// Whether the station has sent `subscribed`.
+    pub(super) is_accepted: bool,
+    /// Whether the cursor is waiting for a turn on its link.
+    pub(super) queued: bool,
+    pub(super) progress_due: bool,
+    pub(super) progress_at: Instant,
+    /// When the subscription began. `None` if it continues an earlier one.
+    pub(super) began: Option<Now>,
+    /// The holes to report with the next `progress`, at most one per peer.
+    pub(super) holes: Vec<Hole>,
+}
+
+impl Cursor {
+    pub(super) fn realm(&self) -> &RealmId {
+        &self.key.0
+    }
+
+    pub(super) fn filter(&self) -> &str {
+        &self.key.1
+    }
+
+    pub(super) fn add_hole(&mut self, mut hole: Hole) {
+        hole.from = self
+            .began
+            .filter(|at| at.mono > hole.from.mono)
+            .unwrap_or(hole.from);
+        match self.holes.iter_mut().find(|old| old.peer == hole.peer) {
+            Some(old) => old.from = core::cmp::min_by_key(old.from, hole.from, |at| at.mono),
+            None => self.holes.push(hole),
+        }
+        self.progress_due = true;
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.filter().len() + self.holes.capacity() * size_of::<Hole>()
+    }
+}

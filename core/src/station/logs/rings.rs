@@ -1,0 +1,299 @@
+//! The log in memory: one ring for each topic that a filter wants.
+//!
+//! This file opens, fills and evicts the rings. `cursors` reads them.
+
+mod batch;
+mod buffers;
+mod cursors;
+mod reader;
+mod topic_log;
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use self::batch::BatchCache;
+use self::buffers::EntryBuffers;
+use self::reader::Reader;
+use self::topic_log::{Evictions, LogEntry, TopicLog};
+use super::interface::NewEntry;
+use crate::NodeId;
+use crate::code::SkipReason;
+use crate::collections::arena::{Arena, ArenaMap};
+use crate::limits::StationLimits;
+use crate::ring::HeapRing;
+use crate::station::shares::Shares;
+use crate::station::types::{CursorId, RingWarning, SubscriberLag, TopicId};
+use crate::time::{Instant, Now, WallMs};
+use crate::wire::Publication;
+
+/// The number of ring warnings that the status lists.
+const MAX_WARNINGS: usize = 16;
+/// The most logs examined to find one that can give way to a new topic.
+const EVICTION_SCAN: usize = 256;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::station) struct RingCounts {
+    pub(in crate::station) evictions: Evictions,
+    /// Subscriptions that ended with unread publications.
+    pub(in crate::station) readers_cut_off: u64,
+    pub(in crate::station) ring_warnings: u64,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::station) struct Rings {
+    ring_items: usize,
+    max_bytes: usize,
+    topics_per_node: usize,
+    logs: Arena<TopicId, TopicLog>,
+    /// The logs that each publisher has opened, oldest first.
+    shares: Shares<(Instant, TopicId)>,
+    /// The logs that are not empty, by their size in bytes.
+    by_size: BTreeSet<(usize, TopicId)>,
+    bytes: usize,
+    readers: ArenaMap<CursorId, Reader>,
+    batches: BatchCache,
+    warnings: VecDeque<RingWarning>,
+    counts: RingCounts,
+    buffers: EntryBuffers,
+    /// The time up to which the publications of all peers have arrived. `None` without peers.
+    horizon: Option<Now>,
+}
+
+impl Rings {
+    pub(in crate::station) fn new(limits: &StationLimits) -> Self {
+        Self {
+            ring_items: limits.ring_items,
+            max_bytes: limits.ring_bytes,
+            topics_per_node: limits.topics_per_node(),
+            ..Self::default()
+        }
+    }
+
+    /// Opens an empty log for the topic of `first`, and attaches `subscribers` to it.
+    fn open(&mut self, now: Now, first: &Publication<'_>, subscribers: &[CursorId]) -> TopicId {
+        let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
+        let topic = self.logs.insert(TopicLog::new(now.mono, first, ring));
+        self.shares.insert(first.publisher, (now.mono, topic));
+        for cursor in subscribers {
+            self.add_reader(now, *cursor, &[topic], u64::MAX);
+        }
+        topic
+    }
+
+    /// Starts a cursor in `topics` after the offset `after`. Returns the number of unread entries.
+    fn add_reader(&mut self, now: Now, id: CursorId, topics: &[TopicId], after: u64) -> u64 {
+        let mut unread = 0;
+        for &topic in topics {
+            if let Some((log, cursor)) = self.logs.get_mut(topic).zip(self.readers.get_mut(id)) {
+                let (slot, next) = log.add_reader(self.horizon.unwrap_or(now), id, cursor, after);
+                cursor.set_slot(topic, slot);
+                if let Some(first) = log.ring.get(next) {
+                    cursor.add_unread(first.offset, topic, slot);
+                }
+                unread += log.ring.lag(next);
+            }
+        }
+        unread
+    }
+
+    /// Closes a log. All its cursors must have read it to the end.
+    pub(in crate::station) fn close(&mut self, topic: TopicId) -> Option<TopicLog> {
+        let log = self.logs.remove(topic)?;
+        debug_assert!(log.is_fully_read(), "a loss would go unreported");
+        self.resize(topic, log.ring.bytes(), 0);
+        self.shares.remove(log.opened.0, &(log.opened.1, topic));
+        for reader in &log.readers {
+            if let Some(cursor) = self.readers.get_mut(reader.cursor) {
+                cursor.detach(topic);
+            }
+        }
+        Some(log)
+    }
+
+    /// Up to `limit` logs that are empty and have no loss left to report.
+    pub(in crate::station) fn empty_rings(&self, limit: usize) -> Vec<TopicId> {
+        let limit = limit.min(self.logs.len() - self.by_size.len());
+        let logs = self.logs.iter();
+        let empty = logs.filter(|(_, log)| log.ring.is_empty() && log.is_fully_read());
+        empty.map(|(topic, _)| topic).take(limit).collect()
+    }
+
+    /// Finds a fully sent log that must give way to a new topic of `publisher`.
+    ///
+    /// A publisher above its share gives way to a smaller one. A log without subscribers gives way
+    /// to a `subscribed` topic, unless a smaller publisher opened it.
+    pub(in crate::station) fn evictable_ring(
+        &self,
+        publisher: &NodeId,
+        subscribed: bool,
+    ) -> Option<TopicId> {
+        let own = self.shares.count(publisher);
+        let mut candidates = self.shares.largest_first().take(EVICTION_SCAN);
+        candidates.find_map(|(count, &(_, topic))| {
+            let log = self.logs.get(topic)?;
+            let above_share = count > self.topics_per_node && count > own + 1;
+            let unused = subscribed && log.readers.is_empty() && count >= own;
+            (unused || above_share && log.is_fully_read()).then_some(topic)
+        })
+    }
+
+    /// Appends a publication, and calls `wake` for each cursor that had read the whole ring.
+    fn push(
+        &mut self,
+        now: Now,
+        topic: TopicId,
+        offset: u64,
+        new: &NewEntry<'_>,
+        wake: &mut dyn FnMut(CursorId),
+    ) {
+        let horizon = self.horizon.unwrap_or(now);
+        let entry = LogEntry::new(
+            new.publication,
+            new.via,
+            offset,
+            now,
+            horizon,
+            &mut self.buffers,
+        );
+        let appended = self.update(topic, |log, evictions| log.append(entry, evictions));
+        let (Some((position, evicted)), Some(log)) = (appended, self.logs.get_mut(topic)) else {
+            return;
+        };
+        self.buffers.recycle(evicted);
+        for (slot, reader) in log.readers.iter().enumerate() {
+            if reader.next == position
+                && let Some(cursor) = self.readers.get_mut(reader.cursor)
+            {
+                cursor.add_unread(offset, topic, slot as u32);
+                wake(reader.cursor);
+            }
+        }
+        if let Some(warning) = log.check_capacity(now) {
+            self.counts.ring_warnings += 1;
+            if self.warnings.len() == MAX_WARNINGS {
+                self.warnings.pop_front();
+            }
+            self.warnings.push_back(warning);
+        }
+        while self.bytes > self.max_bytes
+            && let Some(&(_, largest)) = self.by_size.last()
+        {
+            self.update(largest, |log, counts| log.evict(SkipReason::Budget, counts));
+        }
+    }
+
+    /// Evicts the expired publications at the start of every log.
+    pub(in crate::station) fn expire(&mut self, wall: WallMs) {
+        let topics: Vec<TopicId> = self.by_size.iter().map(|(_, topic)| *topic).collect();
+        for topic in topics {
+            self.update(topic, |log, evictions| log.expire(wall, evictions));
+        }
+        self.batches.expire(wall);
+    }
+
+    /// The lowest offset after which no publication of `topics` is lost to a cursor. With
+    /// `single`, the cursor cannot read batch-signed entries.
+    fn complete_after(&mut self, wall: WallMs, single: bool, topics: &[TopicId]) -> u64 {
+        let floors = topics.iter().filter_map(|topic| {
+            self.update(*topic, |log, evictions| {
+                let unreadable = if single { log.last_batch_offset } else { 0 };
+                log.complete_after(wall, evictions).max(unreadable)
+            })
+        });
+        floors.max().unwrap_or(0)
+    }
+
+    /// Changes the contents of a log, and keeps the byte accounting in step.
+    fn update<R>(
+        &mut self,
+        topic: TopicId,
+        change: impl FnOnce(&mut TopicLog, &mut Evictions) -> R,
+    ) -> Option<R> {
+        let log = self.logs.get_mut(topic)?;
+        let before = log.ring.bytes();
+        let result = change(log, &mut self.counts.evictions);
+        let after = log.ring.bytes();
+        self.resize(topic, before, after);
+        Some(result)
+    }
+
+    fn resize(&mut self, topic: TopicId, before: usize, after: usize) {
+        if before != after {
+            self.by_size.remove(&(before, topic));
+            self.by_size.extend((after > 0).then_some((after, topic)));
+            self.bytes = self.bytes - before + after;
+        }
+    }
+
+    /// Whether a reader that needs single signatures is owed the next entry of a topic.
+    pub(in crate::station) fn owes_single(&self, topic: TopicId) -> bool {
+        let readers = self
+            .logs
+            .get(topic)
+            .into_iter()
+            .flat_map(|log| &log.readers);
+        let mut cursors = readers.filter_map(|reader| self.readers.get(reader.cursor));
+        cursors.any(|cursor| cursor.needs_single && !cursor.waiting)
+    }
+
+    pub(in crate::station) fn set_horizon(&mut self, horizon: Option<Now>) {
+        self.horizon = horizon;
+    }
+
+    pub(in crate::station) fn len(&self) -> usize {
+        self.logs.len()
+    }
+
+    /// The bytes of all retained publications.
+    pub(in crate::station) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(in crate::station) fn counts(&self) -> RingCounts {
+        self.counts
+    }
+
+    pub(in crate::station) fn warnings(&self) -> impl Iterator<Item = &RingWarning> {
+        self.warnings.iter()
+    }
+
+    /// The bytes that the logs allocate, without the publications.
+    pub(in crate::station) fn memory(&self) -> usize {
+        let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
+        logs + self.logs.memory() + self.by_size.len() * 40 + self.shares.memory()
+    }
+
+    pub(in crate::station) fn reader_memory(&self) -> usize {
+        self.readers.values().map(Reader::memory).sum::<usize>() + self.readers.memory()
+    }
+
+    pub(in crate::station) fn batch_memory(&self) -> usize {
+        self.batches.memory()
+    }
+}
+
+impl SubscriberLag<TopicId> for Rings {
+    fn is_congested(&mut self, topic: TopicId) -> bool {
+        let half = self.ring_items as u64 / 2;
+        self.logs
+            .get_mut(topic)
+            .is_some_and(|log| log.lag_exceeds(half))
+    }
+
+    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
+        let Some(log) = self.logs.get_mut(topic) else {
+            return false;
+        };
+        // The byte budget evicts from the largest log only.
+        let largest = self.by_size.last().map_or(0, |(bytes, _)| *bytes);
+        let excess = match log.ring.bytes() + length >= largest {
+            true => (self.bytes + length).saturating_sub(self.max_bytes),
+            false => 0,
+        };
+        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+    }
+
+    fn slowest_position(&mut self, topic: TopicId) -> u64 {
+        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
+    }
+}

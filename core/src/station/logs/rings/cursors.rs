@@ -1,0 +1,229 @@
+//! The rings as a [`Log`]: how a cursor starts in them, reads them and leaves them.
+
+use alloc::vec::Vec;
+
+use super::Rings;
+use super::reader::Reader;
+use crate::RealmId;
+use crate::station::cursor::Cursor;
+use crate::station::logs::interface::{Log, NewEntry, Slot, Written};
+use crate::station::logs::output::Output;
+use crate::station::status::TopicInfo;
+use crate::station::types::{Attached, CursorId, RealmIndex, Recording, TopicId};
+use crate::time::{Duration, Now};
+use crate::wire::{Position, ResumeOutcome};
+
+impl Log for Rings {
+    fn is_available(&self) -> bool {
+        true
+    }
+
+    /// A ring evicts its oldest entry instead. Back-pressure protects the readers of that entry.
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    fn is_shared(&self) -> bool {
+        false
+    }
+
+    fn locate(&self, entry: &NewEntry<'_>, realms: &dyn RealmIndex) -> Option<Slot> {
+        let (readers, new_ring) = match entry.topic {
+            Some(topic) => (self.logs.get(topic)?.readers.len(), None),
+            None => {
+                let publication = entry.publication;
+                let cursors = realms.subscribers(&publication.realm, publication.topic)?;
+                (cursors.len(), Some(cursors))
+            }
+        };
+        let readers = Some(readers as u64);
+        Some(Slot { readers, new_ring })
+    }
+
+    fn append(
+        &mut self,
+        now: Now,
+        entry: &NewEntry<'_>,
+        slot: &Slot,
+        realms: &mut dyn RealmIndex,
+        wake: &mut dyn FnMut(CursorId),
+    ) -> Option<TopicId> {
+        let publication = entry.publication;
+        let topic = entry.topic.or_else(|| {
+            let topic = self.open(now, publication, slot.new_ring.as_ref()?);
+            realms.add_topic(&publication.realm, publication.topic, topic);
+            Some(topic)
+        })?;
+        let offset = realms.next_offset(&publication.realm);
+        self.push(now, topic, offset, entry, wake);
+        Some(topic)
+    }
+
+    /// A complete replay needs a position of the current run that lies within the recording. No
+    /// matching publication after that position may be evicted, expired or unreadable.
+    fn attach(
+        &mut self,
+        now: Now,
+        id: CursorId,
+        cursor: &Cursor,
+        recording: &Recording,
+        from: Option<Position>,
+    ) -> Option<Attached> {
+        let (position, topics) = (recording.position, &recording.topics);
+        let single = cursor.support.needs_single;
+        self.readers.insert(id, Reader::new(single));
+        let mut resume = ResumeOutcome::None;
+        if let Some(from) = from {
+            let floor = self
+                .complete_after(now.wall, single, topics)
+                .max(recording.floor);
+            if from.run == position.run && (floor..=position.offset).contains(&from.offset) {
+                let count = self.add_reader(now, id, topics, from.offset);
+                let resume = ResumeOutcome::Resumed { count };
+                return Some(Attached { position, resume });
+            }
+            resume = ResumeOutcome::Expired { oldest: floor + 1 };
+        }
+        self.add_reader(now, id, topics, position.offset);
+        Some(Attached { position, resume })
+    }
+
+    fn hold(&mut self, id: CursorId) {
+        if let Some(reader) = self.readers.get_mut(id) {
+            reader.waiting = true;
+            for (topic, slot) in reader.topics() {
+                if let Some(log) = self.logs.get_mut(topic) {
+                    log.reader(slot).0.live = false;
+                }
+            }
+        }
+    }
+
+    fn start(
+        &mut self,
+        now: Now,
+        id: CursorId,
+        cursor: &mut Cursor,
+        attached: &mut Attached,
+        realms: &dyn RealmIndex,
+    ) -> bool {
+        if self.end_hold(now, id) {
+            attached.position.offset = realms.offset(cursor.realm());
+        }
+        let Some(reader) = self.readers.get_mut(id) else {
+            return false;
+        };
+        // A node assumes that it is up to date after a replay. A `progress` gives it the horizon.
+        reader.replay_end = self.horizon.map(|_| attached.position.offset);
+        cursor.progress_due |= reader.ends_replay();
+        reader.unread().is_some()
+    }
+
+    /// A due `progress` precedes the unread events.
+    fn write(
+        &mut self,
+        id: CursorId,
+        cursor: &mut Cursor,
+        realms: &dyn RealmIndex,
+        out: &mut Output<'_>,
+    ) -> Written {
+        let progress_due = core::mem::take(&mut cursor.progress_due);
+        if progress_due {
+            self.write_progress(id, cursor, realms.offset(cursor.realm()), out);
+        }
+        let Some(reader) = self.readers.get_mut(id) else {
+            return Written::default();
+        };
+        let unread = reader.unread().filter(|_| !progress_due);
+        if let Some(unread) = unread
+            && let Some(log) = self.logs.get_mut(unread.topic)
+        {
+            let (place, until) = (log.reader(unread.slot), reader.next_of_other_topics());
+            let (events, next) = self
+                .batches
+                .write(unread.topic, place, &cursor.start, until, out);
+            if events > 0 {
+                reader.advance(next);
+            } else {
+                let (loss, next) = log.skip(unread.slot, out.now, self.horizon);
+                reader.advance(next);
+                out.skipped(cursor, &loss);
+                // If no event follows, a `progress` moves the subscriber's position past the loss.
+                // A resume would otherwise report the loss again.
+                cursor.progress_due = reader.unread().is_none();
+            }
+        } else if !progress_due {
+            reader.advance(None);
+        }
+        cursor.progress_due |= reader.ends_replay();
+        Written {
+            has_more: reader.unread().is_some(),
+            ring: unread.map(|unread| unread.topic),
+        }
+    }
+
+    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+        let Some(reader) = self.readers.remove(id) else {
+            return Vec::new();
+        };
+        self.counts.readers_cut_off += u64::from(reader.unread().is_some());
+        for (topic, slot) in reader.topics() {
+            if let Some(log) = self.logs.get_mut(topic)
+                && let Some(moved) = log.remove_reader(slot)
+                && let Some(moved) = self.readers.get_mut(moved)
+            {
+                moved.set_slot(topic, slot);
+            }
+        }
+        reader.topics().map(|(topic, _)| topic).collect()
+    }
+
+    fn describe(&self, realm: &RealmId, realms: &dyn RealmIndex, topics: &mut [TopicInfo]) {
+        for info in topics {
+            let topic = realms.topic(realm, &info.name);
+            if let Some(log) = topic.and_then(|topic| self.logs.get(topic)) {
+                log.describe(info);
+            }
+        }
+    }
+}
+
+impl Rings {
+    /// Ends the hold of a cursor. If it would begin with a loss, it moves to the end of its rings
+    /// instead. Returns whether it moved.
+    fn end_hold(&mut self, now: Now, id: CursorId) -> bool {
+        let Some(reader) = self.readers.get_mut(id).filter(|reader| reader.waiting) else {
+            return false;
+        };
+        reader.waiting = false;
+        let skips = |(topic, slot)| self.logs.get(topic).is_some_and(|log| log.would_skip(slot));
+        let moves = reader.topics().any(skips);
+        if moves {
+            reader.clear_unread();
+        }
+        for (topic, slot) in reader.topics() {
+            if let Some(log) = self.logs.get_mut(topic) {
+                if moves {
+                    let (place, ring) = log.reader(slot);
+                    place.advance_to(ring.end(), self.horizon.unwrap_or(now));
+                }
+                log.make_live(slot);
+            }
+        }
+        moves
+    }
+
+    #[cold]
+    fn write_progress(&self, id: CursorId, cursor: &Cursor, end: u64, out: &mut Output<'_>) {
+        let unread = self.readers.get(id).and_then(Reader::unread);
+        let since =
+            unread.and_then(|unread| Some(self.logs.get(unread.topic)?.unread_since(unread.slot)));
+        let behind = since.map(|since| out.now.longest_since(since));
+        // A node takes 0 to mean that the station has everything, which no station of a mesh knows.
+        let behind_peers = self
+            .horizon
+            .map(|horizon| out.now.longest_since(horizon).max(Duration::from_millis(1)));
+        let offset = unread.map_or(end, |unread| unread.offset - 1);
+        out.progress(cursor, offset, behind.max(behind_peers).unwrap_or_default());
+    }
+}

@@ -1,0 +1,119 @@
+//! The subscriptions of all links, and the timers of their `progress` frames.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::cursor::{Cursor, Support};
+use super::types::CursorId;
+use crate::collections::arena::Arena;
+use crate::deadlines::Deadlines;
+use crate::time::{Duration, Instant};
+use crate::wire::{EventStart, Subscribe};
+use crate::{LinkId, NodeId, RealmId};
+
+/// The longest interval between two `progress` frames of a subscription.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct Subscriptions {
+    cursors: Arena<CursorId, Cursor>,
+    progress: Deadlines<CursorId>,
+}
+
+impl Subscriptions {
+    pub(super) fn insert(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        node: NodeId,
+        request: &Subscribe<'_>,
+        support: Support,
+    ) -> CursorId {
+        let progress_at = now.saturating_add(PROGRESS_INTERVAL);
+        let id = self.cursors.insert(Cursor {
+            link,
+            id: request.id,
+            start: EventStart::new(request.id),
+            node,
+            key: (request.realm, request.filter.into()),
+            support,
+            is_accepted: false,
+            queued: false,
+            progress_due: false,
+            progress_at,
+            began: None,
+            holes: Vec::new(),
+        });
+        self.progress.insert(progress_at, id);
+        id
+    }
+
+    pub(super) fn remove(&mut self, id: CursorId) -> Option<Cursor> {
+        let cursor = self.cursors.remove(id)?;
+        self.progress.cancel(Some(cursor.progress_at), id);
+        Some(cursor)
+    }
+
+    pub(super) fn get(&self, id: CursorId) -> Option<&Cursor> {
+        self.cursors.get(id)
+    }
+
+    #[inline]
+    pub(super) fn get_mut(&mut self, id: CursorId) -> Option<&mut Cursor> {
+        self.cursors.get_mut(id)
+    }
+
+    /// Notes that a cursor has output. Returns the link on which the caller must then queue it.
+    #[inline]
+    pub(super) fn wake(&mut self, id: CursorId) -> Option<LinkId> {
+        let cursor = self.get_mut(id).filter(|cursor| cursor.is_accepted)?;
+        (!core::mem::replace(&mut cursor.queued, true)).then_some(cursor.link)
+    }
+
+    /// The link of a cursor and the id of its `subscribe`.
+    pub(super) fn address(&self, id: CursorId) -> Option<(LinkId, u64)> {
+        self.get(id).map(|cursor| (cursor.link, cursor.id))
+    }
+
+    pub(super) fn is_accepted(&self, id: CursorId) -> bool {
+        self.get(id).is_some_and(|cursor| cursor.is_accepted)
+    }
+
+    pub(super) fn needs_single(&self, id: CursorId) -> bool {
+        self.get(id)
+            .is_some_and(|cursor| cursor.support.needs_single)
+    }
+
+    /// The sorted addresses of the cursors whose node and realm are selected.
+    pub(super) fn select(
+        &self,
+        mut select: impl FnMut(NodeId, RealmId) -> bool,
+    ) -> BTreeSet<(LinkId, u64)> {
+        let all = self.cursors.iter().map(|(_, cursor)| cursor);
+        let selected = all.filter(|cursor| select(cursor.node, *cursor.realm()));
+        selected.map(|cursor| (cursor.link, cursor.id)).collect()
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.progress.next()
+    }
+
+    /// Makes one `progress` due, and returns its cursor.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<CursorId> {
+        let id = self.progress.pop_due(now)?;
+        let cursor = self.cursors.get_mut(id)?;
+        cursor.progress_due = true;
+        cursor.progress_at = now.saturating_add(PROGRESS_INTERVAL);
+        self.progress.insert(cursor.progress_at, id);
+        Some(id)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.cursors.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let cursors: usize = self.cursors.iter().map(|(_, cursor)| cursor.memory()).sum();
+        cursors + self.cursors.memory()
+    }
+}
