@@ -1,6 +1,6 @@
 //! The host's end of the serial line. It connects the device to a station, and can cut the line.
 
-#[path = "../../firmware/src/escape.rs"]
+#[path = "../../src/escape.rs"]
 mod escape;
 
 use std::io::{self, BufReader, Read, Write};
