@@ -14,6 +14,7 @@ mod wire;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use miniz_oxide::inflate::decompress_to_vec_zlib;
 use serde_json::Value;
 
 use entry::{Error, Fields, Result, ensure};
@@ -24,8 +25,9 @@ type Runner = fn(&Value) -> Result<Value>;
 macro_rules! families {
     ($(($name:literal, $runner:path),)+) => {
         const FAMILIES: &[(&str, Runner)] = &[$(($name, $runner)),+];
-        static BUILTIN: &[(&str, &str)] =
-            &[$(($name, include_str!(concat!(env!("VECTORS"), "/", $name, ".json")))),+];
+        /// The file of each family, as `build.rs` has compressed it.
+        static BUILTIN: &[(&str, &[u8])] =
+            &[$(($name, include_bytes!(concat!(env!("OUT_DIR"), "/", $name, ".zlib")))),+];
     };
 }
 
@@ -96,7 +98,7 @@ pub fn run(dir: &Path) -> io::Result<Vec<Report>> {
 
 /// Runs the vectors that are compiled into this crate. It reads no files.
 pub fn run_builtin() -> Vec<Report> {
-    let run = |&(family, text): &(&str, &str)| report(family.to_owned(), parse_json(text));
+    let run = |&(family, file): &(&str, &[u8])| report(family.to_owned(), decompress_json(file));
     BUILTIN.iter().map(run).collect()
 }
 
@@ -117,6 +119,11 @@ fn json_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 fn read_json(path: &Path) -> Result<Value> {
     let text = fs::read_to_string(path).map_err(|error| format!("cannot be read: {error}"))?;
     parse_json(&text)
+}
+
+fn decompress_json(file: &[u8]) -> Result<Value> {
+    let bytes = decompress_to_vec_zlib(file).map_err(|error| format!("is damaged: {error}"))?;
+    parse_json(str::from_utf8(&bytes).map_err(|error| format!("is not UTF-8: {error}"))?)
 }
 
 fn parse_json(text: &str) -> Result<Value> {

@@ -1,7 +1,7 @@
 //! One test per family, so that a test filter can select a family.
 
 use super::{folder, path, read};
-use crate::{json_files, run_file};
+use crate::{BUILTIN, decompress_json, json_files, run_file};
 
 fn passes(family: &str) {
     let report = run_file(&folder(), &path(family));
@@ -39,4 +39,12 @@ families! {
 #[test]
 fn every_code_has_a_vector() {
     assert_eq!(read("codes")["accepted"], tidings::code::all().count());
+}
+
+#[test]
+fn the_built_in_vectors_equal_the_files() {
+    assert_eq!(BUILTIN.len(), json_files(&folder()).unwrap().len());
+    for (family, file) in BUILTIN {
+        assert!(decompress_json(file).unwrap() == read(family), "{family}");
+    }
 }
