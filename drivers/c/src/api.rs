@@ -5,9 +5,8 @@ use std::mem::MaybeUninit;
 
 use tidings::{Binding, Instant, Misuse, NodeId, Publish, Sources, StationRef, Subscribe, Turn};
 
-use crate::boundary::{
-    LAST_ERROR, NULL, TOO_SMALL, array, call, call_into, guard, realm_id, room, text,
-};
+use crate::boundary::{LAST_ERROR, array, call, call_into, guard, realm_id, room, text};
+use crate::failure::{NULL, TOO_SMALL};
 use crate::state::State;
 use crate::{
     TidingsAction, TidingsBinding, TidingsClient, TidingsConfig, TidingsItem, TidingsNodeId,

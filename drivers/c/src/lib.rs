@@ -10,6 +10,7 @@
 
 mod api;
 mod boundary;
+mod failure;
 mod state;
 mod types;
 

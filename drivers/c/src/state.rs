@@ -12,7 +12,7 @@ use tidings::{
     Outcome, Publish, Seed, StationRef, Subscribe, SubscriptionId, Ticket,
 };
 
-use crate::boundary::{EMPTY, Failure, Result, STALE, TOO_SMALL};
+use crate::failure::{EMPTY, Failure, Result, STALE, TOO_SMALL};
 use crate::{
     TidingsAction, TidingsActionKind as Kind, TidingsConfig, TidingsItem, TidingsNodeId,
     TidingsStatus,

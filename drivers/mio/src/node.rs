@@ -6,15 +6,14 @@ use std::time::{Duration, Instant};
 use mio::{Registry, Token};
 use tidings::{
     Client, ClientStatus, Group, GroupId, Misuse, NodeId, Now, Outcome, Publish, Refusal, Refused,
-    Subscribe, Ticket,
+    Ticket,
 };
 use tidings_common::{
     EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
-    log_subscription, timeouts,
+    timeouts,
 };
 use tidings_tls::TlsFaults;
 
-use crate::Subscription;
 use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};
 
@@ -111,17 +110,6 @@ impl Node {
         poll: impl FnMut(&mut Client) -> Option<R>,
     ) -> Option<R> {
         self.shared().next(within, poll)
-    }
-
-    /// Subscribes without waiting. Publications are missed until a station has accepted the
-    /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
-    ///
-    /// # Errors
-    /// Returns the request with the reason for its refusal.
-    pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
-        log_subscription(&request);
-        let id = self.with(|client, now| client.subscribe(now, request))?;
-        Ok(Subscription::new(self.clone(), id))
     }
 
     /// Ends all subscriptions and returns their number. Each stream finishes with `Ended`.

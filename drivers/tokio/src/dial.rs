@@ -13,6 +13,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use crate::engine::{Engine, Host};
+use crate::link;
 use crate::transport::{self, Connected};
 
 /// Runs at most one dial task per station.
@@ -66,7 +67,7 @@ async fn dial<H: Host>(
     tls: Option<Tls>,
 ) {
     let connected = race(&engine, &target, tls.as_ref()).await;
-    let attach = |connected| engine.attach(connected, Some(station)).map_err(|_| "");
+    let attach = |connected| link::attach(&engine, connected, Some(station)).map_err(|_| "");
     if let Err(failure) = connected.and_then(attach) {
         engine.with(|state, now| state.host.machine().dial_failed(now, station, failure));
     }

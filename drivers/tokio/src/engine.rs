@@ -12,16 +12,14 @@ use tidings::code::CloseReason;
 use tidings::diagnostic::Diagnostic;
 use tidings::pump::Machine;
 use tidings::{
-    Action, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready, StationRef, Turn,
+    Action, Binding, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready,
+    StationRef, Turn,
 };
 use tidings_common::{Clock, IoCounters, LinkTask, Reporter, Run, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant as TokioInstant;
-
-use crate::link;
-use crate::transport::Connected;
 
 /// A deadline missed by this much indicates that the process was suspended.
 const STALLED: Duration = Duration::from_secs(1);
@@ -289,17 +287,12 @@ impl<H: Host> Engine<H> {
         result
     }
 
-    /// Turns a connection into a link and spawns its task.
-    pub(crate) fn attach(
+    /// Opens a link in the core. Returns its handle and the signal that wakes its task.
+    pub(crate) fn open_link(
         self: &Arc<Self>,
-        connected: Connected,
+        binding: Binding,
         dialled: Option<StationRef>,
-    ) -> Result<(), Misuse> {
-        let Connected {
-            transport,
-            binding,
-            early,
-        } = connected;
+    ) -> Result<(LinkHandle<H>, Arc<Notify>), Misuse> {
         let wake = Arc::new(Notify::new());
         let link = self.with(|state, now| {
             if state.lifecycle != Lifecycle::Running {
@@ -320,9 +313,7 @@ impl<H: Host> Engine<H> {
             link,
             reason: CloseReason::Io,
         };
-        self.runtime
-            .spawn(link::run(handle, transport, early, wake));
-        Ok(())
+        Ok((handle, wake))
     }
 
     /// Starts a graceful close. Later calls do nothing.

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tidings::{LinkVerifier, Now};
+use tidings::{LinkVerifier, Misuse, Now, StationRef};
 use tidings_common::{IoCounters, LinkLog, LinkTask, Run, Socket, Transport};
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::engine::{Host, Lifecycle, LinkHandle};
-use crate::transport::Stream;
+use crate::engine::{Engine, Host, Lifecycle, LinkHandle};
+use crate::transport::{Connected, Stream};
 
 /// A task that keeps reading yields after this time. One read can take milliseconds to verify, so
 /// tokio's own budget of 128 operations would let one link starve the others.
@@ -38,8 +38,20 @@ struct Task<H: Host> {
     counters: IoCounters,
 }
 
+/// Turns a connection into a link and spawns its task.
+pub(crate) fn attach(
+    engine: &Arc<Engine<impl Host>>,
+    connected: Connected,
+    dialled: Option<StationRef>,
+) -> Result<(), Misuse> {
+    let (handle, wake) = engine.open_link(connected.binding, dialled)?;
+    let task = run(handle, connected.transport, connected.early, wake);
+    engine.runtime.spawn(task);
+    Ok(())
+}
+
 /// Runs a link until it ends. `early` holds data already received.
-pub(crate) async fn run<H: Host>(
+async fn run<H: Host>(
     handle: LinkHandle<H>,
     mut transport: Transport<Stream>,
     early: BytesMut,

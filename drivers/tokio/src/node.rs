@@ -12,20 +12,18 @@ use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
     Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, LinkVerifier, MemoryReport,
-    NodeId, Now, Outcome, Question, Ready, Refused, Subscribe, SubscriptionId, Ticket,
-    Verification,
+    NodeId, Now, Outcome, Question, Ready, SubscriptionId, Ticket, Verification,
 };
 use tidings_common::{
     LinkTask, NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up,
-    log_subscription,
 };
 use tidings_tls::TlsFaults;
 use tokio::sync::oneshot;
 
 use crate::dial::Dialler;
 use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
-use crate::verify::{self, Pool};
-use crate::{AddressError, EpochFile, IoCounters, StartError, Subscription, WaitError};
+use crate::verify::{self, Pool, PoolHost};
+use crate::{AddressError, EpochFile, IoCounters, StartError, WaitError};
 
 /// The client and the driver's state for it.
 #[derive(Debug)]
@@ -41,19 +39,16 @@ pub(crate) struct NodeHost {
     pub(crate) pending: BTreeSet<GroupId>,
     answers: ResolverThread,
     /// Verification threads. `None` if the core verifies signatures itself.
-    pub(crate) pool: Option<Pool>,
+    pool: Option<Pool>,
     targets: Vec<StationAddress>,
     dialler: Dialler,
     /// Verification threads that are exiting and have not been joined.
     threads: Vec<JoinHandle<()>>,
 }
 
-impl NodeHost {
-    /// Whether links must stop reading until the verification threads catch up.
-    pub(crate) fn is_busy(&mut self) -> bool {
-        self.pool
-            .as_mut()
-            .is_some_and(|pool| pool.is_busy(&self.client))
+impl PoolHost for NodeHost {
+    fn pool(&mut self) -> Option<(&mut Pool, &mut Client)> {
+        Some((self.pool.as_mut()?, &mut self.client))
     }
 }
 
@@ -103,9 +98,8 @@ impl Host for NodeHost {
     }
 
     fn after_actions(&mut self, engine: &Arc<Engine<Self>>) -> bool {
-        self.pool
-            .as_mut()
-            .is_some_and(|pool| pool.run(engine, &mut self.client))
+        self.pool()
+            .is_some_and(|(pool, client)| pool.run(engine, client))
     }
 
     fn look(&mut self, link: &mut LinkTask, _: &mut Option<Box<LinkVerifier>>, now: Now) -> bool {
@@ -361,17 +355,6 @@ impl Node {
     /// Counts the TLS failures of its connections so far, by reason.
     pub fn tls_faults(&self) -> TlsFaults {
         self.engine().lock().tls_faults
-    }
-
-    /// Subscribes without waiting. Publications are missed until a station has accepted the
-    /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
-    ///
-    /// # Errors
-    /// Returns the request with the reason for its refusal.
-    pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
-        log_subscription(&request);
-        let id = self.with(|client, now| client.subscribe(now, request))?;
-        Ok(Subscription::new(self.clone(), id))
     }
 
     /// Ends all subscriptions and returns their number. Each stream finishes with `Ended`.

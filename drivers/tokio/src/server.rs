@@ -25,8 +25,8 @@ use tokio::task::JoinSet;
 
 use crate::dial::Dialler;
 use crate::engine::{AfterUnlock, Engine, Host, Tuning};
-use crate::transport;
 use crate::{AddressError, IoCounters, StartError};
+use crate::{link, transport};
 pub use handle::StationHandle;
 use verified::Verified;
 
@@ -310,7 +310,7 @@ async fn start_link(
         Err(fault) => Err((fault.text(), Some(fault))),
     };
     let fault = match opened {
-        Ok(connected) => match engine.attach(connected, None) {
+        Ok(connected) => match link::attach(&engine, connected, None) {
             Ok(()) => return,
             Err(_) => None,
         },

@@ -8,12 +8,33 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use tidings::code::EndReason;
-use tidings::{Delivery, Item, Misuse, Notice, SubscriptionId, SubscriptionStatus};
+use tidings::{
+    Delivery, Item, Misuse, Notice, Refused, Subscribe, SubscriptionId, SubscriptionStatus,
+};
+use tidings_common::log_subscription;
 
 use crate::{Handlers, Node, WaitError};
 
 /// The number of items read between retries of paused links.
 const WAKE_EVERY: u32 = 32;
+
+impl Node {
+    /// Subscribes without waiting. Publications are missed until a station has accepted the
+    /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
+    ///
+    /// # Errors
+    /// Returns the request with the reason for its refusal.
+    pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
+        log_subscription(&request);
+        let id = self.with(|client, now| client.subscribe(now, request))?;
+        Ok(Subscription {
+            node: self.clone(),
+            id,
+            ended: false,
+            taken: 0,
+        })
+    }
+}
 
 /// A stream of facts and notices. Dropping it unsubscribes.
 pub struct Subscription {
@@ -25,15 +46,6 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    pub(crate) fn new(node: Node, id: SubscriptionId) -> Self {
-        Self {
-            node,
-            id,
-            ended: false,
-            taken: 0,
-        }
-    }
-
     /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
         self.id

@@ -16,8 +16,7 @@ use std::thread::{self, JoinHandle};
 
 use tidings::{Answer, AskId, Client, ClientLimits, Now, VerifyJob};
 
-use crate::engine::Engine;
-use crate::node::NodeHost;
+use crate::engine::{Engine, Host};
 use verdicts::Verdicts;
 
 /// The threads' name. Linux keeps 15 bytes.
@@ -42,6 +41,18 @@ pub(crate) fn fits_limits(limits: &ClientLimits) -> bool {
     limits.pending_verifications >= 2 * PER_READ && limits.held_bytes >= 1 << 20
 }
 
+/// A host whose client may use a pool.
+pub(crate) trait PoolHost: Host {
+    /// The pool and its client. `None` if the core verifies signatures itself.
+    fn pool(&mut self) -> Option<(&mut Pool, &mut Client)>;
+
+    /// Whether links must stop reading until the verification threads catch up.
+    fn is_busy(&mut self) -> bool {
+        self.pool()
+            .is_some_and(|(pool, client)| pool.is_busy(client))
+    }
+}
+
 /// One signature to verify.
 struct Job {
     /// The job's place in [`Verdicts`].
@@ -50,12 +61,12 @@ struct Job {
 }
 
 /// Verifies a batch and reports the results in one call.
-fn answer(engine: &Arc<Engine<NodeHost>>, batch: &[Job]) {
+fn answer(engine: &Arc<Engine<impl PoolHost>>, batch: &[Job]) {
     // Overdue jobs run too, because the engine waits for them after a suspend.
     let verdicts = verify(batch);
     engine.with(|state, now| {
-        if let Some(pool) = &mut state.host.pool {
-            pool.report(&mut state.host.client, now, batch, verdicts);
+        if let Some((pool, client)) = state.host.pool() {
+            pool.report(client, now, batch, verdicts);
         }
         if !state.host.is_busy() {
             state.wake_paused();
@@ -69,15 +80,12 @@ fn verify(batch: &[Job]) -> Vec<bool> {
 
 /// Verifies one batch on the calling task. Returns `false` if none is queued or another task is
 /// helping.
-pub(crate) fn help(engine: &Arc<Engine<NodeHost>>) -> bool {
-    let found = {
-        let state = engine.lock();
-        state
-            .host
-            .pool
-            .as_ref()
-            .map(|pool| Arc::clone(&pool.shared))
-    };
+pub(crate) fn help(engine: &Arc<Engine<impl PoolHost>>) -> bool {
+    let found = engine
+        .lock()
+        .host
+        .pool()
+        .map(|(pool, _)| Arc::clone(&pool.shared));
     let Some(shared) = found else {
         return false;
     };
@@ -138,7 +146,7 @@ impl Shared {
     }
 
     /// Verifies one batch. Returns `false` if none is queued.
-    fn work(&self, engine: &Arc<Engine<NodeHost>>) -> bool {
+    fn work(&self, engine: &Arc<Engine<impl PoolHost>>) -> bool {
         let batch = self.lock().batch(self.workers);
         let some = !batch.is_empty();
         if some {
@@ -183,7 +191,7 @@ impl Pool {
     }
 
     /// Starts the added jobs. Returns `true` if it has answered them already.
-    pub(crate) fn run(&mut self, engine: &Arc<Engine<NodeHost>>, client: &mut Client) -> bool {
+    pub(crate) fn run(&mut self, engine: &Arc<Engine<impl PoolHost>>, client: &mut Client) -> bool {
         if self.asked.is_empty() {
             return false;
         }
@@ -208,7 +216,7 @@ impl Pool {
     }
 
     /// Passes the added jobs to the threads.
-    fn submit(&mut self, engine: &Arc<Engine<NodeHost>>) {
+    fn submit(&mut self, engine: &Arc<Engine<impl PoolHost>>) {
         let asked = self.asked.len();
         let idle = {
             let mut queue = self.shared.lock();
@@ -237,10 +245,10 @@ impl Pool {
     }
 
     /// Returns `false` if the thread could not be started.
-    fn start_thread(&mut self, engine: &Arc<Engine<NodeHost>>) -> bool {
+    fn start_thread(&mut self, engine: &Arc<Engine<impl PoolHost>>) -> bool {
         let shared = Arc::clone(&self.shared);
         // An idle thread must not keep the node alive.
-        let engine: Weak<Engine<NodeHost>> = Arc::downgrade(engine);
+        let engine: Weak<Engine<_>> = Arc::downgrade(engine);
         let work = move || {
             while let Some(batch) = shared.next()
                 && let Some(engine) = engine.upgrade()
@@ -255,7 +263,7 @@ impl Pool {
     }
 
     /// Whether links must stop reading.
-    pub(crate) fn is_busy(&mut self, client: &Client) -> bool {
+    fn is_busy(&mut self, client: &Client) -> bool {
         let (open, bytes) = client.unverified();
         self.backlog.update(open, bytes)
     }
