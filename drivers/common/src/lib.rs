@@ -25,6 +25,8 @@ mod ready_queue;
 mod record_store;
 mod removed_file;
 mod report;
+#[doc(hidden)]
+pub mod requests;
 mod resolver;
 mod run;
 mod settings;

@@ -8,6 +8,7 @@ use tidings::{
     Client, ClientStatus, Group, GroupId, Misuse, NodeId, Now, Outcome, Publish, Refusal, Refused,
     Ticket,
 };
+use tidings_common::requests::{CountWait, NodeHandle};
 use tidings_common::{
     EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
     timeouts,
@@ -132,15 +133,11 @@ impl Node {
         within: Duration,
         count: impl Fn(&Client) -> Option<usize>,
     ) -> Result<usize, WaitError> {
-        let mut reached = 0;
+        let mut wait = CountWait::new(wanted);
         let found = self.shared().wait(&self.shared().changed, within, |state| {
-            let Some(now) = count(state.driver.machine()).filter(|_| !state.ended) else {
-                return Some(Err(WaitError::Ended));
-            };
-            reached = now;
-            (now >= wanted).then_some(Ok(now))
+            wait.update(count(state.driver.machine()).filter(|_| !state.ended))
         });
-        found.unwrap_or(Err(WaitError::TimedOut { reached, wanted }))
+        found.unwrap_or_else(|| Err(wait.timed_out()))
     }
 
     /// Publishes and waits for the outcome. It first waits up to 30 s for room in the publish
@@ -234,6 +231,12 @@ impl Node {
     /// their queued items, followed by `Ended`.
     pub fn close(&self) {
         self.shared().close();
+    }
+}
+
+impl NodeHandle for Node {
+    fn with_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.with(call)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidings::Client;
-use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
+use tidings::record::{Found, Query, Record, RecordError, Stored};
+use tidings_common::requests::OpenRecordRequest;
 
 use crate::Node;
 
@@ -13,8 +13,9 @@ impl Node {
     /// # Errors
     /// [`RecordError::Denied`] is a verdict. Every other error means that the answer is unknown.
     pub fn find_records(&self, query: Query, within: Duration) -> Found {
-        let request = self.with(|client, now| client.find_records(now, query))?;
-        self.record_result(request, within, Client::poll_found)?
+        let request = OpenRecordRequest::find(self, query)?;
+        let found = self.next(within, |client| request.poll(client));
+        found.ok_or(RecordError::Unanswered)?
     }
 
     /// Submits a record to every connected station, and returns their answers.
@@ -22,18 +23,8 @@ impl Node {
     /// # Errors
     /// The record was not sent, or the answers took longer than `within`.
     pub fn put_record(&self, record: &Record, within: Duration) -> Result<Stored, RecordError> {
-        let request = self.with(|client, now| client.put_record(now, record))?;
-        self.record_result(request, within, Client::poll_stored)
-    }
-
-    fn record_result<T>(
-        &self,
-        request: RecordRequest,
-        within: Duration,
-        poll: fn(&mut Client, RecordRequest) -> Option<T>,
-    ) -> Result<T, RecordError> {
-        let result = self.next(within, |client| poll(client, request));
-        self.with(|client, _| client.cancel_record_request(request));
-        result.ok_or(RecordError::Unanswered)
+        let request = OpenRecordRequest::put(self, record)?;
+        let stored = self.next(within, |client| request.poll(client));
+        stored.ok_or(RecordError::Unanswered)
     }
 }

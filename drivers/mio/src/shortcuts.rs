@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use tidings::{Outcome, Publish, RealmId, Sources, Subscribe};
-use tidings_common::timeouts;
+use tidings::{Outcome, Sources, Subscribe};
+use tidings_common::{requests, timeouts};
 
 use crate::{Node, NodeError, Subscription, generate_key};
 
@@ -28,8 +28,7 @@ impl Node {
     /// # Errors
     /// [`NodeError::NoRealm`], and the errors of [`Node::subscribe_and_wait`].
     pub fn subscribe_to(&self, filter: &str, sources: Sources) -> Result<Subscription, NodeError> {
-        let realm = RealmId::of_topic(filter).ok_or(NodeError::NoRealm)?;
-        let request = Subscribe::new(realm, filter, sources);
+        let request = requests::subscribe_to(filter, sources)?;
         self.subscribe_and_wait(request, timeouts::STATION)
     }
 
@@ -60,8 +59,7 @@ impl Node {
         topic: &str,
         value: &T,
     ) -> Result<Outcome, NodeError> {
-        let realm = RealmId::of_topic(topic).ok_or(NodeError::NoRealm)?;
-        let request = Publish::new(realm, topic, value).map_err(NodeError::Payload)?;
+        let request = requests::publish_to(topic, value)?;
         Ok(self.publish(request)?)
     }
 }

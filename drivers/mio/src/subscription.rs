@@ -3,15 +3,11 @@
 use std::time::Duration;
 
 use tidings::code::EndReason;
-use tidings::{
-    Delivery, Item, Misuse, Notice, Refused, Subscribe, SubscriptionId, SubscriptionStatus,
-};
+use tidings::{Delivery, Item, Misuse, Refused, Subscribe, SubscriptionId, SubscriptionStatus};
 use tidings_common::log_subscription;
+use tidings_common::requests::SubscriptionReader;
 
 use crate::{Handlers, Node, WaitError};
-
-/// The number of items read between retries of paused links.
-const RETRY_EVERY: u32 = 32;
 
 impl Node {
     /// Subscribes without waiting. Publications are missed until a station has accepted the
@@ -24,9 +20,7 @@ impl Node {
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription {
             node: self.clone(),
-            id,
-            ended: false,
-            taken: 0,
+            reader: SubscriptionReader::new(id),
         })
     }
 }
@@ -35,47 +29,33 @@ impl Node {
 #[derive(Debug)]
 pub struct Subscription {
     node: Node,
-    id: SubscriptionId,
-    ended: bool,
-    /// Items read since the waiting links were last tried again.
-    taken: u32,
+    reader: SubscriptionReader,
 }
 
 impl Subscription {
     /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
-        self.id
+        self.reader.id()
     }
 
     /// Waits for the next item. Returns `None` if the timeout expires, and after the `Ended`
     /// notice.
     pub fn next(&mut self, within: Duration) -> Option<Item> {
-        if self.ended {
+        if self.reader.has_ended() {
             return None;
         }
-        let (id, taken) = (self.id, &mut self.taken);
         let shared = self.node.shared();
         let item = shared.wait(&shared.items, within, |state| {
             let connections = &mut state.driver.connections;
             // Reading a notice can produce actions in the core. Reading a fact cannot.
-            let quiet = |item: &Option<Item>| !matches!(item, Some(Item::Notice(_)));
-            let item = connections.take(|client| client.poll_item(id), quiet);
-            *taken += 1;
-            if item.is_none() || *taken >= RETRY_EVERY {
-                *taken = 0;
+            let quiet = |(item, _): &(Option<Item>, bool)| !matches!(item, Some(Item::Notice(_)));
+            let (item, retry) = connections.take(|client| self.reader.read(client), quiet);
+            if retry {
                 connections.retry();
             }
-            match item {
-                None if state.ended => Some(None),
-                None => None,
-                Some(item) => Some(Some(item)),
-            }
+            (item.is_some() || state.ended).then_some(item)
         });
-        let item = item.flatten()?;
-        if let Item::Notice(notice) = &item {
-            self.ended |= matches!(**notice, Notice::Ended { .. });
-        }
-        Some(item)
+        item.flatten()
     }
 
     /// Passes every item to `handlers` until the subscription ends, and returns the reason.
@@ -91,13 +71,13 @@ impl Subscription {
 
     /// Whether the stream's `Ended` notice was read.
     pub fn has_ended(&self) -> bool {
-        self.ended
+        self.reader.has_ended()
     }
 
     /// The subscription's carriers, counters and queue length. `None` once it has ended.
     pub fn status(&self) -> Option<SubscriptionStatus> {
         let state = self.node.shared().lock();
-        state.driver.machine().subscription(self.id)
+        state.driver.machine().subscription(self.id())
     }
 
     /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
@@ -109,7 +89,7 @@ impl Subscription {
         state
             .driver
             .connections
-            .take(|client| client.commit(self.id, delivery), |_| true)
+            .take(|client| client.commit(self.id(), delivery), |_| true)
     }
 
     /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
@@ -117,7 +97,7 @@ impl Subscription {
     /// # Errors
     /// The errors of `commit`.
     pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
-        self.node.with(|client, _| client.checkpoint(self.id))
+        self.node.with(|client, _| client.checkpoint(self.id()))
     }
 
     /// Waits until at least `stations` stations have accepted the subscription and returns their
@@ -126,19 +106,13 @@ impl Subscription {
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
     pub fn carried(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        self.node.wait_for_count(stations, within, |client| {
-            client.subscription(self.id).map(|status| status.carriers)
-        })
+        self.node
+            .wait_for_count(stations, within, |client| self.reader.accepted_by(client))
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let id = self.id;
-        self.node.with(|client, now| {
-            // This fails harmlessly if the subscription has ended.
-            client.unsubscribe(now, id).ok();
-            while client.poll_item(id).is_some() {}
-        });
+        self.node.with(|client, now| self.reader.close(client, now));
     }
 }

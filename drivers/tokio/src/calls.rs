@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use tidings::RealmId;
-use tidings::call::{Call, CallError, ServiceId};
+use tidings::call::{Call, CallError};
 use tidings::distributor::DistributorConfig;
-use tidings_common::{ClientRef, OutgoingCall};
+use tidings_common::OutgoingCall;
+use tidings_common::requests::{NodeHandle, OpenService};
 
 use crate::{Distributor, DistributorError, IncomingCall, Node, RemovedFile};
 
@@ -33,14 +34,10 @@ impl Node {
         procedure: &str,
         within: Duration,
     ) -> Result<Service, CallError> {
-        let id = self.with(|client, now| client.serve(now, realm, procedure))?;
-        let service = Service {
-            node: self.clone(),
-            id,
-        };
-        let accepted = self.next(|client| client.service_ready(id)?.ok());
+        let service = OpenService::start(self, realm, procedure)?;
+        let accepted = self.next(|client| service.poll_accepted(client));
         tokio::time::timeout(within, accepted).await.ok();
-        service.status().map(|()| service)
+        service.status().map(|()| Service(service))
     }
 
     /// Hands out an organisation's group keys until the handle is dropped. The node must trust the
@@ -55,29 +52,18 @@ impl Node {
     ) -> Result<Distributor, DistributorError> {
         Distributor::start(self.client_ref(), config, removed)
     }
-
-    fn client_ref(&self) -> ClientRef {
-        let node = self.clone();
-        ClientRef::new(move |call| node.with(call))
-    }
 }
 
 /// A procedure that a node serves, also after it reconnects. Dropping the handle ends the service.
 #[derive(Debug)]
 #[must_use = "dropping the handle ends the service"]
-pub struct Service {
-    node: Node,
-    id: ServiceId,
-}
+pub struct Service(OpenService<Node>);
 
 impl Service {
     /// Waits for the next request. Returns `None` once the node has closed. Cancel safe.
     pub async fn next(&self) -> Option<IncomingCall> {
-        let request = self
-            .node
-            .next(|client| client.poll_request(self.id))
-            .await?;
-        Some(IncomingCall::new(self.node.client_ref(), request))
+        let request = self.0.node().next(|client| self.0.poll_request(client));
+        Some(self.0.incoming(request.await?))
     }
 
     /// Whether any station passes calls to this service now.
@@ -85,14 +71,6 @@ impl Service {
     /// # Errors
     /// `NoStation`, `SubscribeRefused` or `Closed`.
     pub fn status(&self) -> Result<(), CallError> {
-        let ready = self.node.with(|client, _| client.service_ready(self.id));
-        ready.unwrap_or(Err(CallError::NoStation))
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        self.node
-            .with(|client, now| client.stop_serving(now, self.id));
+        self.0.status()
     }
 }

@@ -14,6 +14,7 @@ use tidings::{
     Action, Client, ClientConfig, ClientLimits, ClientStatus, GroupId, LinkVerifier, MemoryReport,
     NodeId, Now, Outcome, Question, Ready, SubscriptionId, Ticket, Verification,
 };
+use tidings_common::requests::{CountWait, NodeHandle};
 use tidings_common::{
     LinkTask, NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up,
 };
@@ -381,17 +382,12 @@ impl Node {
         within: Duration,
         count: impl Fn(&Client) -> Option<usize>,
     ) -> Result<usize, WaitError> {
-        let mut reached = 0;
+        let mut wait = CountWait::new(wanted);
         let found = self.engine().wait(within, |state| {
-            reached = match count(&state.host.client) {
-                Some(count) if state.lifecycle == Lifecycle::Running => count,
-                _ => return Some(Err(WaitError::Ended)),
-            };
-            (reached >= wanted).then_some(Ok(reached))
+            let running = state.lifecycle == Lifecycle::Running;
+            wait.update(count(&state.host.client).filter(|_| running))
         });
-        found
-            .await
-            .unwrap_or(Err(WaitError::TimedOut { reached, wanted }))
+        found.await.unwrap_or_else(|| Err(wait.timed_out()))
     }
 
     /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
@@ -435,6 +431,12 @@ impl Node {
 
     pub(crate) fn publish_queue(&self) -> &tokio::sync::Mutex<()> {
         &self.shared.publish_queue
+    }
+}
+
+impl NodeHandle for Node {
+    fn with_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.with(call)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Finding and storing records.
 
-use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
-use tidings::{Client, KeyId, RealmId};
+use tidings::record::{Found, Query, Record, RecordError, Stored};
+use tidings::{KeyId, RealmId};
+use tidings_common::requests::OpenRecordRequest;
 
 use crate::{Node, NodeBuilder};
 
@@ -19,10 +20,9 @@ impl Node {
     /// # Errors
     /// [`RecordError::Denied`] is a verdict. Every other error means that the answer is unknown.
     pub async fn find_records(&self, query: Query) -> Found {
-        let request = self.with(|client, now| client.find_records(now, query))?;
-        OpenRequest(self, request)
-            .result(Client::poll_found)
-            .await?
+        let request = OpenRecordRequest::find(self, query)?;
+        let found = self.next(|client| request.poll(client)).await;
+        found.ok_or(RecordError::Unanswered)?
     }
 
     /// Submits a record to every connected station, and returns their answers. Cancel safe.
@@ -30,27 +30,8 @@ impl Node {
     /// # Errors
     /// The record was not sent, or the node closed.
     pub async fn put_record(&self, record: &Record) -> Result<Stored, RecordError> {
-        let request = self.with(|client, now| client.put_record(now, record))?;
-        OpenRequest(self, request).result(Client::poll_stored).await
-    }
-}
-
-/// Cancels a request when it is dropped.
-struct OpenRequest<'a>(&'a Node, RecordRequest);
-
-impl OpenRequest<'_> {
-    async fn result<T>(
-        self,
-        poll: fn(&mut Client, RecordRequest) -> Option<T>,
-    ) -> Result<T, RecordError> {
-        let result = self.0.next(|client| poll(client, self.1)).await;
-        result.ok_or(RecordError::Unanswered)
-    }
-}
-
-impl Drop for OpenRequest<'_> {
-    fn drop(&mut self) {
-        self.0
-            .with(|client, _| client.cancel_record_request(self.1));
+        let request = OpenRecordRequest::put(self, record)?;
+        let stored = self.next(|client| request.poll(client)).await;
+        stored.ok_or(RecordError::Unanswered)
     }
 }

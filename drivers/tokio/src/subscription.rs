@@ -9,14 +9,12 @@ use std::time::Duration;
 use futures_core::Stream;
 use tidings::code::EndReason;
 use tidings::{
-    Delivery, Item, Misuse, Notice, Refused, Subscribe, SubscriptionId, SubscriptionStatus,
+    Client, Delivery, Item, Misuse, Refused, Subscribe, SubscriptionId, SubscriptionStatus,
 };
 use tidings_common::log_subscription;
+use tidings_common::requests::SubscriptionReader;
 
 use crate::{Handlers, Node, WaitError};
-
-/// The number of items read between retries of paused links.
-const WAKE_EVERY: u32 = 32;
 
 impl Node {
     /// Subscribes without waiting. Publications are missed until a station has accepted the
@@ -29,9 +27,7 @@ impl Node {
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription {
             node: self.clone(),
-            id,
-            ended: false,
-            taken: 0,
+            reader: SubscriptionReader::new(id),
         })
     }
 }
@@ -39,16 +35,13 @@ impl Node {
 /// A stream of facts and notices. Dropping it unsubscribes.
 pub struct Subscription {
     node: Node,
-    id: SubscriptionId,
-    ended: bool,
-    /// Items read since the waiting links were last woken.
-    taken: u32,
+    reader: SubscriptionReader,
 }
 
 impl Subscription {
     /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
-        self.id
+        self.reader.id()
     }
 
     /// Returns the next item, or `None` after the `Ended` notice. Cancel safe.
@@ -58,7 +51,12 @@ impl Subscription {
 
     /// The subscription's carriers, counters and queue length. `None` once it has ended.
     pub fn status(&self) -> Option<SubscriptionStatus> {
-        self.node.engine().lock().host.client.subscription(self.id)
+        self.node
+            .engine()
+            .lock()
+            .host
+            .client
+            .subscription(self.id())
     }
 
     /// Returns a checkpoint for `Subscribe::resume_from`. `delivery` must be the last fact read.
@@ -71,7 +69,7 @@ impl Subscription {
     /// - `Misuse::NotCommittable` for an earlier fact, or if the next item must be read first.
     /// - `Misuse::DeadHandle` after the subscription has ended.
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
-        let id = self.id;
+        let id = self.id();
         let engine = self.node.engine();
         engine.read(|state| state.host.client.commit(id, delivery))
     }
@@ -83,7 +81,7 @@ impl Subscription {
     pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
         self.node
             .engine()
-            .read(|state| state.host.client.checkpoint(self.id))
+            .read(|state| state.host.client.checkpoint(self.id()))
     }
 
     /// Waits until at least `stations` stations have accepted the subscription and returns their
@@ -92,8 +90,8 @@ impl Subscription {
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
     pub async fn carried(&mut self, stations: usize, within: Duration) -> Result<usize, WaitError> {
-        let carriers = |client: &tidings::Client| Some(client.subscription(self.id)?.carriers);
-        self.node.wait_for_count(stations, within, carriers).await
+        let count = |client: &Client| self.reader.accepted_by(client);
+        self.node.wait_for_count(stations, within, count).await
     }
 
     /// Passes every item to `handlers` until the subscription ends, and returns the reason.
@@ -107,39 +105,28 @@ impl Subscription {
     }
 
     fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Item>> {
-        if self.ended {
+        if self.reader.has_ended() {
             return Poll::Ready(None);
         }
         // Yield to other tasks before taking an item, so that cancellation loses nothing.
         ready!(pin!(tokio::task::consume_budget()).poll(cx));
-        let id = self.id;
-        let taken = self.taken;
-        let waiting = cx.waker();
         let mut replaced = None;
         let item = self.node.engine().read(|state| {
-            let item = state.host.client.poll_item(id);
-            if item.is_none() || taken + 1 >= WAKE_EVERY {
+            let (item, retry) = self.reader.read(&mut state.host.client);
+            if retry {
                 state.wake_paused();
             }
             if item.is_none() {
-                replaced = state.host.readers.insert(id, waiting.clone());
+                replaced = state
+                    .host
+                    .readers
+                    .insert(self.reader.id(), cx.waker().clone());
             }
             item
         });
         // Dropping a waker runs foreign code, so it happens outside the lock.
         drop(replaced);
-        self.taken = if item.is_none() || taken + 1 >= WAKE_EVERY {
-            0
-        } else {
-            taken + 1
-        };
-        let Some(item) = item else {
-            return Poll::Pending;
-        };
-        if let Item::Notice(notice) = &item {
-            self.ended = matches!(**notice, Notice::Ended { .. });
-        }
-        Poll::Ready(Some(item))
+        item.map_or(Poll::Pending, |item| Poll::Ready(Some(item)))
     }
 }
 
@@ -153,11 +140,9 @@ impl Stream for Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let id = self.id;
+        let id = self.id();
         self.node.engine().with(|state, now| {
-            // This fails harmlessly if the subscription has ended.
-            state.host.client.unsubscribe(now, id).ok();
-            while state.host.client.poll_item(id).is_some() {}
+            self.reader.close(&mut state.host.client, now);
             state.wake_paused();
             state.host.readers.remove(&id)
         });
@@ -167,8 +152,8 @@ impl Drop for Subscription {
 impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
-            .field("id", &self.id)
-            .field("ended", &self.ended)
+            .field("id", &self.id())
+            .field("ended", &self.reader.has_ended())
             .finish_non_exhaustive()
     }
 }

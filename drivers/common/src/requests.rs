@@ -1,0 +1,233 @@
+//! The steps of a node's requests that do not depend on how a driver waits.
+//!
+//! This module serves the drivers of this project. It is not part of the public interface.
+
+use serde::Serialize;
+use tidings::call::{CallError, Request, ServiceId};
+use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
+use tidings::{Client, Item, Notice, Now, Publish, RealmId, Sources, Subscribe, SubscriptionId};
+
+use crate::{ClientRef, IncomingCall, NodeError, WaitError};
+
+/// The number of items that a subscriber reads between retries of paused links.
+const RETRY_EVERY: u32 = 32;
+
+/// A driver's handle to a running node.
+pub trait NodeHandle: Clone + Send + Sync + 'static {
+    /// Calls the client under the driver's lock, and then handles the resulting actions.
+    fn with_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R;
+
+    /// A handle whose type does not name the driver.
+    fn client_ref(&self) -> ClientRef {
+        let node = self.clone();
+        ClientRef::new(move |call| node.with_client(call))
+    }
+}
+
+/// A procedure that a node serves. Dropping it ends the service.
+#[derive(Debug)]
+pub struct OpenService<N: NodeHandle> {
+    node: N,
+    id: ServiceId,
+}
+
+impl<N: NodeHandle> OpenService<N> {
+    /// Starts to serve a procedure.
+    ///
+    /// # Errors
+    /// As for [`Client::serve`].
+    pub fn start(node: &N, realm: RealmId, procedure: &str) -> Result<Self, CallError> {
+        let id = node.with_client(|client, now| client.serve(now, realm, procedure))?;
+        let node = node.clone();
+        Ok(Self { node, id })
+    }
+
+    /// The node to wait on.
+    pub fn node(&self) -> &N {
+        &self.node
+    }
+
+    /// Returns `Some` once a station has accepted the service.
+    pub fn poll_accepted(&self, client: &mut Client) -> Option<()> {
+        client.service_ready(self.id)?.ok()
+    }
+
+    /// Takes the next request. Pass it to [`Self::incoming`] outside the driver's lock.
+    pub fn poll_request(&self, client: &mut Client) -> Option<Request> {
+        client.poll_request(self.id)
+    }
+
+    /// Wraps a request for the application.
+    pub fn incoming(&self, request: Request) -> IncomingCall {
+        IncomingCall::new(self.node.client_ref(), request)
+    }
+
+    /// Whether any station passes calls to this service now.
+    ///
+    /// # Errors
+    /// `NoStation`, `SubscribeRefused` or `Closed`.
+    pub fn status(&self) -> Result<(), CallError> {
+        let ready = self
+            .node
+            .with_client(|client, _| client.service_ready(self.id));
+        ready.unwrap_or(Err(CallError::NoStation))
+    }
+}
+
+impl<N: NodeHandle> Drop for OpenService<N> {
+    fn drop(&mut self) {
+        self.node
+            .with_client(|client, now| client.stop_serving(now, self.id));
+    }
+}
+
+/// A record request whose result has the type `T`. Dropping it cancels the request.
+#[derive(Debug)]
+pub struct OpenRecordRequest<'n, N: NodeHandle, T> {
+    node: &'n N,
+    id: RecordRequest,
+    poll: fn(&mut Client, RecordRequest) -> Option<T>,
+}
+
+impl<'n, N: NodeHandle> OpenRecordRequest<'n, N, Found> {
+    /// Asks stations for records.
+    ///
+    /// # Errors
+    /// As for [`Client::find_records`].
+    pub fn find(node: &'n N, query: Query) -> Result<Self, RecordError> {
+        let id = node.with_client(|client, now| client.find_records(now, query))?;
+        let poll = Client::poll_found;
+        Ok(Self { node, id, poll })
+    }
+}
+
+impl<'n, N: NodeHandle> OpenRecordRequest<'n, N, Stored> {
+    /// Submits a record.
+    ///
+    /// # Errors
+    /// As for [`Client::put_record`].
+    pub fn put(node: &'n N, record: &Record) -> Result<Self, RecordError> {
+        let id = node.with_client(|client, now| client.put_record(now, record))?;
+        let poll = Client::poll_stored;
+        Ok(Self { node, id, poll })
+    }
+}
+
+impl<N: NodeHandle, T> OpenRecordRequest<'_, N, T> {
+    /// Takes the result once the stations have answered.
+    pub fn poll(&self, client: &mut Client) -> Option<T> {
+        (self.poll)(client, self.id)
+    }
+}
+
+impl<N: NodeHandle, T> Drop for OpenRecordRequest<'_, N, T> {
+    fn drop(&mut self) {
+        self.node
+            .with_client(|client, _| client.cancel_record_request(self.id));
+    }
+}
+
+/// A subscription in the realm that the filter's first segment names.
+///
+/// # Errors
+/// [`NodeError::NoRealm`].
+pub fn subscribe_to(filter: &str, sources: Sources) -> Result<Subscribe, NodeError> {
+    let realm = RealmId::of_topic(filter).ok_or(NodeError::NoRealm)?;
+    Ok(Subscribe::new(realm, filter, sources))
+}
+
+/// A publication in the realm that the topic's first segment names.
+///
+/// # Errors
+/// [`NodeError::NoRealm`] or [`NodeError::Payload`].
+pub fn publish_to<T: Serialize + ?Sized>(topic: &str, value: &T) -> Result<Publish, NodeError> {
+    let realm = RealmId::of_topic(topic).ok_or(NodeError::NoRealm)?;
+    Publish::new(realm, topic, value).map_err(NodeError::Payload)
+}
+
+/// Reads one subscription from the core's queue.
+#[derive(Debug)]
+pub struct SubscriptionReader {
+    id: SubscriptionId,
+    ended: bool,
+    /// Items read since paused links were last retried.
+    taken: u32,
+}
+
+impl SubscriptionReader {
+    /// A reader for a subscription that the client has just created.
+    pub fn new(id: SubscriptionId) -> Self {
+        Self {
+            id,
+            ended: false,
+            taken: 0,
+        }
+    }
+
+    /// The subscription's id.
+    pub fn id(&self) -> SubscriptionId {
+        self.id
+    }
+
+    /// Whether the `Ended` notice was read.
+    pub fn has_ended(&self) -> bool {
+        self.ended
+    }
+
+    /// Takes the next item. Also returns whether the driver must now retry its paused links.
+    #[inline]
+    pub fn read(&mut self, client: &mut Client) -> (Option<Item>, bool) {
+        let item = client.poll_item(self.id);
+        if let Some(Item::Notice(notice)) = &item {
+            self.ended |= matches!(**notice, Notice::Ended { .. });
+        }
+        self.taken += 1;
+        let retry = item.is_none() || self.taken >= RETRY_EVERY;
+        if retry {
+            self.taken = 0;
+        }
+        (item, retry)
+    }
+
+    /// The number of stations that have accepted the subscription. `None` once it has ended.
+    pub fn accepted_by(&self, client: &Client) -> Option<usize> {
+        Some(client.subscription(self.id)?.carriers)
+    }
+
+    /// Unsubscribes and drops the unread items.
+    pub fn close(&self, client: &mut Client, now: Now) {
+        // This fails harmlessly if the subscription has ended.
+        client.unsubscribe(now, self.id).ok();
+        while client.poll_item(self.id).is_some() {}
+    }
+}
+
+/// A wait for a number of stations.
+#[derive(Debug)]
+pub struct CountWait {
+    wanted: usize,
+    reached: usize,
+}
+
+impl CountWait {
+    /// Starts to wait for at least `wanted` stations.
+    pub fn new(wanted: usize) -> Self {
+        Self { wanted, reached: 0 }
+    }
+
+    /// Records the current count, and returns the result once there is one. A count of `None` ends
+    /// the wait.
+    pub fn update(&mut self, count: Option<usize>) -> Option<Result<usize, WaitError>> {
+        let Some(count) = count else {
+            return Some(Err(WaitError::Ended));
+        };
+        self.reached = count;
+        (count >= self.wanted).then_some(Ok(count))
+    }
+
+    /// The result of a wait whose timeout has expired.
+    pub fn timed_out(self) -> WaitError {
+        let Self { wanted, reached } = self;
+        WaitError::TimedOut { reached, wanted }
+    }
+}
