@@ -84,8 +84,8 @@ async fn pair(load: &LoadArgs, tls: bool) -> Result<Exit, Failure> {
     let sources = Sources::Nodes(vec![publisher.id()]);
     let mut facts = subscribe(&reader, &args, sources)?;
     node::connected(&publisher, &args).await?;
-    let carried = facts.carried(2, node::CONNECT_TIMEOUT).await;
-    carried.map_err(|error| Failure::usage(format!("cannot subscribe: {error}. try again")))?;
+    let accepted = facts.wait_accepted(2, node::CONNECT_TIMEOUT).await;
+    accepted.map_err(|error| Failure::usage(format!("cannot subscribe: {error}. try again")))?;
     let cpu = cpu();
     let mut measured = Measurements::default();
     let (published, read) = tokio::join!(

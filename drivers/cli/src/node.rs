@@ -31,7 +31,7 @@ pub(crate) fn start(
     resolver: StaticResolver,
 ) -> Result<Node, Failure> {
     let key = keyfile::load_or_generate(args.key.as_deref())?;
-    let mut builder = args.file.apply(Node::builder(key)).answers(resolver);
+    let mut builder = args.file.apply(Node::builder(key)).resolver(resolver);
     if let Some(every) = args.probe {
         builder = builder.probe_every(every);
     }

@@ -89,7 +89,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     let mut dead_letters = DeadLetterLog::default();
     while !Shutdown::is_requested() {
         Shutdown::cancels(ticks.tick()).await;
-        std::iter::from_fn(|| station.turned_away()).for_each(log);
+        std::iter::from_fn(|| station.rejected_connections()).for_each(log);
         let faults = station.tls_faults();
         for (fault, total) in faults.iter() {
             log_repeated(

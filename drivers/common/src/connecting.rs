@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use tidings::{Binding, Instant, Now};
 use tidings_tls::TlsFault;
 
-use crate::{Socket, Transport, dial_failure, not_now, timeouts};
+use crate::{Socket, Transport, dial_failure, timeouts, would_block};
 
 /// A connection that is not yet a link.
 ///
@@ -45,19 +45,19 @@ impl<S: Socket> Connecting<S> {
                 Ok(false) => return Ok(None),
                 Ok(true) => {
                     self.connected = true;
-                    self.until = now.mono.saturating_add(timeouts::SECURE);
+                    self.until = now.mono.saturating_add(timeouts::TLS_HANDSHAKE);
                 }
             }
         }
         if self.fault.is_none() {
-            match self.transport.shake(&mut self.early) {
+            match self.transport.handshake(&mut self.early) {
                 Ok(None) if now.mono >= self.until => self.fail(now, TlsFault::HandshakeTimeout),
                 Ok(opened) => return Ok(opened),
                 Err(fault) => self.fail(now, fault),
             }
         }
-        match self.transport.leave() {
-            Err(error) if not_now(&error) && now.mono < self.until => Ok(None),
+        match self.transport.send_alert() {
+            Err(error) if would_block(&error) && now.mono < self.until => Ok(None),
             Ok(()) | Err(_) => Err(self.fault.unwrap_or(TlsFault::Io).text()),
         }
     }
@@ -78,7 +78,7 @@ impl<S: Socket> Connecting<S> {
     }
 
     /// The transport to wait on.
-    pub fn wire(&mut self) -> &mut Transport<S> {
+    pub fn transport(&mut self) -> &mut Transport<S> {
         &mut self.transport
     }
 
@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(opening.step(second(0)), Ok(None));
         assert_eq!(opening.deadline(), second(10).mono);
         assert_eq!(opening.step(second(9)), Ok(None));
-        opening.wire().socket().connected = true;
+        opening.transport().socket().connected = true;
         assert_eq!(opening.step(second(9)), Ok(None));
         assert_eq!(opening.deadline(), second(19).mono);
         assert_eq!(opening.step(second(18)), Ok(None));

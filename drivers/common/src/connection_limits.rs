@@ -54,6 +54,7 @@ impl ConnectionLimits {
     /// # Errors
     /// The first invalid setting.
     pub fn check(&self) -> Result<(), ConfigError> {
+        // Programs compare `ConfigError::setting`, so it keeps the former name of these limits.
         let refuse = |setting, must| Err(ConfigError { setting, must });
         if self.handshakes == 0 {
             return refuse("doors.handshakes", "at least 1");
@@ -120,6 +121,9 @@ impl fmt::Display for LimitReached {
 #[non_exhaustive]
 pub struct RejectedConnections {
     /// The limit that was reached.
+    pub limit: LimitReached,
+    /// The former name of `limit`.
+    #[deprecated(note = "renamed to `limit`")]
     pub crowd: LimitReached,
     /// Rejections since the previous report for this limit.
     pub count: u64,
@@ -129,8 +133,10 @@ pub struct RejectedConnections {
 
 impl fmt::Display for RejectedConnections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { crowd, count, last } = self;
-        write!(f, "turned away {count}, the last from {last}: {crowd}")
+        let Self {
+            limit, count, last, ..
+        } = self;
+        write!(f, "turned away {count}, the last from {last}: {limit}")
     }
 }
 
@@ -149,8 +155,8 @@ pub struct ConnectionCounts {
 
 impl ConnectionCounts {
     /// The total of connections that this limit has rejected.
-    pub fn refused(&self, crowd: LimitReached) -> u64 {
-        self.refused.get(crowd as usize).copied().unwrap_or(0)
+    pub fn refused(&self, limit: LimitReached) -> u64 {
+        self.refused.get(limit as usize).copied().unwrap_or(0)
     }
 }
 
@@ -176,7 +182,7 @@ impl ConnectionLimiter {
     ///
     /// # Errors
     /// The limit that was reached. The caller closes the connection at once.
-    pub fn enter(
+    pub fn acquire(
         &self,
         from: IpAddr,
         handshaking: bool,
@@ -196,7 +202,7 @@ impl ConnectionLimiter {
 
     /// Sends a `full` refusal to a rejected plain TCP peer. The send buffer of a newly accepted
     /// socket always has room for it.
-    pub fn turn_away(mut to: impl Write) {
+    pub fn reject(mut to: impl Write) {
         let mut refusal = Vec::new();
         Frame::Hello(Hello::Refused(HandshakeRefusal::Full)).encode_framed(&mut refusal);
         to.write_all(&refusal).ok();
@@ -234,9 +240,9 @@ pub struct ConnectionPermit {
 
 impl ConnectionPermit {
     /// Records that the TLS handshake succeeded.
-    pub fn shaken(&mut self) {
+    pub fn finish_handshake(&mut self) {
         if std::mem::take(&mut self.handshaking) {
-            lock(&self.state).shaken(self.host);
+            lock(&self.state).finish_handshake(self.host);
         }
     }
 }
@@ -310,9 +316,9 @@ struct State {
 
 impl State {
     fn enter(&mut self, host: Host, from: IpAddr, handshaking: bool) -> Result<(), LimitReached> {
-        if let Some(crowd) = self.crowd(host, handshaking) {
-            self.count(crowd, from);
-            return Err(crowd);
+        if let Some(limit) = self.reached_limit(host, handshaking) {
+            self.count(limit, from);
+            return Err(limit);
         }
         let open = self.hosts.entry(host).or_default();
         open.all += 1;
@@ -324,7 +330,7 @@ impl State {
 
     /// The limit that one more connection would exceed. Per-address limits come first, because they
     /// are more specific.
-    fn crowd(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
+    fn reached_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
         let limits = &self.limits;
         let open = self.hosts.get(&host).filter(|_| self.is_bounded(host));
         let open = open.copied().unwrap_or_default();
@@ -341,14 +347,16 @@ impl State {
         }
     }
 
-    fn count(&mut self, crowd: LimitReached, last: IpAddr) {
-        let at = crowd as usize;
+    fn count(&mut self, limit: LimitReached, last: IpAddr) {
+        let at = limit as usize;
         if let Some(refused) = self.status.refused.get_mut(at) {
             *refused = refused.saturating_add(1);
         }
         if let Some(pending) = self.reports.get_mut(at) {
+            #[allow(deprecated, reason = "the former field holds the same value")]
             let first = RejectedConnections {
-                crowd,
+                limit,
+                crowd: limit,
                 count: 0,
                 last,
             };
@@ -366,7 +374,7 @@ impl State {
         self.limits.bound_loopback || !matches!(host, Host::Loopback(_))
     }
 
-    fn shaken(&mut self, host: Host) {
+    fn finish_handshake(&mut self, host: Host) {
         self.status.handshakes -= 1;
         self.decrement(host, |open| open.handshaking -= 1);
     }
@@ -377,7 +385,7 @@ impl State {
             self.failed = self.failed.wrapping_add(1);
             self.lingering.insert((lingers, self.failed), host);
         } else {
-            self.shaken(host);
+            self.finish_handshake(host);
         }
     }
 
@@ -387,7 +395,7 @@ impl State {
             && first.key().0 <= now
         {
             let host = first.remove();
-            self.shaken(host);
+            self.finish_handshake(host);
         }
     }
 

@@ -160,8 +160,8 @@ impl<M: Run, S: Socket> Connections<M, S> {
 
     /// When to call `handle_timeout`. The interval is capped to detect a system suspend.
     fn due(&self) -> Option<Instant> {
-        let look = self.last_timeout.saturating_add(timeouts::LOOK);
-        self.machine.poll_timeout().map(|at| at.min(look))
+        let latest = self.last_timeout.saturating_add(timeouts::MAX_SLEEP);
+        self.machine.poll_timeout().map(|at| at.min(latest))
     }
 
     /// Whether work is ready now.
@@ -175,7 +175,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
     }
 
     /// Allocates a new token and marks it ready.
-    pub fn number(&mut self) -> usize {
+    pub fn new_token(&mut self) -> usize {
         let number = self.next;
         self.next = number.wrapping_add(1).max(self.first);
         self.ready.push(number);
@@ -186,7 +186,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
     pub fn socket(&mut self, number: usize) -> Option<&mut S> {
         match self.connections.get_mut(&number)? {
             Connection::Link(transport, ..) => Some(transport.socket()),
-            Connection::Connecting(connecting, _) => Some(connecting.wire().socket()),
+            Connection::Connecting(connecting, _) => Some(connecting.transport().socket()),
         }
     }
 
@@ -232,7 +232,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
         let (sender, receiver) = channel();
         // The node may have closed in the meantime.
         target.look_up(move |found| sender.send(found).unwrap_or_default());
-        let number = self.number();
+        let number = self.new_token();
         self.lookups.insert(number, (dial, receiver));
     }
 
@@ -373,7 +373,7 @@ impl<M: Run, S: Socket> Connections<M, S> {
             return;
         };
         self.actions_pending = true;
-        link.look(&mut self.machine, now, false);
+        link.exchange(&mut self.machine, now, false);
         log.update(self.machine.peer_of(link.id()));
         if link.is_over(transport, now) {
             return self.end(number, now);

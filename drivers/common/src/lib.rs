@@ -56,7 +56,7 @@ pub use link_io::LinkTask;
 pub use link_log::LinkLog;
 pub use node_error::NodeError;
 pub use peers::{PeerAddress, PeerError, PeerTable};
-pub use random::{draw, generate_key};
+pub use random::{generate_key, generate_seeds};
 #[cfg(feature = "store")]
 pub use record_store::{RecordStore, RecordStoreError};
 pub use removed_file::RemovedFile;
@@ -67,4 +67,6 @@ pub use settings::{NodeParts, NodeSettings, StationParts, StationSettings};
 pub use shared_keys::{SharedKeys, SharedKeysFault};
 pub use state_file::{StateFile, StateFileError, StateFileLock};
 pub use static_resolver::StaticResolver;
-pub use transport::{MOST_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, not_now};
+pub use transport::{
+    MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block,
+};

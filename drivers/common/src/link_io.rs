@@ -12,7 +12,7 @@ use tidings_tls::TlsFault;
 
 use self::coalescing::Coalescing;
 use crate::transport::SLICES;
-use crate::{IoCounters, Socket, Transport, not_now, timeouts};
+use crate::{IoCounters, Socket, Transport, timeouts, would_block};
 
 /// How often a blocked write is retried without a readiness event.
 ///
@@ -22,9 +22,9 @@ const WRITE_RETRY: Duration = Duration::from_millis(250);
 
 /// The driver's state for one link.
 ///
-/// Call [`look`](Self::look), [`is_over`](Self::is_over), [`read`](Self::read) and
+/// Call [`exchange`](Self::exchange), [`is_over`](Self::is_over), [`read`](Self::read) and
 /// [`write`](Self::write) in that order while either of the last two makes progress. Then wait for
-/// the socket, the core or the [`deadline`](Self::deadline). Only `look` needs the core's lock.
+/// the socket, the core or the [`deadline`](Self::deadline). Only `exchange` needs the core's lock.
 /// Reading and writing do not block each other.
 #[derive(Debug)]
 pub struct LinkTask {
@@ -141,13 +141,13 @@ impl LinkTask {
     }
 
     /// Whether the link accepts more input.
-    pub fn reads(&self) -> bool {
+    pub fn accepts_input(&self) -> bool {
         !self.ended && (self.discards() || self.intake == Intake::Open && !self.new_input)
     }
 
     /// Whether the driver should wait for readability, for data or for the peer's close.
-    pub fn waits(&self) -> bool {
-        self.reads() || self.fault.is_some() && self.input_consumed()
+    pub fn wants_read(&self) -> bool {
+        self.accepts_input() || self.fault.is_some() && self.input_consumed()
     }
 
     /// Reads once if the link accepts input. Returns `true` on data, at the end of the stream, or
@@ -157,7 +157,7 @@ impl LinkTask {
         transport: &mut Transport<impl Socket>,
         counters: &mut IoCounters,
     ) -> bool {
-        if !self.reads() {
+        if !self.accepts_input() {
             return false;
         }
         let input = self.io.input();
@@ -173,7 +173,7 @@ impl LinkTask {
                 counters.reads += u64::from(read.bytes > 0);
                 counters.bytes_read += read.bytes as u64;
             }
-            Err(error) if not_now(&error) => {
+            Err(error) if would_block(&error) => {
                 if self.io.input().is_empty() {
                     // Idle links keep no buffer, because there may be thousands.
                     drop(std::mem::take(self.io.input()));
@@ -188,7 +188,7 @@ impl LinkTask {
 
     /// Reports the last write to the core, passes input unless `busy`, and gathers the next write.
     /// Returns whether input was passed.
-    pub fn look(&mut self, machine: &mut impl Machine, now: Now, busy: bool) -> bool {
+    pub fn exchange(&mut self, machine: &mut impl Machine, now: Now, busy: bool) -> bool {
         let wrote = std::mem::take(&mut self.wrote);
         let pass_input = !busy && (self.new_input || self.intake != Intake::Open);
         // The core needs the current time before it encodes the age of an event.
@@ -211,14 +211,14 @@ impl LinkTask {
             }
             if self.intake == Intake::Later {
                 // The core's next deadline may be unrelated to the budget.
-                let soonest = now.mono.saturating_add(timeouts::LATER);
+                let soonest = now.mono.saturating_add(timeouts::LINK_RETRY);
                 let due = machine.poll_timeout().unwrap_or(soonest);
                 self.retry_at = Some(due.max(soonest));
             }
         } else if self.retry_at.is_some_and(|at| at <= now.mono) {
-            self.retry_at = Some(now.mono.saturating_add(timeouts::LATER));
+            self.retry_at = Some(now.mono.saturating_add(timeouts::LINK_RETRY));
         }
-        let keeps_reading = self.reads() && !self.discards();
+        let keeps_reading = self.accepts_input() && !self.discards();
         self.delayed_until = self.coalescing.delay(now.mono).filter(|_| keeps_reading);
         let gathers = !self.finishing && self.delayed_until.is_none();
         self.has_output = !self.write_failed
@@ -228,8 +228,8 @@ impl LinkTask {
     }
 
     /// Whether there is something to write.
-    pub fn writes(&self, transport: &Transport<impl Socket>) -> bool {
-        !self.write_failed && (self.has_output || transport.owes())
+    pub fn wants_write(&self, transport: &Transport<impl Socket>) -> bool {
+        !self.write_failed && (self.has_output || transport.wants_write())
     }
 
     /// Writes once if there is output. Returns `true` if bytes were sent or the write failed.
@@ -240,7 +240,7 @@ impl LinkTask {
         counters: &mut IoCounters,
     ) -> bool {
         let mut retry_at = self.write_retry_at.take();
-        if !self.writes(transport) {
+        if !self.wants_write(transport) {
             return false;
         }
         if retry_at.take_if(|at| *at <= now.mono).is_some() {
@@ -257,7 +257,7 @@ impl LinkTask {
                 counters.partial_writes += u64::from(written.partial);
                 true
             }
-            Err(error) if not_now(&error) => {
+            Err(error) if would_block(&error) => {
                 self.write_retry_at =
                     retry_at.or_else(|| Some(now.mono.saturating_add(WRITE_RETRY)));
                 false
@@ -271,7 +271,7 @@ impl LinkTask {
         }
     }
 
-    /// Advances the shutdown and returns whether the socket can be dropped. Call it after `look`.
+    /// Advances the shutdown and returns whether the socket can be dropped. Call it after `exchange`.
     ///
     /// A closing link waits briefly for the peer to close. Dropping a socket with unread data
     /// resets the connection, which can discard the goodbye.
@@ -281,8 +281,8 @@ impl LinkTask {
         }
         if self.fault.is_some() {
             // Send the alert and ignore further input.
-            let left = transport.leave();
-            return self.input_consumed() && !left.is_err_and(|error| not_now(&error));
+            let left = transport.send_alert();
+            return self.input_consumed() && !left.is_err_and(|error| would_block(&error));
         }
         if self.closing.is_none() && !(self.ended && self.input_consumed()) {
             return false;
@@ -292,7 +292,7 @@ impl LinkTask {
         }
         // After the peer's close, finish the current write and send `close_notify` (RFC 8446 6.1).
         self.expire(now);
-        let flushed = !self.writes(transport);
+        let flushed = !self.wants_write(transport);
         self.finishing |= self.ended || flushed;
         if flushed && !self.shut {
             match transport.close() {

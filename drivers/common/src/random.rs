@@ -14,11 +14,11 @@ pub fn generate_key() -> Result<SecretKey, StartError> {
     Ok(SecretKey::from_seed(*random()?))
 }
 
-/// Draws the seed and the entropy for one client or station.
+/// Generates the seed and the entropy for one client or station.
 ///
 /// # Errors
 /// [`StartError::NoRandomness`].
-pub fn draw() -> Result<(Seed, Entropy), StartError> {
+pub fn generate_seeds() -> Result<(Seed, Entropy), StartError> {
     Ok((Seed::new(*random()?), Entropy::from_os(*random()?)))
 }
 

@@ -242,20 +242,20 @@ mod tests {
     /// Asks `many` questions. The first is in progress before the others are queued.
     fn ask(many: usize) -> (ResolverThread, mpsc::Sender<bool>, Said) {
         let (tell, told) = mpsc::channel();
-        let answerer = ResolverThread::new(Gated(told));
+        let resolver_thread = ResolverThread::new(Gated(told));
         let (say, said) = mpsc::channel();
         for n in 0..many {
             let say = say.clone();
-            answerer.push(Box::new(move |resolver| {
+            resolver_thread.push(Box::new(move |resolver| {
                 let reply = Reply::new(move |answer| say.send((n, answer.is_some())).unwrap());
                 let (realm, publisher) = (RealmId::of_name("demo"), NodeId::new([1; 32]));
                 resolver.source(realm, Source::Members, publisher, reply);
             }));
-            while n == 0 && !lock(&answerer.0.jobs).waiting.is_empty() {
+            while n == 0 && !lock(&resolver_thread.0.jobs).waiting.is_empty() {
                 std::thread::yield_now();
             }
         }
-        (answerer, tell, said)
+        (resolver_thread, tell, said)
     }
 
     #[test]
@@ -296,8 +296,8 @@ mod tests {
 
     #[test]
     fn the_thread_stops_with_its_node() {
-        let (answerer, tell, said) = ask(3);
-        drop(answerer);
+        let (resolver_thread, tell, said) = ask(3);
+        drop(resolver_thread);
         // At most the question in progress is answered.
         (0..3).for_each(|_| tell.send(true).unwrap_or_default());
         assert!(said.iter().count() <= 1);

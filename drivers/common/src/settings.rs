@@ -22,7 +22,7 @@ pub struct NodeSettings {
     config: ClientConfig,
     epoch_file: Option<PathBuf>,
     targets: Vec<StationAddress>,
-    answers: ResolverThread,
+    resolver: ResolverThread,
     reporter: Reporter,
 }
 
@@ -60,7 +60,7 @@ impl NodeSettings {
             key,
             epoch_file: None,
             targets: Vec::new(),
-            answers: ResolverThread::default(),
+            resolver: ResolverThread::default(),
             reporter: Reporter::default(),
         }
     }
@@ -96,8 +96,8 @@ impl NodeSettings {
     /// Sets the resolver for group keys and publisher lookups. It runs on its own thread and may
     /// block. Default: [`NoResolver`](crate::NoResolver). An application that runs its own poll
     /// loop receives `Action::Ask` instead.
-    pub fn answers(mut self, answers: impl Resolver + 'static) -> Self {
-        self.answers = ResolverThread::new(answers);
+    pub fn resolver(mut self, resolver: impl Resolver + 'static) -> Self {
+        self.resolver = ResolverThread::new(resolver);
         self
     }
 
@@ -110,8 +110,8 @@ impl NodeSettings {
     }
 
     /// The handle through which a driver calls the resolver.
-    pub fn answerer(&self) -> ResolverThread {
-        self.answers.clone()
+    pub fn resolver_thread(&self) -> ResolverThread {
+        self.resolver.clone()
     }
 
     /// Validates the settings and creates the client.
@@ -133,7 +133,7 @@ impl NodeSettings {
             config = config.last_epoch(epochs.kept()).keep_epochs(true);
         }
         let config = config.build()?;
-        let (seed, entropy) = crate::draw()?;
+        let (seed, entropy) = crate::generate_seeds()?;
         Ok(NodeParts {
             client: Client::new(config, seed, entropy, clock.now()),
             clock,
@@ -153,7 +153,7 @@ pub struct StationSettings {
     config: StationConfig,
     listen: Option<ListenAddress>,
     peers: Vec<PeerAddress>,
-    doors: ConnectionLimits,
+    connection_limits: ConnectionLimits,
     reporter: Reporter,
 }
 
@@ -172,6 +172,9 @@ pub struct StationParts {
     /// The TLS configuration, if the station uses TLS.
     pub tls: Option<Tls>,
     /// The limiter for incoming connections.
+    pub limiter: ConnectionLimiter,
+    /// The former name of `limiter`. Both fields share one state.
+    #[deprecated(note = "renamed to `limiter`")]
     pub doors: ConnectionLimiter,
     /// Receives its diagnostics.
     pub reporter: Reporter,
@@ -186,7 +189,7 @@ impl StationSettings {
             key,
             listen: None,
             peers: Vec::new(),
-            doors: ConnectionLimits::default(),
+            connection_limits: ConnectionLimits::default(),
             reporter: Reporter::default(),
         }
     }
@@ -236,8 +239,8 @@ impl StationSettings {
     }
 
     /// Sets the connection limits, per address and in total.
-    pub fn doors(mut self, limits: ConnectionLimits) -> Self {
-        self.doors = limits;
+    pub fn connection_limits(mut self, limits: ConnectionLimits) -> Self {
+        self.connection_limits = limits;
         self
     }
 
@@ -263,17 +266,19 @@ impl StationSettings {
         let tls = listen.secure.then(|| Tls::new(&self.key)).transpose()?;
         let config = self.config.allow_local(!listen.secure).build()?;
         let peers = PeerTable::new(listen.secure, self.peers)?;
-        self.doors.check()?;
-        let doors = ConnectionLimiter::new(self.doors, config.limits().links);
-        let (seed, entropy) = crate::draw()?;
+        self.connection_limits.check()?;
+        let limiter = ConnectionLimiter::new(self.connection_limits, config.limits().links);
+        let (seed, entropy) = crate::generate_seeds()?;
         let clock = Clock::start();
+        #[allow(deprecated, reason = "the former field shares the limiter")]
         Ok(StationParts {
             station: Station::new(config, seed, entropy, clock.now()),
             clock,
             listen,
             peers,
             tls,
-            doors,
+            doors: limiter.clone(),
+            limiter,
             reporter: self.reporter,
         })
     }

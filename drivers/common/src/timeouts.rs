@@ -12,7 +12,7 @@ pub const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 pub const LOOK_UP: Duration = Duration::from_millis(10);
 
 /// How long a TLS handshake may take. The link handshake after it has another 30 s.
-pub const SECURE: Duration = Duration::from_secs(10);
+pub const TLS_HANDSHAKE: Duration = Duration::from_secs(10);
 
 /// How long closing a node or a station waits for its links to close.
 pub const CLOSE: Duration = Duration::from_secs(2);
@@ -34,7 +34,19 @@ pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest sleep while the core has a deadline. Timers stop during a system suspend, so this
 /// bounds how late the core detects one.
-pub const LOOK: Duration = Duration::from_secs(5);
+pub const MAX_SLEEP: Duration = Duration::from_secs(5);
 
 /// The shortest delay before retrying a link that has used up a budget.
-pub const LATER: Duration = Duration::from_millis(100);
+pub const LINK_RETRY: Duration = Duration::from_millis(100);
+
+/// The former name of [`MAX_SLEEP`].
+#[deprecated(note = "renamed to `MAX_SLEEP`")]
+pub const LOOK: Duration = MAX_SLEEP;
+
+/// The former name of [`LINK_RETRY`].
+#[deprecated(note = "renamed to `LINK_RETRY`")]
+pub const LATER: Duration = LINK_RETRY;
+
+/// The former name of [`TLS_HANDSHAKE`].
+#[deprecated(note = "renamed to `TLS_HANDSHAKE`")]
+pub const SECURE: Duration = TLS_HANDSHAKE;

@@ -11,7 +11,7 @@ use tidings_tls::{Session, TlsFault};
 use crate::ConnectionPermit;
 
 /// The most bytes of one read. A driver must be able to absorb this much before it pauses a link.
-pub const MOST_READ: usize = 64 * 1024;
+pub const MAX_READ: usize = 64 * 1024;
 /// The initial and smallest read size of a plain socket.
 const MIN_READ: usize = 4 * 1024;
 /// The most 4 KiB reads spent on discarding the input of a rejected peer.
@@ -146,21 +146,21 @@ impl<S: Socket> Transport<S> {
     /// that follows the handshake is appended to `early`.
     ///
     /// # Errors
-    /// The handshake failed. Call [`Self::leave`] to send the alert.
-    pub fn shake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
-        let shaken = self.handshake(early);
-        if let (Ok(Some(_)), Some(permit)) = (&shaken, &mut self.permit) {
-            permit.shaken();
+    /// The handshake failed. Call [`Self::send_alert`] to send the alert.
+    pub fn handshake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
+        let result = self.advance_handshake(early);
+        if let (Ok(Some(_)), Some(permit)) = (&result, &mut self.permit) {
+            permit.finish_handshake();
         }
-        shaken
+        result
     }
 
-    fn handshake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
+    fn advance_handshake(&mut self, early: &mut BytesMut) -> Result<Option<Binding>, TlsFault> {
         loop {
             match self.flush() {
                 Ok(()) => {}
                 // Stop reading from a peer that does not read.
-                Err(error) if not_now(&error) => return Ok(None),
+                Err(error) if would_block(&error) => return Ok(None),
                 Err(_) => return Err(self.lost()),
             }
             let Some(session) = &self.session else {
@@ -175,7 +175,7 @@ impl<S: Socket> Transport<S> {
                     None if read.ended => return Err(self.lost()),
                     None => self.received_any = true,
                 },
-                Err(error) if not_now(&error) => return Ok(None),
+                Err(error) if would_block(&error) => return Ok(None),
                 Err(_) => return Err(self.lost()),
             }
         }
@@ -194,7 +194,7 @@ impl<S: Socket> Transport<S> {
     ///
     /// # Errors
     /// Call again after `WouldBlock`. Any other error is final.
-    pub fn leave(&mut self) -> io::Result<()> {
+    pub fn send_alert(&mut self) -> io::Result<()> {
         self.flush()?;
         if !std::mem::replace(&mut self.closed, true) {
             self.socket.shut()?;
@@ -218,7 +218,7 @@ impl<S: Socket> Transport<S> {
             return self.read_plain(into);
         };
         READ.with_borrow_mut(|read| {
-            read.resize(MOST_READ, 0);
+            read.resize(MAX_READ, 0);
             let bytes = retry_interrupted(|| self.socket.try_read(read))?;
             let fault = session.receive(read.get(..bytes).unwrap_or_default(), into);
             let fault = fault.err();
@@ -234,13 +234,13 @@ impl<S: Socket> Transport<S> {
     fn read_plain(&mut self, into: &mut BytesMut) -> io::Result<ReadResult> {
         let before = into.len();
         // Allow for a partial frame, so that short frames never grow the buffer past one read.
-        let read_size = match MOST_READ.saturating_sub(before) {
+        let read_size = match MAX_READ.saturating_sub(before) {
             beside if beside < MIN_READ => self.read_size,
             beside => beside.min(self.read_size),
         };
         let bytes = retry_interrupted(|| self.socket.try_append(into, read_size))?;
         if bytes >= read_size {
-            self.read_size = MOST_READ.min(2 * self.read_size);
+            self.read_size = MAX_READ.min(2 * self.read_size);
         } else if bytes < self.read_size / 4 {
             self.read_size = MIN_READ.max(self.read_size / 2);
         }
@@ -298,14 +298,14 @@ impl<S: Socket> Transport<S> {
 
     /// Writes all pending TLS records.
     fn flush(&mut self) -> io::Result<()> {
-        while self.owes() {
+        while self.wants_write() {
             self.write_sealed()?;
         }
         Ok(())
     }
 
     /// Whether TLS records are waiting to be written.
-    pub fn owes(&self) -> bool {
+    pub fn wants_write(&self) -> bool {
         self.session
             .as_ref()
             .is_some_and(|session| session.wants_write())
@@ -355,7 +355,7 @@ fn retry_interrupted<R>(mut call: impl FnMut() -> io::Result<R>) -> io::Result<R
 }
 
 /// Whether the call should be retried when the socket is ready.
-pub fn not_now(error: &io::Error) -> bool {
+pub fn would_block(error: &io::Error) -> bool {
     error.kind() == ErrorKind::WouldBlock
 }
 

@@ -7,7 +7,7 @@ use tidings::{Binding, Duration, Instant, Now};
 use crate::escape::{self, Decoder, Symbol};
 
 /// How long the bridge may take to open a connection, or to accept the last output.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 enum State {
@@ -42,14 +42,14 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
 
     /// Carries out `Event::Dial`.
     pub(crate) fn dial(&mut self, now: Now) {
-        let until = now.mono.saturating_add(PATIENCE);
+        let until = now.mono.saturating_add(TIMEOUT);
         self.state = State::Dialling { until };
         self.queue(&escape::OPEN);
     }
 
     /// Carries out `Event::Close`.
     pub(crate) fn close(&mut self, now: Now) {
-        let until = now.mono.saturating_add(PATIENCE);
+        let until = now.mono.saturating_add(TIMEOUT);
         self.state = State::Closing { until };
     }
 

@@ -65,8 +65,8 @@ impl Node {
     /// # Errors
     /// [`StartError`].
     pub fn start(settings: NodeSettings) -> Result<Self, StartError> {
-        let answers = settings.answerer();
-        let (shared, epochs) = Shared::start("tidings-node", answers, |registry| {
+        let resolver = settings.resolver_thread();
+        let (shared, epochs) = Shared::start("tidings-node", resolver, |registry| {
             PollDriver::node(settings, registry, SOCKETS)
         })?;
         let id = shared.lock().driver.machine().id();
@@ -279,7 +279,7 @@ impl Drop for Pending {
 #[cfg(test)]
 mod tests {
     use tidings::ClientLimits;
-    use tidings_suite::help::{PATIENCE, key, numbered};
+    use tidings_suite::help::{TIMEOUT, key, numbered};
 
     use super::*;
     use crate::{StationServer, StationSettings};
@@ -292,7 +292,7 @@ mod tests {
         limits.publish_window = 1;
         let settings = NodeSettings::new(key(2)).configure(|config| config.limits(limits));
         let node = Node::start(settings.station(&station.address()).unwrap()).unwrap();
-        node.connected(1, PATIENCE).unwrap();
+        node.connected(1, TIMEOUT).unwrap();
 
         // The station cannot answer while this closure holds its lock.
         let publishers = station.with(|_, _| {

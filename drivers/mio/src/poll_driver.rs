@@ -37,7 +37,7 @@ pub struct PollDriver<M> {
     tls: Option<Tls>,
     /// The listener and its token, until the station closes.
     listener: Option<(usize, TcpListener)>,
-    doors: Option<ConnectionLimiter>,
+    limiter: Option<ConnectionLimiter>,
     /// Steps left in this turn.
     left: usize,
 }
@@ -61,7 +61,7 @@ impl<M: Run> PollDriver<M> {
             targets: (0..=u16::MAX).map(StationRef).zip(targets).collect(),
             tls,
             listener: None,
-            doors: None,
+            limiter: None,
             left: STEPS,
         })
     }
@@ -88,16 +88,16 @@ impl<M: Run> PollDriver<M> {
     }
 
     /// Counts a station's open and rejected connections.
-    pub fn doors(&self) -> ConnectionCounts {
-        self.doors
+    pub fn connection_counts(&self) -> ConnectionCounts {
+        self.limiter
             .as_ref()
             .map(ConnectionLimiter::status)
             .unwrap_or_default()
     }
 
     /// Returns a report of rejected connections, at most once per limit every 10 s.
-    pub fn turned_away(&self) -> Option<RejectedConnections> {
-        self.doors.as_ref()?.report(self.connections.now().mono)
+    pub fn rejected_connections(&self) -> Option<RejectedConnections> {
+        self.limiter.as_ref()?.report(self.connections.now().mono)
     }
 
     /// How long the loop may wait for events. `None` means no limit.
@@ -166,17 +166,17 @@ impl<M: Run> PollDriver<M> {
     pub(crate) fn listen(
         &mut self,
         mut listener: TcpListener,
-        doors: ConnectionLimiter,
+        limiter: ConnectionLimiter,
     ) -> io::Result<()> {
         let token = self.register(&mut listener, Interest::READABLE)?;
         self.listener = Some((token, listener));
-        self.doors = Some(doors);
+        self.limiter = Some(limiter);
         Ok(())
     }
 
     /// Registers a socket under a new token and marks it ready.
     fn register(&mut self, source: &mut impl Source, interest: Interest) -> io::Result<usize> {
-        let token = self.connections.number();
+        let token = self.connections.new_token();
         let registered = self.registry.register(source, Token(token), interest);
         registered.map(|()| token)
     }
@@ -242,22 +242,22 @@ impl<M: Run> PollDriver<M> {
     /// Accepts a batch of connections if `token` is the listener's.
     fn accept(&mut self, token: usize) {
         for _ in 0..ACCEPTS {
-            let (Some((_, listener)), Some(doors)) = (
+            let (Some((_, listener)), Some(limiter)) = (
                 self.listener.as_ref().filter(|(own, _)| *own == token),
-                &self.doors,
+                &self.limiter,
             ) else {
                 return;
             };
             let admitted = match listener.accept() {
                 Ok((stream, from)) => {
                     let now = self.connections.now().mono;
-                    let permit = doors.enter(from.ip(), self.tls.is_some(), now);
+                    let permit = limiter.acquire(from.ip(), self.tls.is_some(), now);
                     if permit.is_err() && self.tls.is_none() {
-                        ConnectionLimiter::turn_away(&stream);
+                        ConnectionLimiter::reject(&stream);
                     }
                     // A rejected connection is dropped before it costs a signature.
                     permit.is_ok_and(|permit| {
-                        let session = self.tls.as_ref().map(Tls::answer).transpose();
+                        let session = self.tls.as_ref().map(Tls::accept).transpose();
                         session.is_ok_and(|session| self.admit(stream, session, Ok(permit)).is_ok())
                     })
                 }
@@ -300,7 +300,7 @@ mod tests {
     use std::io::Read;
     use std::net::TcpListener;
 
-    use tidings_suite::help::{PATIENCE, key};
+    use tidings_suite::help::{TIMEOUT, key};
 
     use super::*;
 
@@ -326,7 +326,7 @@ mod tests {
         // The first attempt was abandoned before it could time out.
         assert_eq!(node.tls_faults().total(), 0);
         let (mut abandoned, _) = silent.accept().unwrap();
-        abandoned.set_read_timeout(Some(PATIENCE)).unwrap();
+        abandoned.set_read_timeout(Some(TIMEOUT)).unwrap();
         assert!(abandoned.read_to_end(&mut Vec::new()).unwrap() > 0);
     }
 }

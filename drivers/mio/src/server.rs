@@ -41,7 +41,7 @@ impl PollDriver<Station> {
         )?;
         driver.peers = parts.peers;
         driver
-            .listen(TcpListener::from_std(listener), parts.doors)
+            .listen(TcpListener::from_std(listener), parts.limiter)
             .map_err(|error| StartError::Bind {
                 address,
                 kind: error.kind(),
@@ -137,13 +137,13 @@ impl StationServer {
     }
 
     /// Counts open and rejected connections.
-    pub fn doors(&self) -> ConnectionCounts {
-        self.shared.lock().driver.doors()
+    pub fn connection_counts(&self) -> ConnectionCounts {
+        self.shared.lock().driver.connection_counts()
     }
 
     /// Returns a report of rejected connections, at most once per limit every 10 s.
-    pub fn turned_away(&self) -> Option<RejectedConnections> {
-        self.shared.lock().driver.turned_away()
+    pub fn rejected_connections(&self) -> Option<RejectedConnections> {
+        self.shared.lock().driver.rejected_connections()
     }
 
     /// Calls the station under its lock, for example to use `publish`, `purge` or `memory`.

@@ -32,7 +32,7 @@ impl Node {
         self.subscribe_and_wait(request, timeouts::STATION)
     }
 
-    /// Subscribes and waits until one station has accepted. [`Subscription::carried`] waits for
+    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits for
     /// more stations.
     ///
     /// # Errors
@@ -44,7 +44,7 @@ impl Node {
     ) -> Result<Subscription, NodeError> {
         let subscription = self.subscribe(request)?;
         let id = subscription.id();
-        match subscription.carried(1, within) {
+        match subscription.wait_accepted(1, within) {
             Ok(_) => Ok(subscription),
             Err(error) => Err(self.with(|client, _| NodeError::not_accepted(client, id, error))),
         }

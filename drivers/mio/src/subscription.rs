@@ -105,7 +105,7 @@ impl Subscription {
     ///
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
-    pub fn carried(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
+    pub fn wait_accepted(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.node
             .wait_for_count(stations, within, |client| self.reader.accepted_by(client))
     }

@@ -55,7 +55,7 @@ pub(crate) struct Shared<M> {
     /// Held while acquiring `state`. This stops the last holder from overtaking a waiter.
     turnstile: Mutex<()>,
     waker: Waker,
-    answers: ResolverThread,
+    resolver: ResolverThread,
     /// Notified when a subscription has items.
     pub(crate) items: Condvar,
     /// Notified after each iteration of the event loop.
@@ -67,7 +67,7 @@ impl<M: Run + Send + 'static> Shared<M> {
     /// `make`.
     pub(crate) fn start<T>(
         name: &str,
-        answers: ResolverThread,
+        resolver: ResolverThread,
         make: impl FnOnce(&Registry) -> Result<(PollDriver<M>, T), StartError>,
     ) -> Result<(Arc<Self>, T), StartError> {
         let io = |error: std::io::Error| StartError::Io { kind: error.kind() };
@@ -84,7 +84,7 @@ impl<M: Run + Send + 'static> Shared<M> {
             }),
             turnstile: Mutex::default(),
             waker,
-            answers,
+            resolver,
             items: Condvar::new(),
             changed: Condvar::new(),
         });
@@ -127,17 +127,17 @@ impl<M: Run + Send + 'static> Shared<M> {
         }
     }
 
-    /// Calls `look` after each `signal` until it returns a value or the timeout expires.
+    /// Calls `check` after each `signal` until it returns a value or the timeout expires.
     pub(crate) fn wait<R>(
         &self,
         signal: &Condvar,
         within: Duration,
-        mut look: impl FnMut(&mut State<M>) -> Option<R>,
+        mut check: impl FnMut(&mut State<M>) -> Option<R>,
     ) -> Option<R> {
         let start = Host::now();
         let mut state = self.lock();
         loop {
-            let found = look(&mut state);
+            let found = check(&mut state);
             self.wake(&mut state);
             let left = within.saturating_sub(start.elapsed());
             if found.is_some() || left.is_zero() {
@@ -183,7 +183,7 @@ impl<M: Run + Send + 'static> Shared<M> {
     /// Passes a question to the resolver, and later its answer to the core.
     fn ask(self: &Arc<Self>, ask: AskId, question: Question) {
         let shared = Arc::downgrade(self);
-        self.answers.ask(question, move |answer| {
+        self.resolver.ask(question, move |answer| {
             if let Some(shared) = shared.upgrade() {
                 shared
                     .call(|driver| driver.with(|machine, now| machine.answered(now, ask, answer)));

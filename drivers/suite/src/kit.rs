@@ -10,7 +10,7 @@ use tidings_common::{Resolver, StationSettings};
 use crate::Driver;
 
 /// The timeout for an expected event, generous enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a case waits to conclude that nothing arrives.
 pub(crate) const QUIET: Duration = Duration::from_millis(400);
 
@@ -59,9 +59,9 @@ pub fn number(fact: &Delivery) -> u64 {
 /// Polls `holds` until it returns true.
 ///
 /// # Panics
-/// After [`PATIENCE`].
+/// After [`TIMEOUT`].
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "{what}, in time");
         std::thread::sleep(Duration::from_millis(10));
@@ -108,10 +108,10 @@ impl<'a, D: Driver> Kit<'a, D> {
         &self,
         part: u8,
         stations: &[&D::Station],
-        answers: impl Resolver + 'static,
+        resolver: impl Resolver + 'static,
     ) -> D::Node {
         let at = self.addresses(stations);
-        let node = self.driver.start_answered_node(key(part), &at, answers);
+        let node = self.driver.start_answered_node(key(part), &at, resolver);
         self.connected(node, stations.len())
     }
 
@@ -125,7 +125,7 @@ impl<'a, D: Driver> Kit<'a, D> {
     fn connected(&self, node: Result<D::Node, D::Error>, stations: usize) -> D::Node {
         let node = node.expect("a node starts");
         assert!(
-            self.driver.connected(&node, stations, PATIENCE),
+            self.driver.connected(&node, stations, TIMEOUT),
             "the node connects"
         );
         node
@@ -140,7 +140,7 @@ impl<'a, D: Driver> Kit<'a, D> {
     ) -> D::Subscription {
         let mut subscription = self.driver.subscribe(node, request).expect("subscribed");
         assert!(
-            self.driver.carried(&mut subscription, stations, PATIENCE),
+            self.driver.carried(&mut subscription, stations, TIMEOUT),
             "the stations accept"
         );
         subscription
@@ -163,7 +163,7 @@ impl<'a, D: Driver> Kit<'a, D> {
 
     pub(crate) fn item(&self, subscription: &mut D::Subscription) -> Item {
         self.driver
-            .next(subscription, PATIENCE)
+            .next(subscription, TIMEOUT)
             .expect("an item in time")
     }
 

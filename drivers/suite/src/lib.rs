@@ -14,8 +14,9 @@ mod transport;
 pub mod help {
     pub use crate::any_key::AnyKey;
     #[doc(hidden)]
-    pub use crate::deprecated::Anything;
-    pub use crate::kit::{PATIENCE, id, key, number, numbered, open, realm, until};
+    #[allow(deprecated, reason = "re-exports of the former names")]
+    pub use crate::deprecated::{Anything, PATIENCE};
+    pub use crate::kit::{TIMEOUT, id, key, number, numbered, open, realm, until};
 }
 
 use std::fmt::Debug;
@@ -113,7 +114,7 @@ pub trait Driver: Sized + 'static {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Resolver + 'static,
+        resolver: impl Resolver + 'static,
     ) -> Result<Self::Node, Self::Error>;
 
     /// Joins a sealed group.

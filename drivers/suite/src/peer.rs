@@ -8,7 +8,7 @@ use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Role, Subscribed};
 use tidings::{LinkError, Now, RunId, WallMs};
 
 use crate::Driver;
-use crate::kit::{self, PATIENCE};
+use crate::kit::{self, TIMEOUT};
 use crate::transport::Transport;
 
 /// One end of a link, with a blocking socket and a frozen clock.
@@ -31,7 +31,7 @@ impl Peer {
         key: u8,
     ) -> Self {
         stream
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TIMEOUT))
             .expect("a timeout can be set");
         let (wire, binding) = match D::SECURE {
             true => Transport::secure(stream, role, channel),

@@ -33,7 +33,7 @@ impl Transport {
     pub(crate) fn secure(stream: TcpStream, role: Role, part: u8) -> (Self, Binding) {
         let tls = Tls::new(&NodeKey::new(key(part))).expect("a good key");
         let session = match role {
-            Role::Station => tls.answer(),
+            Role::Station => tls.accept(),
             _ => tls.dial(id(1)),
         };
         let mut wire = Self {

@@ -123,7 +123,7 @@ impl Tls {
     ///
     /// # Errors
     /// The operating system's random source failed.
-    pub fn answer(&self) -> Result<Session, TlsFault> {
+    pub fn accept(&self) -> Result<Session, TlsFault> {
         ServerConnection::new(Arc::clone(&self.server))
             .map(|connection| Session::new(connection.into(), self.id))
             .map_err(|error| TlsFault::of(&error))

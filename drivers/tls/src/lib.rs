@@ -13,6 +13,7 @@
 //! `cargo run -p tidings-benches --profile dist -- 16` in the repository.
 
 mod config;
+mod deprecated;
 mod fault;
 mod key;
 mod session;

@@ -128,7 +128,7 @@ impl End {
     }
 
     fn station() -> Self {
-        Self::new("station", STATION, |tls| tls.answer().unwrap())
+        Self::new("station", STATION, |tls| tls.accept().unwrap())
     }
 
     /// Whether the peer's signature was checked.

@@ -59,8 +59,8 @@ pub(crate) trait Host: Send + Sized + 'static {
         false
     }
 
-    /// Calls [`LinkTask::look`]. A station creates and uses the link's verifier.
-    fn look(
+    /// Calls [`LinkTask::exchange`]. A station creates and uses the link's verifier.
+    fn exchange(
         &mut self,
         link: &mut LinkTask,
         verifier: &mut Option<Box<LinkVerifier>>,
@@ -356,14 +356,14 @@ impl<H: Host> Engine<H> {
             .await;
     }
 
-    /// Calls `look` after every change until it returns a value or the timeout expires. Cancel
+    /// Calls `check` after every change until it returns a value or the timeout expires. Cancel
     /// safe.
     pub(crate) async fn wait<R>(
         self: &Arc<Self>,
         within: Duration,
-        look: impl FnMut(&mut State<H>) -> Option<R>,
+        check: impl FnMut(&mut State<H>) -> Option<R>,
     ) -> Option<R> {
-        tokio::time::timeout(within, self.watch(look)).await.ok()
+        tokio::time::timeout(within, self.watch(check)).await.ok()
     }
 
     /// Calls `poll` after every change until it returns a value or the engine closes. Cancel safe.
@@ -378,11 +378,11 @@ impl<H: Host> Engine<H> {
         .await
     }
 
-    async fn watch<R>(self: &Arc<Self>, mut look: impl FnMut(&mut State<H>) -> Option<R>) -> R {
+    async fn watch<R>(self: &Arc<Self>, mut check: impl FnMut(&mut State<H>) -> Option<R>) -> R {
         loop {
             // This future sees every change after its creation.
             let changed = self.changed.notified();
-            if let Some(found) = self.read(&mut look) {
+            if let Some(found) = self.read(&mut check) {
                 return found;
             }
             changed.await;
@@ -455,8 +455,8 @@ async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
         }
         tokio::select! {
             () = engine.timer.notified() => {}
-            () = tokio::time::sleep_until(TokioInstant::now() + wait.min(timeouts::LOOK)) => {
-                if wait > timeouts::LOOK {
+            () = tokio::time::sleep_until(TokioInstant::now() + wait.min(timeouts::MAX_SLEEP)) => {
+                if wait > timeouts::MAX_SLEEP {
                     // Nothing is due, but the core compares its clocks to detect a suspend.
                     let _nothing = engine.with(State::handle_timeout);
                 }

@@ -72,7 +72,7 @@ async fn run<H: Host>(
     loop {
         let received = task.counters.bytes_read;
         processed += received;
-        let (lifecycle, now) = task.look();
+        let (lifecycle, now) = task.exchange();
         if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
             break;
         }
@@ -106,7 +106,7 @@ async fn run<H: Host>(
 
 impl<H: Host> Task<H> {
     /// Reports the last write, passes the last read and gathers the next write.
-    fn look(&mut self) -> (Lifecycle, Now) {
+    fn exchange(&mut self) -> (Lifecycle, Now) {
         if let (Some(verifier), Some(input)) = (&mut self.verifier, self.link.new_input()) {
             verifier.verify(input);
         }
@@ -117,7 +117,7 @@ impl<H: Host> Task<H> {
             if let Some(reason) = state.closing(id) {
                 self.link.close(now, reason);
             }
-            if state.host.look(&mut self.link, &mut self.verifier, now) {
+            if state.host.exchange(&mut self.link, &mut self.verifier, now) {
                 state.host.moved();
             }
             state.set_paused(id, self.link.is_paused());
@@ -125,7 +125,7 @@ impl<H: Host> Task<H> {
         });
         self.log.update(peer);
         self.handle.reason = self.link.reason();
-        if self.write_at.is_none() && self.link.writes(&self.transport) {
+        if self.write_at.is_none() && self.link.wants_write(&self.transport) {
             let delay = engine.tuning.delay_writes;
             self.write_at = delay.map(|delay| Instant::now() + delay);
         }
@@ -134,7 +134,7 @@ impl<H: Host> Task<H> {
 
     /// Whether a station is about to answer a node whose link has been idle.
     fn has_lone_answer(&self) -> bool {
-        self.verifier.is_some() && self.link.writes(&self.transport) && !self.is_in_burst()
+        self.verifier.is_some() && self.link.wants_write(&self.transport) && !self.is_in_burst()
     }
 
     fn is_in_burst(&self) -> bool {
@@ -159,9 +159,9 @@ impl<H: Host> Task<H> {
     /// Waits for the socket, the engine or a deadline. Returns `false` if the I/O driver has
     /// failed.
     async fn wait(&mut self, wake: &Notify) -> bool {
-        let writes = self.link.writes(&self.transport);
+        let writes = self.link.wants_write(&self.transport);
         let delayed = self.write_at.filter(|at| writes && Instant::now() < *at);
-        let interest = match (self.link.waits(), writes && delayed.is_none()) {
+        let interest = match (self.link.wants_read(), writes && delayed.is_none()) {
             (true, true) => Some(Interest::READABLE | Interest::WRITABLE),
             (true, false) => Some(Interest::READABLE),
             (false, true) => Some(Interest::WRITABLE),

@@ -38,7 +38,7 @@ pub(crate) struct NodeHost {
     pub(crate) blocked: bool,
     /// Groups for which a publication got `GroupPending`.
     pub(crate) pending: BTreeSet<GroupId>,
-    answers: ResolverThread,
+    resolver: ResolverThread,
     /// Verification threads. `None` if the core verifies signatures itself.
     pool: Option<Pool>,
     targets: Vec<StationAddress>,
@@ -88,7 +88,7 @@ impl Host for NodeHost {
             }
             Action::Ask { ask, question, .. } => {
                 let engine = Arc::downgrade(engine);
-                self.answers.ask(question, move |answer| {
+                self.resolver.ask(question, move |answer| {
                     if let Some(engine) = engine.upgrade() {
                         engine.with(|state, now| state.host.client.answered(now, ask, answer));
                     }
@@ -103,9 +103,14 @@ impl Host for NodeHost {
             .is_some_and(|(pool, client)| pool.run(engine, client))
     }
 
-    fn look(&mut self, link: &mut LinkTask, _: &mut Option<Box<LinkVerifier>>, now: Now) -> bool {
+    fn exchange(
+        &mut self,
+        link: &mut LinkTask,
+        _: &mut Option<Box<LinkVerifier>>,
+        now: Now,
+    ) -> bool {
         let busy = self.is_busy();
-        link.look(&mut self.client, now, busy)
+        link.exchange(&mut self.client, now, busy)
     }
 
     fn help(engine: &Arc<Engine<Self>>) -> bool {
@@ -203,8 +208,8 @@ impl NodeBuilder {
 
     /// Sets the resolver for group keys and publisher lookups. It runs on its own thread and may
     /// block. Default: [`NoResolver`](crate::NoResolver).
-    pub fn answers(mut self, answers: impl Resolver + 'static) -> Self {
-        self.settings = self.settings.answers(answers);
+    pub fn resolver(mut self, resolver: impl Resolver + 'static) -> Self {
+        self.settings = self.settings.resolver(resolver);
         self
     }
 
@@ -261,7 +266,7 @@ impl NodeBuilder {
         let settings = self
             .settings
             .configure(|config| config.verification(verification).limits(self.limits));
-        let answers = settings.answerer();
+        let resolver = settings.resolver_thread();
         let parts = settings.build()?;
         crate::runtime::check_drivers()?;
         let id = parts.client.id();
@@ -271,7 +276,7 @@ impl NodeBuilder {
             tickets: BTreeMap::new(),
             blocked: false,
             pending: BTreeSet::new(),
-            answers,
+            resolver,
             pool,
             targets: parts.targets,
             dialler: Dialler::new(parts.tls),
@@ -454,7 +459,7 @@ mod tests {
     use std::net::TcpListener;
 
     use tidings::StationRef;
-    use tidings_suite::help::{PATIENCE, key};
+    use tidings_suite::help::{TIMEOUT, key};
 
     use super::*;
 
@@ -477,11 +482,11 @@ mod tests {
                 &mut AfterUnlock::default(),
             );
         });
-        node.connected(1, PATIENCE).await.unwrap();
+        node.connected(1, TIMEOUT).await.unwrap();
         // The first attempt was abandoned before it could time out.
         assert_eq!(node.tls_faults().total(), 0);
         let (mut abandoned, _) = silent.accept().unwrap();
-        abandoned.set_read_timeout(Some(PATIENCE)).unwrap();
+        abandoned.set_read_timeout(Some(TIMEOUT)).unwrap();
         assert!(abandoned.read_to_end(&mut Vec::new()).unwrap() > 0);
     }
 }

@@ -57,7 +57,7 @@ impl Host for StationHost {
         }
     }
 
-    fn look(
+    fn exchange(
         &mut self,
         link: &mut LinkTask,
         verifier: &mut Option<Box<LinkVerifier>>,
@@ -65,10 +65,10 @@ impl Host for StationHost {
     ) -> bool {
         let station = &mut self.station;
         if let Some(verifier) = verifier {
-            return link.look(&mut Verified { station, verifier }, now, false);
+            return link.exchange(&mut Verified { station, verifier }, now, false);
         }
         *verifier = station.link_verifier(link.id()).map(Box::new);
-        link.look(station, now, false)
+        link.exchange(station, now, false)
     }
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {
@@ -139,8 +139,8 @@ impl StationServerBuilder {
     }
 
     /// Sets the connection limits, per address and in total.
-    pub fn doors(mut self, limits: ConnectionLimits) -> Self {
-        self.settings = self.settings.doors(limits);
+    pub fn connection_limits(mut self, limits: ConnectionLimits) -> Self {
+        self.settings = self.settings.connection_limits(limits);
         self
     }
 
@@ -203,7 +203,7 @@ impl StationServerBuilder {
             address,
             kind: error.kind(),
         })?;
-        let (station, doors) = (parts.station, parts.doors);
+        let (station, limiter) = (parts.station, parts.limiter);
         let id = station.id();
         let host = StationHost {
             station,
@@ -218,13 +218,13 @@ impl StationServerBuilder {
         };
         engine
             .runtime
-            .spawn(accept(handle, listener, parts.tls, doors.clone()));
+            .spawn(accept(handle, listener, parts.tls, limiter.clone()));
         Ok(StationServer {
             engine,
             id,
             address,
             secure: parts.listen.secure,
-            doors,
+            limiter,
         })
     }
 }
@@ -246,7 +246,7 @@ async fn accept(
     handle: Listening,
     listener: TcpListener,
     tls: Option<Tls>,
-    doors: ConnectionLimiter,
+    limiter: ConnectionLimiter,
 ) {
     let engine = Arc::clone(&handle.engine);
     let mut handshaking = JoinSet::new();
@@ -259,7 +259,7 @@ async fn accept(
             let refused = match accepted {
                 Ok((stream, from)) => {
                     let now = engine.clock.now().mono;
-                    match doors.enter(from.ip(), tls.is_some(), now) {
+                    match limiter.acquire(from.ip(), tls.is_some(), now) {
                         Ok(permit) => {
                             let engine = Arc::clone(&engine);
                             handshaking.spawn(start_link(engine, stream, permit, tls.clone()));
@@ -270,7 +270,7 @@ async fn accept(
                             if tls.is_none()
                                 && let Ok(stream) = stream.into_std()
                             {
-                                ConnectionLimiter::turn_away(stream);
+                                ConnectionLimiter::reject(stream);
                             }
                             true
                         }
@@ -305,7 +305,7 @@ async fn start_link(
     permit: ConnectionPermit,
     tls: Option<Tls>,
 ) {
-    let opened = match tls.as_ref().map(Tls::answer).transpose() {
+    let opened = match tls.as_ref().map(Tls::accept).transpose() {
         Ok(session) => transport::open(stream, session, Some(permit), &engine.clock).await,
         Err(fault) => Err((fault.text(), Some(fault))),
     };
@@ -330,7 +330,7 @@ pub struct StationServer {
     id: NodeId,
     address: SocketAddr,
     secure: bool,
-    doors: ConnectionLimiter,
+    limiter: ConnectionLimiter,
 }
 
 impl StationServer {
@@ -386,13 +386,13 @@ impl StationServer {
     }
 
     /// Counts open and rejected connections.
-    pub fn doors(&self) -> ConnectionCounts {
-        self.doors.status()
+    pub fn connection_counts(&self) -> ConnectionCounts {
+        self.limiter.status()
     }
 
     /// Returns a report of rejected connections, at most once per limit every 10 s.
-    pub fn turned_away(&self) -> Option<RejectedConnections> {
-        self.doors.report(self.engine.clock.now().mono)
+    pub fn rejected_connections(&self) -> Option<RejectedConnections> {
+        self.limiter.report(self.engine.clock.now().mono)
     }
 
     /// Publishes under the station's own id. Returns the number of subscriptions reached.

@@ -36,7 +36,7 @@ impl Node {
         self.subscribe_and_wait(request, timeouts::STATION).await
     }
 
-    /// Subscribes and waits until one station has accepted. [`Subscription::carried`] waits for
+    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits for
     /// more stations.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl Node {
     ) -> Result<Subscription, NodeError> {
         let mut subscription = self.subscribe(request)?;
         let id = subscription.id();
-        match subscription.carried(1, within).await {
+        match subscription.wait_accepted(1, within).await {
             Ok(_) => Ok(subscription),
             Err(error) => Err(self
                 .engine()

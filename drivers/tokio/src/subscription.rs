@@ -89,7 +89,11 @@ impl Subscription {
     ///
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
-    pub async fn carried(&mut self, stations: usize, within: Duration) -> Result<usize, WaitError> {
+    pub async fn wait_accepted(
+        &mut self,
+        stations: usize,
+        within: Duration,
+    ) -> Result<usize, WaitError> {
         let count = |client: &Client| self.reader.accepted_by(client);
         self.node.wait_for_count(stations, within, count).await
     }

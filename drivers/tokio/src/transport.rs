@@ -123,11 +123,11 @@ pub(crate) async fn open(
             });
         }
         let within = clock.until(connecting.deadline());
-        let interest = match connecting.wire().owes() {
+        let interest = match connecting.transport().wants_write() {
             true => Interest::WRITABLE,
             false => Interest::READABLE,
         };
-        let ready = timeout(within, connecting.wire().socket().ready(interest));
+        let ready = timeout(within, connecting.transport().socket().ready(interest));
         // The next step handles a timeout.
         if let Ok(Err(_)) = ready.await {
             return Err((TlsFault::Io.text(), Some(TlsFault::Io)));

@@ -28,7 +28,7 @@ const BATCH: usize = 32;
 /// Checks run under the lock while no more than this many are outstanding.
 const MAX_INLINE: usize = 4;
 /// The most events that one read can return. The pool needs room for twice as many checks.
-const PER_READ: usize = tidings_common::MOST_READ / 256;
+const PER_READ: usize = tidings_common::MAX_READ / 256;
 
 /// The default number of threads. Zero on a single core.
 pub(crate) fn default_threads() -> usize {
@@ -367,7 +367,7 @@ mod tests {
         assert!(backlog.most_open + PER_READ < limits.pending_verifications);
         assert!(backlog.most_open + PER_READ <= limits.queue_capacity / 2);
         let most_frame = 0xff_ffff / 16; // the default of `max_frame`
-        let in_bytes = backlog.most_bytes + tidings_common::MOST_READ + most_frame;
+        let in_bytes = backlog.most_bytes + tidings_common::MAX_READ + most_frame;
         assert!(in_bytes < limits.held_bytes / 4);
         let mut small = ClientLimits::default();
         small.pending_verifications = 100;

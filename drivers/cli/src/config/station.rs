@@ -141,7 +141,7 @@ impl StationPart {
     /// Applies these settings to a station builder.
     pub(crate) fn apply(&self, builder: StationServerBuilder) -> StationServerBuilder {
         builder
-            .doors(self.doors)
+            .connection_limits(self.doors)
             .configure(|config| self.core(config))
     }
 }

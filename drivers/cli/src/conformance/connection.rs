@@ -8,7 +8,7 @@ use bytes::{Buf, BytesMut};
 use tidings::crypto::{SecretKey, Signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::wire::{DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
-use tidings_common::{Clock, Socket, Transport, not_now};
+use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
 
 use super::wait::{Checked, PAUSE, wait_for};
@@ -35,7 +35,7 @@ impl Connection {
         let mut transport = Transport::new(Stream(stream), session, None);
         let mut input = BytesMut::new();
         let binding = wait_for("a TLS handshake", timeout, || {
-            Ok(transport.shake(&mut input)?)
+            Ok(transport.handshake(&mut input)?)
         })?;
         let mut connection = Self {
             transport,
@@ -78,10 +78,10 @@ impl Connection {
 
     /// Writes queued bytes without blocking. Returns whether all of them were written.
     pub(super) fn flush(&mut self) -> Checked<bool> {
-        while !self.output.is_empty() || self.transport.owes() {
+        while !self.output.is_empty() || self.transport.wants_write() {
             match self.transport.write(&[&self.output]) {
                 Ok(written) => self.output.advance(written.link),
-                Err(error) if not_now(&error) => return Ok(false),
+                Err(error) if would_block(&error) => return Ok(false),
                 Err(error) => return Err(format!("writing failed: {error}").into()),
             }
         }
@@ -152,7 +152,7 @@ impl Connection {
             }
             match self.transport.read(&mut self.input) {
                 Ok(read) => ended = read.ended,
-                Err(error) if not_now(&error) => return Ok(None),
+                Err(error) if would_block(&error) => return Ok(None),
                 Err(error) => return Err(format!("reading failed: {error}").into()),
             }
         }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tidings::RunId;
 use tidings::crypto::SecretKey;
 use tidings::wire::{Event, Frame, Position, ResumeOutcome, Role, Subscribed, Via};
-use tidings_common::not_now;
+use tidings_common::would_block;
 
 use super::connection::Connection;
 use super::facts::{self, Facts, Flaw};
@@ -204,7 +204,7 @@ impl Rig {
     fn accept(&mut self, resume: Option<Position>) -> Checked<Subscription> {
         let stream = wait_for("a connection", self.timeout, || {
             match self.listener.accept() {
-                Err(error) if not_now(&error) => self.program.check_running().map(|()| None),
+                Err(error) if would_block(&error) => self.program.check_running().map(|()| None),
                 accepted => Ok(Some(accepted?.0)),
             }
         })?;

@@ -192,13 +192,13 @@ impl SealedGroup {
         let run = |builder: tidings_tokio::NodeBuilder| builder.start().map_err(|e| broken(&e));
 
         let publisher = start(key, &tapped).map_err(|error| broken(&error))?;
-        let publisher = run(publisher.answers(shifted_keys()))?;
+        let publisher = run(publisher.resolver(shifted_keys()))?;
         let intruder = start(keyfile::throwaway()?, &tapped).map_err(|error| broken(&error))?;
         let intruder = run(intruder)?;
         let member = start(keyfile::throwaway()?, address).map_err(|error| broken(&error))?;
-        let member = run(member.answers(shifted_keys()))?;
+        let member = run(member.resolver(shifted_keys()))?;
         let outsider = start(keyfile::throwaway()?, address).map_err(|error| broken(&error))?;
-        let outsider = run(outsider.answers(table))?;
+        let outsider = run(outsider.resolver(table))?;
         for node in [&publisher, &intruder, &member, &outsider] {
             let connected = node.connected(1, WITHIN).await;
             connected.map_err(|error| broken(&error))?;
@@ -286,8 +286,8 @@ fn join(node: &Node) -> Result<GroupId, Failure> {
 async fn subscribe(node: &Node, request: Subscribe) -> Result<Subscription, Failure> {
     let facts = node.subscribe(request);
     let mut facts = facts.map_err(|refused| broken(&refused.reason))?;
-    let carried = facts.carried(1, WITHIN).await;
-    carried.map_err(|error| broken(&error))?;
+    let accepted = facts.wait_accepted(1, WITHIN).await;
+    accepted.map_err(|error| broken(&error))?;
     Ok(facts)
 }
 

@@ -302,7 +302,7 @@ impl Subscriber {
             .subscribe(request)
             .map_err(|refused| broken(&refused.reason))?;
         subscription
-            .carried(stations.len(), WITHIN)
+            .wait_accepted(stations.len(), WITHIN)
             .await
             .map_err(|error| broken(&error))?;
         let account = Arc::new(Mutex::new(Account::new(mode)));

@@ -114,11 +114,11 @@ impl Snapshot {
 
 /// Failed TLS handshakes and connections rejected at a limit, by reason.
 pub(crate) fn rejected_connections(station: &StationServer) -> Vec<(&'static str, u64)> {
-    let (faults, doors) = (station.tls_faults(), station.doors());
+    let (faults, connections) = (station.tls_faults(), station.connection_counts());
     let faults = faults.iter().map(|(fault, total)| (fault.text(), total));
     let limits = LimitReached::ALL
         .iter()
-        .map(|limit| (limit.text(), doors.refused(*limit)));
+        .map(|limit| (limit.text(), connections.refused(*limit)));
     faults.chain(limits).collect()
 }
 

@@ -101,7 +101,7 @@ async fn every_acknowledged_publication_arrives_once_and_in_order() {
     let (mut readers, mut beginning) = (Vec::new(), Vec::new());
     for at in [&addresses[..], &addresses[..1]] {
         let mut subscription = node(at).subscribe(request("demo/a")).unwrap();
-        subscription.carried(at.len(), TIMEOUT).await.unwrap();
+        subscription.wait_accepted(at.len(), TIMEOUT).await.unwrap();
         beginning = subscription.checkpoint().unwrap();
         readers.push(tokio::spawn(read(subscription)));
     }

@@ -31,7 +31,7 @@ pub(crate) async fn connect(station: &Station) -> Node {
 
 pub(crate) async fn subscribe(station: &Station, request: Subscribe) -> Subscription {
     let mut subscription = connect(station).await.subscribe(request).unwrap();
-    subscription.carried(1, TIMEOUT).await.unwrap();
+    subscription.wait_accepted(1, TIMEOUT).await.unwrap();
     subscription
 }
 

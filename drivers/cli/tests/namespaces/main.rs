@@ -55,7 +55,7 @@ const PACE: Pace = Pace {
     limit: u64::MAX,
 };
 /// The timeout for any expected event, generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 /// Longer than two probes without an answer.
 const OUTAGE: Duration = Duration::from_secs(5);
 /// The parties, in the order of their addresses.
@@ -124,7 +124,7 @@ impl Scene<'_> {
     }
 
     fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !holds() {
             if Instant::now() > deadline {
                 let words = self.readers.each_ref().map(Reader::words);
@@ -178,7 +178,7 @@ fn every_trouble_of_a_network_is_on_the_ledger(net: &Net) {
     ];
     let began = Instant::now();
     while readers.iter().any(|reader| reader.carried() != Some(2)) {
-        assert!(began.elapsed() < PATIENCE, "everybody is there, in time");
+        assert!(began.elapsed() < TIMEOUT, "everybody is there, in time");
         std::thread::sleep(Duration::from_millis(50));
     }
     let writers = [
@@ -209,7 +209,7 @@ fn every_trouble_of_a_network_is_on_the_ledger(net: &Net) {
         readers, writers, ..
     } = scene;
     let written = writers.map(Writer::end);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !readers.iter().all(|reader| {
         let last = |one: &party::Written| reader.has_heard(one.topic, one.published - 1);
         written.iter().all(last)

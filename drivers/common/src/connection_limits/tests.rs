@@ -19,32 +19,32 @@ fn at(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-fn linked(doors: &ConnectionLimiter, from: &str) -> ConnectionPermit {
-    let mut permit = doors.enter(at(from), true, NOW).unwrap();
-    permit.shaken();
+fn linked(limiter: &ConnectionLimiter, from: &str) -> ConnectionPermit {
+    let mut permit = limiter.acquire(at(from), true, NOW).unwrap();
+    permit.finish_handshake();
     permit
 }
 
 #[test]
 fn an_address_has_its_share_and_others_have_theirs() {
-    let doors = ConnectionLimiter::new(limits(), 100);
-    let mut one = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
-    let two = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
-    let refused = doors.enter(at("192.0.2.1"), true, NOW).err();
+    let limiter = ConnectionLimiter::new(limits(), 100);
+    let mut one = limiter.acquire(at("192.0.2.1"), true, NOW).unwrap();
+    let two = limiter.acquire(at("192.0.2.1"), true, NOW).unwrap();
+    let refused = limiter.acquire(at("192.0.2.1"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::AddressHandshakes));
-    let other = doors.enter(at("192.0.2.2"), true, NOW).unwrap();
+    let other = limiter.acquire(at("192.0.2.2"), true, NOW).unwrap();
     // Plain TCP does not count against the handshake limit.
-    assert!(doors.enter(at("192.0.2.1"), false, NOW).is_ok());
+    assert!(limiter.acquire(at("192.0.2.1"), false, NOW).is_ok());
     // An established link still counts for its address.
-    one.shaken();
-    one.shaken();
-    let mut three = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
-    three.shaken();
-    let refused = doors.enter(at("192.0.2.1"), true, NOW).err();
+    one.finish_handshake();
+    one.finish_handshake();
+    let mut three = limiter.acquire(at("192.0.2.1"), true, NOW).unwrap();
+    three.finish_handshake();
+    let refused = limiter.acquire(at("192.0.2.1"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::AddressLinks));
     drop(two);
-    let again = doors.enter(at("192.0.2.1"), true, second(1)).unwrap();
-    let status = doors.status();
+    let again = limiter.acquire(at("192.0.2.1"), true, second(1)).unwrap();
+    let status = limiter.status();
     assert_eq!(
         (status.open, status.handshakes, status.addresses),
         (4, 2, 2)
@@ -52,7 +52,7 @@ fn an_address_has_its_share_and_others_have_theirs() {
     assert_eq!(status.refused(LimitReached::AddressHandshakes), 1);
     assert_eq!(status.refused(LimitReached::AddressLinks), 1);
     drop((one, three, other, again));
-    let status = doors.status();
+    let status = limiter.status();
     assert_eq!(
         (status.open, status.handshakes, status.addresses),
         (0, 0, 0)
@@ -61,49 +61,53 @@ fn an_address_has_its_share_and_others_have_theirs() {
 
 #[test]
 fn total_handshakes_and_connections_are_limited() {
-    let doors = ConnectionLimiter::new(limits(), 7);
+    let limiter = ConnectionLimiter::new(limits(), 7);
     let handshaking: Vec<ConnectionPermit> = (0..5)
-        .map(|n| doors.enter(at(&format!("192.0.2.{n}")), true, NOW).unwrap())
+        .map(|n| {
+            limiter
+                .acquire(at(&format!("192.0.2.{n}")), true, NOW)
+                .unwrap()
+        })
         .collect();
-    let refused = doors.enter(at("192.0.2.9"), true, NOW).err();
+    let refused = limiter.acquire(at("192.0.2.9"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::Handshakes));
     drop(handshaking);
-    drop(doors.enter(at("192.0.2.9"), false, second(1)));
+    drop(limiter.acquire(at("192.0.2.9"), false, second(1)));
     let links: Vec<ConnectionPermit> = (0..7)
-        .map(|n| linked(&doors, &format!("192.0.2.{n}")))
+        .map(|n| linked(&limiter, &format!("192.0.2.{n}")))
         .collect();
     assert_eq!(
-        doors.enter(at("192.0.2.9"), true, NOW).err(),
+        limiter.acquire(at("192.0.2.9"), true, NOW).err(),
         Some(LimitReached::Links)
     );
     drop(links);
-    assert!(doors.enter(at("192.0.2.9"), true, NOW).is_ok());
+    assert!(limiter.acquire(at("192.0.2.9"), true, NOW).is_ok());
 }
 
 #[test]
 fn an_ipv6_host_is_its_first_64_bits_and_a_mapped_address_is_ipv4() {
-    let doors = ConnectionLimiter::new(limits(), 100);
+    let limiter = ConnectionLimiter::new(limits(), 100);
     let _same = [
-        linked(&doors, "2001:db8:0:1::1"),
-        linked(&doors, "2001:db8:0:1:ffff::2"),
-        linked(&doors, "2001:db8:0:1:0:8::3"),
+        linked(&limiter, "2001:db8:0:1::1"),
+        linked(&limiter, "2001:db8:0:1:ffff::2"),
+        linked(&limiter, "2001:db8:0:1:0:8::3"),
     ];
-    let refused = doors.enter(at("2001:db8:0:1::4"), true, NOW).err();
+    let refused = limiter.acquire(at("2001:db8:0:1::4"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::AddressLinks));
-    assert!(doors.enter(at("2001:db8:0:2::1"), true, NOW).is_ok());
+    assert!(limiter.acquire(at("2001:db8:0:2::1"), true, NOW).is_ok());
     let _mapped = [
-        linked(&doors, "::ffff:192.0.2.1"),
-        linked(&doors, "192.0.2.1"),
-        linked(&doors, "::ffff:192.0.2.1"),
+        linked(&limiter, "::ffff:192.0.2.1"),
+        linked(&limiter, "192.0.2.1"),
+        linked(&limiter, "::ffff:192.0.2.1"),
     ];
-    assert_eq!(doors.status().addresses, 2);
-    let refused = doors.enter(at("192.0.2.1"), true, NOW).err();
+    assert_eq!(limiter.status().addresses, 2);
+    let refused = limiter.acquire(at("192.0.2.1"), true, NOW).err();
     assert_eq!(refused, Some(LimitReached::AddressLinks));
 }
 
 #[test]
 fn loopback_is_exempt_from_address_limits_by_default() {
-    for (bound_loopback, crowd) in [
+    for (bound_loopback, limit) in [
         (false, LimitReached::Links),
         (true, LimitReached::AddressLinks),
     ] {
@@ -111,19 +115,19 @@ fn loopback_is_exempt_from_address_limits_by_default() {
             bound_loopback,
             ..limits()
         };
-        let doors = ConnectionLimiter::new(limits, 7);
+        let limiter = ConnectionLimiter::new(limits, 7);
         for address in ["127.0.0.1", "::1", "::ffff:127.0.0.9"] {
             let mut state = Vec::new();
             let refused = loop {
-                match doors.enter(at(address), true, NOW) {
+                match limiter.acquire(at(address), true, NOW) {
                     Ok(mut permit) => {
-                        permit.shaken();
+                        permit.finish_handshake();
                         state.push(permit);
                     }
-                    Err(crowd) => break crowd,
+                    Err(limit) => break limit,
                 }
             };
-            assert_eq!(refused, crowd);
+            assert_eq!(refused, limit);
             assert_eq!(state.len(), if bound_loopback { 3 } else { 7 });
         }
     }
@@ -132,62 +136,64 @@ fn loopback_is_exempt_from_address_limits_by_default() {
 /// Signatures per second are limited, however quickly handshakes fail.
 #[test]
 fn only_a_failed_handshake_counts_for_a_second() {
-    let doors = ConnectionLimiter::new(limits(), 100);
+    let limiter = ConnectionLimiter::new(limits(), 100);
     let (mut signed, mut others) = ([0; 3], 0);
     for milli in 0..2999 {
         let now = Instant::from_millis(milli);
         // The peer disconnects right after the station's reply.
-        let entered = doors.enter(at("192.0.2.1"), true, now).is_ok();
+        let entered = limiter.acquire(at("192.0.2.1"), true, now).is_ok();
         signed[milli as usize / 1000] += usize::from(entered);
-        let mut link = doors.enter(at("192.0.2.2"), true, now).unwrap();
-        link.shaken();
+        let mut link = limiter.acquire(at("192.0.2.2"), true, now).unwrap();
+        link.finish_handshake();
         others += 1;
     }
     assert_eq!((signed, others), ([2, 2, 2], 2999));
     // No connection is open, and the entries expire after a second.
-    let status = doors.status();
+    let status = limiter.status();
     assert_eq!(
         (status.open, status.handshakes, status.addresses),
         (0, 0, 0)
     );
-    let _last = doors.enter(at("192.0.2.3"), true, second(9)).unwrap();
-    assert_eq!(lock(&doors.0).hosts.len(), 1);
-    assert!(lock(&doors.0).lingering.is_empty());
+    let _last = limiter.acquire(at("192.0.2.3"), true, second(9)).unwrap();
+    assert_eq!(lock(&limiter.0).hosts.len(), 1);
+    assert!(lock(&limiter.0).lingering.is_empty());
     // The total limit applies across addresses.
-    let failed = |n| doors.enter(at(&format!("198.51.100.{n}")), true, second(10));
+    let failed = |n| limiter.acquire(at(&format!("198.51.100.{n}")), true, second(10));
     let kept = (0..99).filter(|n| failed(*n).is_ok()).count();
     assert_eq!(kept, limits().handshakes - 1);
     // Slow handshakes and loopback handshakes are released at once.
-    let doors = ConnectionLimiter::new(limits(), 100);
-    let long = doors.enter(at("192.0.2.1"), true, NOW).unwrap();
-    drop((long, doors.enter(at("192.0.2.1"), true, NOW).unwrap()));
-    assert!(doors.enter(at("192.0.2.1"), true, second(1)).is_ok());
-    let here = (0..99).filter(|_| doors.enter(at("127.0.0.1"), true, NOW).is_ok());
+    let limiter = ConnectionLimiter::new(limits(), 100);
+    let long = limiter.acquire(at("192.0.2.1"), true, NOW).unwrap();
+    drop((long, limiter.acquire(at("192.0.2.1"), true, NOW).unwrap()));
+    assert!(limiter.acquire(at("192.0.2.1"), true, second(1)).is_ok());
+    let here = (0..99).filter(|_| limiter.acquire(at("127.0.0.1"), true, NOW).is_ok());
     assert_eq!(here.count(), 99);
 }
 
 #[test]
 fn rejections_are_reported_at_once_and_then_in_batches() {
-    let doors = ConnectionLimiter::new(limits(), 100);
-    assert_eq!(doors.report(second(0)), None);
+    let limiter = ConnectionLimiter::new(limits(), 100);
+    assert_eq!(limiter.report(second(0)), None);
     let _inside = [
-        doors.enter(at("192.0.2.1"), true, NOW).unwrap(),
-        doors.enter(at("192.0.2.1"), true, NOW).unwrap(),
+        limiter.acquire(at("192.0.2.1"), true, NOW).unwrap(),
+        limiter.acquire(at("192.0.2.1"), true, NOW).unwrap(),
     ];
-    doors.enter(at("192.0.2.1"), true, NOW).unwrap_err();
-    let report = doors.report(second(1)).unwrap();
+    limiter.acquire(at("192.0.2.1"), true, NOW).unwrap_err();
+    let report = limiter.report(second(1)).unwrap();
     assert_eq!(
-        (report.crowd, report.count),
+        (report.limit, report.count),
         (LimitReached::AddressHandshakes, 1)
     );
     for _ in 0..1000 {
-        doors.enter(at("::ffff:192.0.2.1"), true, NOW).unwrap_err();
+        limiter
+            .acquire(at("::ffff:192.0.2.1"), true, NOW)
+            .unwrap_err();
     }
-    assert_eq!(doors.report(second(10)), None);
-    let report = doors.report(second(11)).unwrap();
+    assert_eq!(limiter.report(second(10)), None);
+    let report = limiter.report(second(11)).unwrap();
     assert_eq!((report.count, report.last), (1000, at("::ffff:192.0.2.1")));
     assert!(report.to_string().contains("1000"), "{report}");
-    assert_eq!(doors.report(second(30)), None);
+    assert_eq!(limiter.report(second(30)), None);
 }
 
 #[test]
@@ -210,8 +216,8 @@ fn bounds_that_contradict_each_other_are_refused_by_name() {
 
 #[test]
 fn every_bound_has_its_place_and_its_text() {
-    for (at, crowd) in LimitReached::ALL.iter().enumerate() {
-        assert_eq!(*crowd as usize, at);
-        assert!(!crowd.text().is_empty() && crowd.to_string().len() > 15);
+    for (at, limit) in LimitReached::ALL.iter().enumerate() {
+        assert_eq!(*limit as usize, at);
+        assert!(!limit.text().is_empty() && limit.to_string().len() > 15);
     }
 }

@@ -36,7 +36,7 @@ fn dial(node: &mut Node) -> Dial {
 fn connect(node: &mut Node, relay: &mut Relay) -> [usize; 2] {
     let dial = dial(node);
     let ((near, far), (dialling, answering)) = (ends(), sessions());
-    let numbers = [node.number(), relay.number()];
+    let numbers = [node.new_token(), relay.new_token()];
     let near = Transport::new(near, Some(dialling), None);
     node.admit(numbers[0], near, Some((dial.station, 1)));
     relay.admit(numbers[1], Transport::new(far, Some(answering), None), None);
@@ -96,7 +96,7 @@ fn a_failed_attempt_requests_the_next_address() {
     assert_eq!((first.next, first.failure), (0, ""));
     let (near, mut far) = ends();
     far.shut().unwrap();
-    let number = node.number();
+    let number = node.new_token();
     let transport = Transport::new(near, Some(sessions().0), None);
     node.admit(number, transport, Some((first.station, 1)));
     let again = (0..4).find_map(|_| match node.step() {
@@ -113,7 +113,7 @@ fn a_failed_attempt_requests_the_next_address() {
     // A failed incoming connection is counted and not redialled.
     let (near, mut far) = ends();
     far.shut().unwrap();
-    let number = relay.number();
+    let number = relay.new_token();
     relay.admit(number, Transport::new(near, Some(sessions().1), None), None);
     for _ in 0..4 {
         assert!(!matches!(relay.step(), Step::Dial(_)));
@@ -126,7 +126,7 @@ fn a_failed_attempt_requests_the_next_address() {
 #[test]
 fn a_listener_token_is_returned_to_the_loop() {
     let mut relay = relay();
-    let number = relay.number();
+    let number = relay.new_token();
     let turn =
         |relay: &mut Relay| (0..4).any(|_| matches!(relay.step(), Step::Turn(at) if at == number));
     assert!(turn(&mut relay));
@@ -183,7 +183,7 @@ fn a_dial_fails_only_when_its_last_attempt_has_failed() {
     let mut node = node();
     let station = dial(&mut node).station;
     let attempts = [1, 2].map(|next| {
-        let (number, (near, far)) = (node.number(), ends());
+        let (number, (near, far)) = (node.new_token(), ends());
         node.admit(
             number,
             Transport::new(near, Some(sessions().0), None),

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tidings::Instant;
 
-use crate::MOST_READ;
+use crate::MAX_READ;
 
 /// The longest time for which output waits after the previous write.
 const INTERVAL: Duration = Duration::from_millis(2);
 
 /// A read or write of this size suggests that more data is waiting.
-const LARGE: usize = MOST_READ / 2;
+const LARGE: usize = MAX_READ / 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Coalescing {

@@ -24,7 +24,7 @@ fn linked() -> (StationParts, Transport<Pipe>, LinkTask, Session, Pipe) {
             dialling.write_to(&mut said).unwrap();
         }
         far.say(&said);
-        if let Some(binding) = transport.shake(&mut early).unwrap() {
+        if let Some(binding) = transport.handshake(&mut early).unwrap() {
             break binding;
         }
         let mut heard = BytesMut::new();
@@ -42,12 +42,12 @@ fn linked() -> (StationParts, Transport<Pipe>, LinkTask, Session, Pipe) {
 fn a_tls_failure_on_a_link_sends_an_alert() {
     let (mut parts, mut transport, mut link, mut dialling, mut far) = linked();
     let mut counters = IoCounters::default();
-    assert!(!link.look(&mut parts.station, second(1), false));
+    assert!(!link.exchange(&mut parts.station, second(1), false));
     // A record that was changed on its way.
     far.say(&[23, 3, 3, 0, 32]);
     far.say(&[7; 32]);
     assert!(link.read(&mut transport, &mut counters));
-    link.look(&mut parts.station, second(1), false);
+    link.exchange(&mut parts.station, second(1), false);
     assert!(
         !link.is_over(&mut transport, second(1)),
         "it waits to be heard"
@@ -68,7 +68,7 @@ fn a_peer_that_ignores_the_alert_is_dropped_after_a_second() {
     far.say(&[23, 3, 3, 0, 32]);
     far.say(&[7; 32]);
     assert!(link.read(&mut transport, &mut IoCounters::default()));
-    link.look(&mut parts.station, second(1), false);
+    link.exchange(&mut parts.station, second(1), false);
     assert!(!link.is_over(&mut transport, second(1)));
     assert!(link.is_over(&mut transport, second(2)));
 }
@@ -81,10 +81,10 @@ fn input_waits_while_the_driver_is_busy() {
     dialling.write_to(&mut said).unwrap();
     far.say(&said);
     assert!(link.read(&mut transport, &mut IoCounters::default()));
-    assert!(!link.look(&mut parts.station, second(1), true));
-    assert!(link.is_held() && link.is_paused() && !link.reads());
-    assert!(link.look(&mut parts.station, second(1), false));
-    assert!(!link.is_held() && link.reads());
+    assert!(!link.exchange(&mut parts.station, second(1), true));
+    assert!(link.is_held() && link.is_paused() && !link.accepts_input());
+    assert!(link.exchange(&mut parts.station, second(1), false));
+    assert!(!link.is_held() && link.accepts_input());
     assert_eq!(link.deadline(), None);
 }
 
@@ -104,7 +104,7 @@ fn a_peer_that_closes_first_gets_close_notify() {
         let over = (0..5).any(|_| {
             link.read(&mut transport, &mut counters);
             link.write(&mut transport, second(1), &mut counters);
-            link.look(&mut parts.station, second(1), false);
+            link.exchange(&mut parts.station, second(1), false);
             link.is_over(&mut transport, second(1))
         });
         peer.receive(&far.hear(), &mut BytesMut::new()).unwrap();
@@ -159,14 +159,14 @@ fn delayed_output_has_a_deadline_and_is_released_by_an_empty_socket_or_a_close()
     for closes in [false, true] {
         let (mut parts, mut transport, mut link, _peer, _far) = linked();
         link.coalescing.handle_write(second(1).mono, 100);
-        link.coalescing.handle_read(crate::MOST_READ);
-        link.look(&mut parts.station, second(1), false);
+        link.coalescing.handle_read(crate::MAX_READ);
+        link.exchange(&mut parts.station, second(1), false);
         assert_eq!(link.deadline(), Some(Instant::from_millis(1002)));
         match closes {
             true => link.close(second(1), CloseReason::Normal),
             false => assert!(link.read(&mut transport, &mut IoCounters::default())),
         }
-        link.look(&mut parts.station, second(1), false);
+        link.exchange(&mut parts.station, second(1), false);
         assert_eq!(link.delayed_until, None);
         assert!(!link.read(&mut transport, &mut IoCounters::default()));
     }

@@ -46,7 +46,7 @@ pub(crate) fn ends() -> (Pipe, Pipe) {
 pub(crate) fn sessions() -> (Session, Session) {
     let tls = |part| Tls::new(&NodeKey::new(SecretKey::from_seed([part; 32]))).unwrap();
     let (node, station) = (tls(2), tls(1));
-    (node.dial(station.id()).unwrap(), station.answer().unwrap())
+    (node.dial(station.id()).unwrap(), station.accept().unwrap())
 }
 
 impl Pipe {
@@ -133,8 +133,8 @@ fn a_handshake_retries_interrupted_calls() {
     let mut opened = [None; 2];
     for _ in 0..4 {
         opened = [
-            near.shake(&mut early).unwrap(),
-            far.shake(&mut later).unwrap(),
+            near.handshake(&mut early).unwrap(),
+            far.handshake(&mut later).unwrap(),
         ];
     }
     // Both sides retried after interruptions and stopped only at `WouldBlock`.
@@ -145,50 +145,50 @@ fn a_handshake_retries_interrupted_calls() {
 #[test]
 fn a_blocked_handshake_stops_reading() {
     let [(mut near, mut early), (mut far, mut later)] = wires();
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     far.socket.read_size = 100;
-    assert_eq!(far.shake(&mut later), Ok(None));
-    assert!(far.owes());
+    assert_eq!(far.handshake(&mut later), Ok(None));
+    assert!(far.wants_write());
     let reads = far.socket.reads;
     near.socket.say(&[0; 100_000]);
     for _ in 0..100 {
-        assert_eq!(far.shake(&mut later), Ok(None));
+        assert_eq!(far.handshake(&mut later), Ok(None));
     }
     assert_eq!((far.socket.reads, later.len()), (reads, 0));
     // The client also waits until its last flight is written.
     let [(mut near, mut early), (mut far, mut later)] = wires();
-    near.shake(&mut early).unwrap();
-    far.shake(&mut later).unwrap();
+    near.handshake(&mut early).unwrap();
+    far.handshake(&mut later).unwrap();
     near.socket.read_size = 0;
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     let reads = near.socket.reads;
     far.socket.say(&[0; 100_000]);
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     assert_eq!((near.socket.reads, early.len()), (reads, 0));
     near.socket.read_size = usize::MAX;
-    assert!(matches!(near.shake(&mut early), Ok(Some(_))));
+    assert!(matches!(near.handshake(&mut early), Ok(Some(_))));
 }
 
 #[test]
 fn a_close_before_any_data_has_its_own_fault() {
     let [(mut near, mut early), (far, _)] = wires();
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     drop(far);
-    assert_eq!(near.shake(&mut early), Err(TlsFault::Closed));
+    assert_eq!(near.handshake(&mut early), Err(TlsFault::Closed));
     let [(mut near, mut early), (mut far, mut later)] = wires();
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     far.socket.read_size = 100;
-    assert_eq!(far.shake(&mut later), Ok(None));
-    assert_eq!(near.shake(&mut early), Ok(None));
+    assert_eq!(far.handshake(&mut later), Ok(None));
+    assert_eq!(near.handshake(&mut early), Ok(None));
     drop(far);
-    assert_eq!(near.shake(&mut early), Err(TlsFault::Io));
+    assert_eq!(near.handshake(&mut early), Err(TlsFault::Io));
     // A station never reports `Closed`, which indicates a full peer.
-    let doors = crate::ConnectionLimiter::new(crate::ConnectionLimits::default(), 1);
-    let permit = doors.enter([192, 0, 2, 1].into(), true, tidings::Instant::ORIGIN);
+    let limiter = crate::ConnectionLimiter::new(crate::ConnectionLimits::default(), 1);
+    let permit = limiter.acquire([192, 0, 2, 1].into(), true, tidings::Instant::ORIGIN);
     let ((near, far), (_, answering)) = (ends(), sessions());
     let mut answers = Transport::new(near, Some(answering), permit.ok());
     drop(far);
-    assert_eq!(answers.shake(&mut BytesMut::new()), Err(TlsFault::Io));
+    assert_eq!(answers.handshake(&mut BytesMut::new()), Err(TlsFault::Io));
 }
 
 #[test]
@@ -199,8 +199,8 @@ fn discarding_a_rejected_peers_input_is_bounded() {
     let end = loop {
         far.say(b"and another thing");
         calls += 1;
-        match transport.leave() {
-            Err(error) if not_now(&error) => {}
+        match transport.send_alert() {
+            Err(error) if would_block(&error) => {}
             end => break end.unwrap_err().kind(),
         }
     };
@@ -212,7 +212,7 @@ fn discarding_a_rejected_peers_input_is_bounded() {
     let mut transport = Transport::new(near, None, None);
     far.say(b"well then");
     far.shut().unwrap();
-    assert!(transport.leave().is_ok());
+    assert!(transport.send_alert().is_ok());
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn the_plain_read_size_adapts() {
         match transport.read(&mut into) {
             Ok(read) => sizes.push(read.bytes),
             Err(error) => {
-                assert!(not_now(&error));
+                assert!(would_block(&error));
                 break;
             }
         }
@@ -233,7 +233,7 @@ fn the_plain_read_size_adapts() {
         assert_eq!(into.len(), *sizes.last().unwrap());
         into.clear();
     }
-    assert_eq!(sizes[..5], [4096, 8192, 16_384, 32_768, MOST_READ]);
+    assert_eq!(sizes[..5], [4096, 8192, 16_384, 32_768, MAX_READ]);
     assert_eq!(sizes.iter().sum::<usize>(), 1_000_000);
     assert!(into.is_empty(), "nothing of a read that would block");
     for _ in 0..5 {
@@ -242,15 +242,15 @@ fn the_plain_read_size_adapts() {
     }
     assert_eq!((transport.read_size, into.len()), (MIN_READ, 30));
     // A partial frame shares the buffer with the next read. Longer frames still get full reads.
-    far.say(&[7; 3 * MOST_READ]);
-    let [begun, longer, more] = [50_000, MOST_READ - 1, 5 * MOST_READ];
+    far.say(&[7; 3 * MAX_READ]);
+    let [begun, longer, more] = [50_000, MAX_READ - 1, 5 * MAX_READ];
     for (begun, read_size) in [
-        (begun, MOST_READ - begun),
-        (longer, MOST_READ),
-        (more, MOST_READ),
+        (begun, MAX_READ - begun),
+        (longer, MAX_READ),
+        (more, MAX_READ),
     ] {
         into.resize(begun, 0);
-        transport.read_size = MOST_READ;
+        transport.read_size = MAX_READ;
         assert_eq!(transport.read(&mut into).unwrap().bytes, read_size);
     }
     far.shut().unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tidings::Item;
 
-use crate::{PATIENCE, Result};
+use crate::{Result, TIMEOUT};
 
 /// Checks that `entries` are exactly the facts 1 to `count` of each topic, in order.
 pub(crate) fn check(node: &str, entries: &[String], topics: &[&str], count: usize) -> Result {
@@ -28,7 +28,7 @@ pub(crate) fn check(node: &str, entries: &[String], topics: &[&str], count: usiz
 pub(crate) fn read(count: usize, mut next: impl FnMut(Duration) -> Option<Item>) -> Vec<String> {
     let wait = |at| {
         if at < count {
-            PATIENCE
+            TIMEOUT
         } else {
             Duration::from_millis(100)
         }

@@ -20,7 +20,7 @@ use tidings_tokio::{SharedKeys, StaticResolver, generate_key};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The facts of each publisher in one round, and in all rounds.
 const ROUND: usize = 5;
 const FACTS: usize = 3 * ROUND;
@@ -57,7 +57,7 @@ fn main() -> Result {
     )?;
     let sealer = tidings_tokio::Node::builder(generate_key()?)
         .station(&address)?
-        .answers(StaticResolver::new().group(keys.clone()))
+        .resolver(StaticResolver::new().group(keys.clone()))
         .start()?;
     let group = sealer.join_group(Group::new(realm, GROUP))?;
 

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Instant;
 
-use crate::{PATIENCE, Result};
+use crate::{Result, TIMEOUT};
 
 /// The process is killed on drop.
 pub(crate) struct Process {
@@ -59,7 +59,7 @@ impl Process {
             }
             match self
                 .output
-                .recv_timeout(PATIENCE.saturating_sub(start.elapsed()))
+                .recv_timeout(TIMEOUT.saturating_sub(start.elapsed()))
             {
                 Ok(line) => self.lines.push(line),
                 Err(_) => return self.fail(&format!("did not print {prefix:?} {count} times")),
@@ -71,7 +71,7 @@ impl Process {
     pub(crate) fn finish(&mut self) -> Result {
         self.child.stdin = None;
         loop {
-            match self.output.recv_timeout(PATIENCE) {
+            match self.output.recv_timeout(TIMEOUT) {
                 Ok(line) => self.lines.push(line),
                 Err(RecvTimeoutError::Disconnected) if self.child.wait()?.success() => {
                     return Ok(());

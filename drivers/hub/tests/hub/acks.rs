@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tidings_hub::{AckMode, Error, Mode, NackReason, OnLag, Outcome, Receipt, Tracking};
 
-use crate::{PATIENCE, drain, fill, message, topic};
+use crate::{TIMEOUT, drain, fill, message, topic};
 
 const FOR_AN_HOUR: Tracking = Tracking::new(8, Duration::from_secs(3600));
 
@@ -130,8 +130,8 @@ fn an_earlier_deadline_rearms_the_timer_and_frees_the_slot_of_a_dropped_receipt(
     let mut patient = topic.tracked(FOR_AN_HOUR).try_publish(1).unwrap();
     let hasty = topic.tracked(Tracking::new(1, Duration::from_millis(10)));
     drop(hasty.try_publish(2).unwrap());
-    let mut receipt = hasty.blocking_publish(3, PATIENCE).unwrap();
-    assert_eq!(receipt.blocking_wait(PATIENCE), Some(Outcome::TimedOut));
+    let mut receipt = hasty.blocking_publish(3, TIMEOUT).unwrap();
+    assert_eq!(receipt.blocking_wait(TIMEOUT), Some(Outcome::TimedOut));
     assert_eq!(outcome(&mut patient), None);
     assert_eq!(drain(&mut worker), "1 2 3 Empty");
 }

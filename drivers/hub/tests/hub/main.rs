@@ -13,7 +13,7 @@ use proptest::collection::vec;
 use proptest::prelude::any;
 use tidings_hub::{Event, Hub, Message, Mode, Subscription, Topic, TopicOptions};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn topic(mode: Mode, capacity: usize, change: impl FnOnce(&mut TopicOptions)) -> Topic<u64> {
     let mut options = TopicOptions::new(mode).capacity(capacity);
@@ -28,7 +28,7 @@ fn fill(topic: &Topic<u64>, payloads: impl IntoIterator<Item = u64>) {
 }
 
 fn message(subscription: &mut Subscription<u64>) -> Message<u64> {
-    match subscription.blocking_recv(PATIENCE) {
+    match subscription.blocking_recv(TIMEOUT) {
         Ok(Event::Message(message)) => message,
         other => panic!("expected a message, got {other:?}"),
     }

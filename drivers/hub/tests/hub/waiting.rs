@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use tidings_hub::{Error, Mode, RecvError, Tracking};
 
-use crate::{PATIENCE, drain, fill, message, topic};
+use crate::{TIMEOUT, drain, fill, message, topic};
 
 #[derive(Default)]
 struct Task(AtomicUsize);
@@ -56,7 +56,7 @@ fn refused_and_cancelled_publishes_use_no_id_and_no_slot() {
     let topic = topic(Mode::Balanced, 1, |_| ());
     let mut worker = topic.join("g").unwrap();
     let (tracked, task) = (
-        topic.tracked(Tracking::new(1, PATIENCE)),
+        topic.tracked(Tracking::new(1, TIMEOUT)),
         Arc::<Task>::default(),
     );
     fill(&topic, [1]);
@@ -103,7 +103,7 @@ fn threads_share_a_small_queue_without_loss() {
             let mut worker = topic.join("g").unwrap();
             scope.spawn(move || {
                 for n in start..start + 200 {
-                    topic.blocking_publish(n, PATIENCE).unwrap();
+                    topic.blocking_publish(n, TIMEOUT).unwrap();
                 }
             });
             scope.spawn(move || [(); 200].map(|()| message(&mut worker).payload))

@@ -22,18 +22,18 @@ pub(crate) fn dialling(part: u8, address: &str) -> NodeSettings {
 
 pub(crate) fn node(part: u8, address: &str) -> Node {
     let node = Node::start(dialling(part, address)).unwrap();
-    node.connected(1, PATIENCE).unwrap();
+    node.connected(1, TIMEOUT).unwrap();
     node
 }
 
 pub(crate) fn subscribe(node: &Node, request: Subscribe) -> Subscription {
     let subscription = node.subscribe(request).unwrap();
-    subscription.carried(1, PATIENCE).unwrap();
+    subscription.wait_accepted(1, TIMEOUT).unwrap();
     subscription
 }
 
 pub(crate) fn fact(subscription: &mut Subscription) -> Delivery {
-    match subscription.next(PATIENCE).expect("an item in time") {
+    match subscription.next(TIMEOUT).expect("an item in time") {
         Item::Fact(fact) => fact,
         other => panic!("a fact, not {other:?}"),
     }

@@ -8,7 +8,7 @@ use tidings::record::key_id;
 use tidings_mio::{IncomingCall, Node, NodeSettings, RemovedFile, StationServer, StationSettings};
 use tokio::runtime::Runtime;
 
-use crate::common::{PATIENCE, key, node, realm};
+use crate::common::{TIMEOUT, key, node, realm};
 
 fn answer(request: IncomingCall) {
     assert!(request.time_left() > Duration::ZERO);
@@ -34,16 +34,16 @@ fn each_driver_calls_and_serves_the_other() {
         .block_on(tidings_tokio::Node::connect(&station.address()))
         .unwrap();
 
-    let service = mio.serve(realm(), "ask", PATIENCE).unwrap();
+    let service = mio.serve(realm(), "ask", TIMEOUT).unwrap();
     assert_eq!(
-        mio.serve(realm(), "ask", PATIENCE).err(),
+        mio.serve(realm(), "ask", TIMEOUT).err(),
         Some(CallError::AlreadyServed)
     );
     let thread = std::thread::spawn(move || {
         std::iter::from_fn(|| service.next(Duration::MAX)).for_each(answer)
     });
     let service = runtime
-        .block_on(tokio.serve(realm(), "ask", PATIENCE))
+        .block_on(tokio.serve(realm(), "ask", TIMEOUT))
         .unwrap();
     let task = runtime.spawn(async move {
         while let Some(request) = service.next().await {
@@ -71,7 +71,7 @@ fn each_driver_calls_and_serves_the_other() {
         assert_eq!(both(procedure, body), [Err(error.clone()), Err(error)]);
     }
 
-    let unread = mio.serve(realm(), "slow", PATIENCE).unwrap();
+    let unread = mio.serve(realm(), "slow", TIMEOUT).unwrap();
     let slow = Call::new(realm(), mio.id(), "slow", "");
     let abandoned =
         async { tokio::time::timeout(Duration::from_millis(1), tokio.call(&slow)).await };

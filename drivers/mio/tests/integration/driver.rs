@@ -30,7 +30,7 @@ impl<const SECURE: bool> Driver for Mio<SECURE> {
         Seen {
             status: station.status(),
             io: station.io(),
-            doors: station.doors(),
+            doors: station.connection_counts(),
             tls_faults: station.tls_faults(),
         }
     }
@@ -68,9 +68,9 @@ impl<const SECURE: bool> Driver for Mio<SECURE> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Resolver + 'static,
+        resolver: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
-        let mut settings = NodeSettings::new(key).answers(answers);
+        let mut settings = NodeSettings::new(key).resolver(resolver);
         for station in stations {
             settings = settings.station(station)?;
         }
@@ -98,7 +98,7 @@ impl<const SECURE: bool> Driver for Mio<SECURE> {
     }
 
     fn carried(&self, subscription: &mut Subscription, stations: usize, within: Duration) -> bool {
-        subscription.carried(stations, within).is_ok()
+        subscription.wait_accepted(stations, within).is_ok()
     }
 
     fn next(&self, subscription: &mut Subscription, within: Duration) -> Option<Item> {

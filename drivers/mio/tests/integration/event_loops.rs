@@ -28,7 +28,7 @@ fn a_station_and_a_node_share_one_loop_and_one_thread() {
     let start = Instant::now();
     while !(node.is_closed() && station.is_closed()) {
         assert!(
-            start.elapsed() < crate::common::PATIENCE,
+            start.elapsed() < crate::common::TIMEOUT,
             "{published} {heard} {routed}"
         );
         let wait = [node.timeout(), station.timeout()]
@@ -165,7 +165,7 @@ fn a_subscription_resumes_from_its_checkpoint() {
     let again = node(2, &station.address());
     let request = open("loops/commit").resume_from(&kept).unwrap();
     let mut facts = subscribe(&again, request);
-    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
         panic!("the end of the interruption");
     };
     assert!(matches!(*notice, Notice::Resumed { .. }), "{notice:?}");
@@ -189,15 +189,15 @@ fn the_last_handle_dropped_says_goodbye_and_a_closed_node_answers() {
     let mut facts = subscribe(&node_two, open("loops/drop"));
     node_two.close();
     node_two.close();
-    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
         panic!("the stream ends");
     };
     assert!(matches!(*notice, Notice::Ended { .. }), "{notice:?}");
-    assert!(facts.has_ended() && facts.next(crate::common::PATIENCE).is_none());
+    assert!(facts.has_ended() && facts.next(crate::common::TIMEOUT).is_none());
     let refused = node_two.publish(numbered("loops/drop", 1)).unwrap_err();
     assert_eq!(refused.reason, Refusal::Closed);
     assert_eq!(
-        node_two.connected(1, crate::common::PATIENCE),
+        node_two.connected(1, crate::common::TIMEOUT),
         Err(WaitError::Ended)
     );
 }
@@ -256,7 +256,7 @@ fn draining_delivers_all_retained_facts() {
     for n in 0..100 {
         assert_eq!(number(&fact(&mut facts)), n);
     }
-    let Some(Item::Notice(notice)) = facts.next(crate::common::PATIENCE) else {
+    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
         panic!("an interruption");
     };
     assert!(matches!(*notice, Notice::Interrupted { .. }), "{notice:?}");

@@ -11,7 +11,7 @@ use tidings_mio::{AddressError, PeerError, StationSettings};
 use tokio::runtime::Runtime;
 
 use crate::common::{
-    PATIENCE, fact, id, key, node, number, numbered, open, realm, subscribe, until,
+    TIMEOUT, fact, id, key, node, number, numbered, open, realm, subscribe, until,
 };
 
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
@@ -175,7 +175,7 @@ fn a_removed_peer_causes_a_gap_and_is_refused() {
         let mut facts = subscribe(&node(10, &a.address()), open(TOPIC));
         assert!(call!(a.remove_peer(id(2))));
         assert!(!call!(a.remove_peer(id(2))));
-        assert_peer_gap(facts.next(PATIENCE));
+        assert_peer_gap(facts.next(TIMEOUT));
         until("the removed peer is refused", || {
             b.peers()
                 .iter()
@@ -194,7 +194,7 @@ fn a_peer_that_restarts_elsewhere_is_dialled_at_its_new_address() {
         let moved = start(accepting(1, "tls", 2));
         assert_eq!(call!(b.add_peer(&moved.address())), Ok(false));
         a.kill();
-        assert_peer_gap(facts.next(PATIENCE));
+        assert_peer_gap(facts.next(TIMEOUT));
         node(11, &moved.address())
             .publish(numbered(TOPIC, 7))
             .unwrap();
@@ -268,7 +268,7 @@ fn stations_in_one_process_have_separate_registries_and_dead_letters() {
         let outcome = node(11, &b.address())
             .try_publish(numbered(TOPIC, 0))
             .unwrap();
-        let letter = b.next_dead_letter(PATIENCE).unwrap();
+        let letter = b.next_dead_letter(TIMEOUT).unwrap();
         assert_eq!(letter.reason, DeadLetterReason::NoSubscriber);
         assert_eq!((letter.origin, letter.subject.as_str()), (id(11), TOPIC));
         assert_eq!(outcome.wait(), Outcome::NoSubscriber);
@@ -286,10 +286,7 @@ fn unsubscribe_all_ends_every_stream() {
     let streams = filters.map(|filter| subscribe(&blocking, open(filter)));
     assert_eq!(blocking.unsubscribe_all(), 2);
     for mut stream in streams {
-        assert!(matches!(
-            notice(stream.next(PATIENCE)),
-            Notice::Ended { .. }
-        ));
+        assert!(matches!(notice(stream.next(TIMEOUT)), Notice::Ended { .. }));
     }
     RUNTIME.block_on(async {
         let node = tidings_tokio::Node::connect(&station.address())
@@ -298,14 +295,14 @@ fn unsubscribe_all_ends_every_stream() {
         let mut readers = Vec::new();
         for filter in filters {
             let mut stream = node
-                .subscribe_and_wait(open(filter), PATIENCE)
+                .subscribe_and_wait(open(filter), TIMEOUT)
                 .await
                 .unwrap();
             readers.push(tokio::spawn(async move { stream.next().await }));
         }
         assert_eq!(node.unsubscribe_all(), 2);
         for reader in readers {
-            let item = tokio::time::timeout(PATIENCE, reader)
+            let item = tokio::time::timeout(TIMEOUT, reader)
                 .await
                 .unwrap()
                 .unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{PATIENCE, fact, key, node, number, numbered, open, realm, subscribe};
+use crate::common::{TIMEOUT, fact, key, node, number, numbered, open, realm, subscribe};
 use tidings::{Item, Outcome, Sources, Subscribe};
 use tidings_mio::{StationServer, StationSettings};
 use tokio::runtime::Runtime;
@@ -14,13 +14,13 @@ fn meet(address: &str, runtime: &Runtime) {
     let there = runtime.block_on(async {
         let builder = tidings_tokio::Node::builder(key(3)).station(address);
         let there = builder.unwrap().start().unwrap();
-        there.connected(1, PATIENCE).await.unwrap();
+        there.connected(1, TIMEOUT).await.unwrap();
         there
     });
     let mut heard_there = runtime.block_on(async {
         let request = Subscribe::new(realm(), "mixed/*", Sources::Open);
         let mut stream = there.subscribe(request).unwrap();
-        stream.carried(1, PATIENCE).await.unwrap();
+        stream.wait_accepted(1, TIMEOUT).await.unwrap();
         stream
     });
     for n in 0..100 {
@@ -32,7 +32,7 @@ fn meet(address: &str, runtime: &Runtime) {
     let mut next = [[0; 2]; 2];
     for _ in 0..200 {
         let theirs = runtime.block_on(async {
-            let item = tokio::time::timeout(PATIENCE, heard_there.next()).await;
+            let item = tokio::time::timeout(TIMEOUT, heard_there.next()).await;
             match item.unwrap().unwrap() {
                 Item::Fact(fact) => fact,
                 other => panic!("a fact, not {other:?}"),

@@ -4,7 +4,7 @@ use tidings::record::{Query, RecordDraft, Statement};
 use tidings::{RealmId, StationRef};
 use tidings_mio::{Node, StationServer, StationSettings};
 
-use crate::common::{PATIENCE, key};
+use crate::common::{TIMEOUT, key};
 
 #[test]
 fn a_stored_record_is_found() {
@@ -18,11 +18,11 @@ fn a_stored_record_is_found() {
     let draft = RecordDraft::new(RealmId::of_name("suite"), statement, now.wall);
     let record = draft.sign(&key(2)).unwrap();
     assert_eq!(
-        node.put_record(&record, PATIENCE),
+        node.put_record(&record, TIMEOUT),
         Ok(vec![(StationRef(0), Ok(()))])
     );
     assert_eq!(
-        node.find_records(Query::Key(record.key()), PATIENCE),
+        node.find_records(Query::Key(record.key()), TIMEOUT),
         Ok(vec![record])
     );
 }

@@ -7,7 +7,7 @@ use tidings::code::{DiagnosticCode, EndReason};
 use tidings::{Notice, Outcome, Sources, StationLimits};
 use tidings_mio::{Handlers, Node, NodeError, StationServer, StationSettings, TlsFault};
 
-use crate::common::{PATIENCE, fact, key, number, numbered, open, until};
+use crate::common::{TIMEOUT, fact, key, number, numbered, open, until};
 
 fn station(scheme: &str, change: impl FnOnce(StationSettings) -> StationSettings) -> StationServer {
     let settings = StationSettings::new(key(1)).listen(&format!("{scheme}://127.0.0.1:0"));
@@ -51,7 +51,7 @@ fn a_refused_subscription_is_reported_on_both_sides() {
         "{second:?}"
     );
     assert_eq!(
-        reports.recv_timeout(PATIENCE),
+        reports.recv_timeout(TIMEOUT),
         Ok(DiagnosticCode::RegistrationRefused)
     );
 }
@@ -61,9 +61,9 @@ fn facts_and_notices_queued_at_close_reach_the_handlers() {
     let station = station("tcp", |settings| settings);
     let node = Node::connect(&station.address()).unwrap();
     let unread = node
-        .subscribe_and_wait(open("a").queue_capacity(4), PATIENCE)
+        .subscribe_and_wait(open("a").queue_capacity(4), TIMEOUT)
         .unwrap();
-    let mut read = node.subscribe_and_wait(open("a"), PATIENCE).unwrap();
+    let mut read = node.subscribe_and_wait(open("a"), TIMEOUT).unwrap();
     for n in 0..10 {
         node.publish(numbered("a", n)).unwrap();
         fact(&mut read);
@@ -92,10 +92,10 @@ fn a_report_callback_may_call_the_node() {
     });
     let settings = settings.station(&station.address()).unwrap();
     let node = shared.get_or_init(|| Node::start(settings).unwrap());
-    node.connected(1, PATIENCE).unwrap();
+    node.connected(1, TIMEOUT).unwrap();
     station.kill();
     assert_eq!(
-        reports.recv_timeout(PATIENCE),
+        reports.recv_timeout(TIMEOUT),
         Ok((DiagnosticCode::LinkDown, Some(1)))
     );
 }
@@ -119,14 +119,14 @@ fn a_checkpoint_before_the_first_fact_resumes() {
     let station = station("tcp", |settings| settings);
     let first = Node::connect(&station.address()).unwrap();
     let facts = first
-        .subscribe_and_wait(open("a").committing(), PATIENCE)
+        .subscribe_and_wait(open("a").committing(), TIMEOUT)
         .unwrap();
     let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
     first.publish(numbered("a", 7)).unwrap();
     let second = Node::connect(&station.address()).unwrap();
-    let mut resumed = second.subscribe_and_wait(request, PATIENCE).unwrap();
+    let mut resumed = second.subscribe_and_wait(request, TIMEOUT).unwrap();
     loop {
-        if let tidings::Item::Fact(fact) = resumed.next(PATIENCE).unwrap() {
+        if let tidings::Item::Fact(fact) = resumed.next(TIMEOUT).unwrap() {
             assert_eq!(number(&fact), 7);
             break;
         }

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    PATIENCE, dialling, fact, node, number, numbered, open, station, subscribe, until,
+    TIMEOUT, dialling, fact, node, number, numbered, open, station, subscribe, until,
 };
 use tidings::OnFull;
 use tidings_mio::{Node, StationServer};
@@ -83,7 +83,7 @@ fn a_station_that_comes_later_is_dialled_again_until_it_is_there() {
     assert!(node.connected(1, Duration::from_millis(300)).is_err());
     let settings = tidings_mio::StationSettings::new(crate::common::key(1));
     let _station = StationServer::start(settings.listen(&format!("tcp://{at}")).unwrap()).unwrap();
-    node.connected(1, PATIENCE).unwrap();
+    node.connected(1, TIMEOUT).unwrap();
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn the_listener_queues_more_than_128_connections() {
     let (_station, address) = station.unwrap();
     for n in 0..200 {
         assert!(
-            TcpStream::connect_timeout(&address, PATIENCE).is_ok(),
+            TcpStream::connect_timeout(&address, TIMEOUT).is_ok(),
             "connection {n}"
         );
     }

@@ -1,7 +1,7 @@
 //! Errors for unusable addresses.
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, id, key, until};
+use crate::kit::{Kit, TIMEOUT, host, id, key, until};
 
 /// An invalid address fails at start-up with a message.
 pub fn a_bad_address_is_refused<D: Driver>(driver: &D) {
@@ -63,7 +63,7 @@ pub fn a_name_that_means_nothing_yet_is_dialled_again<D: Driver>(driver: &D) {
     let port = address.rsplit(':').next().expect("a port");
     let named = format!("{scheme}://{}@localhost:{port}", id(1));
     let node = driver.start_node(key(3), &[named]).expect("a node starts");
-    assert!(driver.connected(&node, 1, PATIENCE));
+    assert!(driver.connected(&node, 1, TIMEOUT));
 }
 
 /// The error for an occupied port names the address.

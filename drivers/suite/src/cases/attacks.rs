@@ -8,7 +8,7 @@ use tidings::crypto::Signer;
 use tidings::wire::{Frame, HANDSHAKE_CAP, Hello, Phase, Role};
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, id, key, until};
+use crate::kit::{Kit, TIMEOUT, host, id, key, until};
 use crate::peer::Peer;
 use crate::transport::Transport;
 
@@ -21,7 +21,7 @@ fn say(wire: &mut Transport, body: &[u8]) {
 }
 
 fn open<D: Driver>(stream: TcpStream, role: Role) -> Transport {
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     match D::SECURE {
         true => Transport::secure(stream, role, MIDDLE).0,
         false => Transport::plain(stream),
@@ -63,7 +63,7 @@ pub fn a_handshake_passed_on_by_another_station_is_refused<D: Driver>(driver: &D
     if let Some(connect) = connect {
         say(&mut far, &connect);
         say(&mut near, &far.frame(HANDSHAKE_CAP).expect("a hello"));
-        assert!(driver.connected(&node, 1, PATIENCE));
+        assert!(driver.connected(&node, 1, TIMEOUT));
     }
 }
 

@@ -9,7 +9,7 @@ use tidings_tls::TlsFault;
 
 use super::connection_limits::ends;
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, id, key, numbered, open, until};
+use crate::kit::{Kit, TIMEOUT, host, id, key, numbered, open, until};
 
 /// Waits until the node reports `reason`.
 pub(crate) fn fails<D: Driver>(driver: &D, node: &D::Node, reason: &str) {
@@ -102,6 +102,6 @@ pub fn handshakes_that_never_end_hold_up_neither_others_nor_the_end<D: Driver>(d
     // Shutdown does not wait for the 10 s handshake timeout.
     assert!(since.elapsed() < Duration::from_secs(8));
     for stream in &silent {
-        assert!(ends(stream, PATIENCE), "each is closed");
+        assert!(ends(stream, TIMEOUT), "each is closed");
     }
 }

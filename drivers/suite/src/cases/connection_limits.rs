@@ -12,7 +12,7 @@ use tidings_tls::TlsFault;
 
 use super::channels::fails;
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, key, until};
+use crate::kit::{Kit, TIMEOUT, host, key, until};
 use crate::transport::Transport;
 
 /// A source address that ordinary test nodes do not use.
@@ -64,9 +64,9 @@ pub(crate) fn ends(mut stream: &TcpStream, within: Duration) -> bool {
 
 /// Whether the station rejects the connection. Over plain TCP it must send `full` first.
 fn is_rejected<D: Driver>(stream: TcpStream) -> bool {
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     if D::SECURE {
-        return ends(&stream, PATIENCE);
+        return ends(&stream, TIMEOUT);
     }
     let mut wire = Transport::plain(stream);
     let said = wire.frame(4096).expect("it says why");
@@ -82,11 +82,11 @@ fn is_rejected<D: Driver>(stream: TcpStream) -> bool {
 /// Connections beyond an address's limit are closed immediately. Other addresses are unaffected.
 pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
-    let station = driver.start_station(kit.settings(1).doors(shares()));
+    let station = driver.start_station(kit.settings(1).connection_limits(shares()));
     let station = station.expect("a station starts on a free port");
     let at = host(&driver.station_address(&station));
     let at: SocketAddr = at.parse().expect("it listens at a number");
-    let (share, crowd) = match D::SECURE {
+    let (share, limit) = match D::SECURE {
         true => (HANDSHAKES, LimitReached::AddressHandshakes),
         false => (LINKS, LimitReached::AddressLinks),
     };
@@ -96,7 +96,7 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
         assert!(!ends(stream, Duration::from_millis(20)), "others are not");
     }
     let seen = driver.seen(&station);
-    assert_eq!(seen.doors.refused(crowd), 1);
+    assert_eq!(seen.doors.refused(limit), 1);
     assert_eq!((seen.doors.open, seen.doors.addresses), (share, 1));
     until("it is counted", || {
         driver.seen(&station).io.refused_connections >= 1
@@ -119,14 +119,14 @@ pub fn an_address_has_no_more_than_its_share_and_others_get_in<D: Driver>(driver
 /// Using more keys does not raise an address's link limit.
 pub fn an_address_with_many_keys_has_no_more_links_than_its_share<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
-    let station = driver.start_station(kit.settings(1).doors(shares()));
+    let station = driver.start_station(kit.settings(1).connection_limits(shares()));
     let station = station.expect("a station starts on a free port");
     let at = host(&driver.station_address(&station));
     let at: SocketAddr = at.parse().expect("it listens at a number");
     let mut links = Vec::new();
     for part in 0..LINKS as u8 {
         let stream = from(CROWD, at);
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         links.push(match D::SECURE {
             true => Transport::secure(stream, Role::Node, 100 + part).0,
             false => Transport::plain(stream),
@@ -146,7 +146,7 @@ pub fn a_handshake_that_never_ends_is_closed_in_time_and_its_place_is_free<D: Dr
     let kit = Kit::new(driver);
     let mut one = shares();
     (one.handshakes_per_address, one.links_per_address) = (1, 1);
-    let station = driver.start_station(kit.settings(1).doors(one));
+    let station = driver.start_station(kit.settings(1).connection_limits(one));
     let station = station.expect("a station starts on a free port");
     let at = host(&driver.station_address(&station));
     let at: SocketAddr = at.parse().expect("it listens at a number");

@@ -3,7 +3,7 @@
 use tidings::{Mode, Notice, Outcome, Publish, Refusal, Sources, Subscribe};
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, id, key, number, numbered, open, realm, until};
+use crate::kit::{Kit, TIMEOUT, id, key, number, numbered, open, realm, until};
 
 /// A publication is delivered once with its metadata.
 pub fn one_fact_arrives<D: Driver>(driver: &D) {
@@ -153,7 +153,7 @@ pub fn closing_ends_every_stream<D: Driver>(driver: &D) {
     driver.close_node(reader);
     let notice = kit.notice(&mut facts);
     assert!(matches!(notice, Notice::Ended { .. }), "{notice:?}");
-    assert!(driver.next(&mut facts, PATIENCE).is_none());
+    assert!(driver.next(&mut facts, TIMEOUT).is_none());
     until("the station hears of it", || {
         kit.publish(&writer, numbered("closing/time", 1)) == Outcome::NoSubscriber
     });

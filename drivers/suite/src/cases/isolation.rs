@@ -7,7 +7,7 @@ use tidings::Notice;
 
 use super::stations::rest;
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, numbered, open};
+use crate::kit::{Kit, TIMEOUT, host, numbered, open};
 
 /// An unread subscription lags, while others on any node receive everything.
 pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: &D) {
@@ -56,7 +56,7 @@ pub fn a_connection_of_garbage_ends_only_its_own_link<D: Driver>(driver: &D) {
     for (n, bytes) in garbage.iter().enumerate() {
         let mut scanner = TcpStream::connect(&at).expect("the station accepts");
         scanner
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TIMEOUT))
             .expect("a timeout can be set");
         scanner.write_all(bytes).expect("written");
         // The station may reply before it closes the connection.

@@ -18,13 +18,13 @@ pub fn a_second_key_in_the_handshake_is_refused<D: Driver>(driver: &D) {
     let at = host(&driver.station_address(&station));
     let stream = TcpStream::connect(at).expect("the station accepts");
     let mut node = Peer::of_two_keys::<D>(stream, Role::Node, 2, 3);
-    let shaken = node.try_handshake();
+    let handshake = node.try_handshake();
     if !D::SECURE {
         // Plain TCP has no key to compare with.
-        return shaken.expect("an honest handshake");
+        return handshake.expect("an honest handshake");
     }
     let refused = LinkError::RefusedByStation(HandshakeRefusal::NotAccepted);
-    assert_eq!(shaken, Err(refused));
+    assert_eq!(handshake, Err(refused));
     until("the connection ends", || node.read().is_none());
     until("the link ends", || {
         driver.seen(&station).status.links.is_empty()

@@ -8,7 +8,7 @@ use tidings::code::CloseReason;
 use tidings::wire::{Frame, Phase, Role};
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, id, key, open};
+use crate::kit::{Kit, TIMEOUT, host, id, key, open};
 use crate::peer::Peer;
 
 /// The probe interval, long enough for a handshake on a busy machine.
@@ -31,7 +31,7 @@ pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(drive
     let mut peer = Peer::new::<D>(stream, Role::Station, 1);
     peer.shake_hands();
     peer.accept_subscription();
-    assert!(driver.carried(&mut facts, 1, PATIENCE), "it is accepted");
+    assert!(driver.carried(&mut facts, 1, TIMEOUT), "it is accepted");
     // From here on the station neither reads nor writes.
     let since = Instant::now();
     let notice = kit.notice(&mut facts);
@@ -52,7 +52,7 @@ pub fn a_station_that_stops_answering_is_left_and_dialled_again<D: Driver>(drive
     let mut peer = Peer::new::<D>(stream, Role::Station, 1);
     peer.shake_hands();
     peer.accept_subscription();
-    assert!(driver.carried(&mut facts, 1, PATIENCE), "it is accepted");
+    assert!(driver.carried(&mut facts, 1, TIMEOUT), "it is accepted");
 }
 
 /// A station drops a node that still writes but answers no probes.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tidings::{Item, Publish};
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, QUIET, host, id, key, numbered, open, realm, until};
+use crate::kit::{Kit, QUIET, TIMEOUT, host, id, key, numbered, open, realm, until};
 
 /// Proxies one connection to `to`. Replies flow only while `back` is true.
 fn valve(to: SocketAddr, back: Arc<AtomicBool>) -> SocketAddr {
@@ -53,7 +53,7 @@ pub fn a_blocked_write_does_not_stop_reading<D: Driver>(driver: &D) {
     let scheme = if D::SECURE { "tls" } else { "tcp" };
     let through = driver.start_node(key(3), &[format!("{scheme}://{}@{at}", id(1))]);
     let through = through.expect("a node starts");
-    assert!(driver.connected(&through, 1, PATIENCE), "it connects");
+    assert!(driver.connected(&through, 1, TIMEOUT), "it connects");
     // The node subscribes to its own topic, so the station's output exceeds the socket buffers.
     let mut own = kit.subscribe(&through, open("sockets/blocked"), 1);
     back.store(false, Ordering::SeqCst);

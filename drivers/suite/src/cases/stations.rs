@@ -4,7 +4,7 @@ use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
 
 use crate::Driver;
-use crate::kit::{Kit, PATIENCE, host, number, numbered, open, until};
+use crate::kit::{Kit, TIMEOUT, host, number, numbered, open, until};
 
 /// Losing one of two stations causes no loss and no notice.
 pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
@@ -43,7 +43,7 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
         .start_station(kit.settings_at(1, &at))
         .expect("the station starts again");
     assert!(
-        driver.carried(&mut facts, 1, PATIENCE),
+        driver.carried(&mut facts, 1, TIMEOUT),
         "the station carries it again"
     );
     // The writer may not even have noticed yet that its first link is gone.

@@ -30,7 +30,7 @@ fn tls(part: u8) -> Tls {
 /// A valid client and server.
 fn pair() -> (Session, Session) {
     let (node, station) = (tls(1), tls(2));
-    (node.dial(station.id()).unwrap(), station.answer().unwrap())
+    (node.dial(station.id()).unwrap(), station.accept().unwrap())
 }
 
 fn sent(session: &mut Session) -> Vec<u8> {
@@ -204,7 +204,7 @@ fn neither_key_is_seen_by_one_who_only_listens() {
 #[test]
 fn another_station_than_the_one_named_is_refused() {
     let mut node = tls(1).dial(secret(3).node_id()).unwrap();
-    let mut station = tls(2).answer().unwrap();
+    let mut station = tls(2).accept().unwrap();
     let said = faults(&mut node, &mut station);
     assert_eq!(
         said,
@@ -219,7 +219,7 @@ fn a_public_key_alone_is_rejected() {
         signs: 4,
         ..Odd::of(part)
     };
-    let mut station = tls(2).answer().unwrap();
+    let mut station = tls(2).accept().unwrap();
     let [_, said] = faults(&mut stolen(1).dials(), &mut station);
     assert_eq!(said, Some(TlsFault::ProofInvalid));
     assert!(station.channel().is_none());
@@ -237,7 +237,7 @@ fn a_key_of_small_order_is_rejected() {
         shown: identity,
         ..Odd::of(4)
     };
-    let mut station = tls(2).answer().unwrap();
+    let mut station = tls(2).accept().unwrap();
     let [_, said] = faults(&mut weak.dials(), &mut station);
     assert_eq!(said, Some(TlsFault::BadKeyForm));
     let mut node = tls(1).dial(secret(2).node_id()).unwrap();
@@ -269,7 +269,7 @@ fn a_station_with_a_certificate_is_rejected() {
 fn a_node_without_a_key_is_rejected() {
     let mut config = client().with_no_client_auth();
     config.alpn_protocols = vec![ALPN.to_vec()];
-    let mut station = tls(2).answer().unwrap();
+    let mut station = tls(2).accept().unwrap();
     let [_, said] = faults(&mut dialler(config), &mut station);
     assert_eq!(said, Some(TlsFault::NoRawKey));
 }
@@ -281,7 +281,7 @@ fn another_protocol_is_refused_by_either_side() {
             alpn,
             ..Odd::of(part)
         };
-        let mut station = tls(2).answer().unwrap();
+        let mut station = tls(2).accept().unwrap();
         let [alert, said] = faults(&mut odd(1).dials(), &mut station);
         let expected = alpn.map_or(TlsFault::Refused, |_| TlsFault::WrongAlpn);
         assert_eq!(alert, Some(expected), "the client gets an alert");
@@ -301,7 +301,7 @@ fn plaintext_is_reported_as_not_tls() {
     tidings::wire::Frame::Opener(tidings::wire::Opener { first: 1, last: 1 })
         .encode_framed(&mut opener);
     for plain in [&opener[..], b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"] {
-        let mut fresh = tls(2).answer().unwrap();
+        let mut fresh = tls(2).accept().unwrap();
         let mut none = BytesMut::new();
         assert_eq!(fresh.receive(plain, &mut none), Err(TlsFault::NotTls));
         assert!(none.is_empty());
@@ -418,10 +418,10 @@ fn links(dialler: Binding, answerer: Binding) -> Result<(), LinkError> {
 fn a_handshake_relayed_between_two_channels_is_refused() {
     // The relay has its own key, which both sides may even expect.
     let middle = tls(3);
-    let (mut node, mut near) = (tls(1).dial(middle.id()).unwrap(), middle.answer().unwrap());
+    let (mut node, mut near) = (tls(1).dial(middle.id()).unwrap(), middle.accept().unwrap());
     let (mut far, mut station) = (
         middle.dial(secret(2).node_id()).unwrap(),
-        tls(2).answer().unwrap(),
+        tls(2).accept().unwrap(),
     );
     assert_eq!(faults(&mut node, &mut near), [None, None]);
     assert_eq!(faults(&mut far, &mut station), [None, None]);

@@ -20,18 +20,18 @@ pub(crate) fn node(part: u8, station: &StationServer) -> NodeBuilder {
 
 pub(crate) async fn up(builder: NodeBuilder) -> Node {
     let node = builder.start().unwrap();
-    node.connected(1, PATIENCE).await.unwrap();
+    node.connected(1, TIMEOUT).await.unwrap();
     node
 }
 
 pub(crate) async fn subscribe(node: &Node, request: Subscribe) -> Subscription {
     let mut subscription = node.subscribe(request).unwrap();
-    subscription.carried(1, PATIENCE).await.unwrap();
+    subscription.wait_accepted(1, TIMEOUT).await.unwrap();
     subscription
 }
 
 pub(crate) async fn fact(subscription: &mut Subscription) -> Delivery {
-    let item = tokio::time::timeout(PATIENCE, subscription.next())
+    let item = tokio::time::timeout(TIMEOUT, subscription.next())
         .await
         .expect("an item in time");
     match item.expect("the stream goes on") {

@@ -70,30 +70,33 @@ async fn waits_can_be_dropped_and_asked_again() {
     let reader = node(2, &station).start().unwrap();
     let mut facts = reader.subscribe(open("cancel/waits")).unwrap();
     for _ in 0..20 {
-        tokio::time::timeout(Duration::ZERO, reader.connected(1, crate::common::PATIENCE))
+        tokio::time::timeout(Duration::ZERO, reader.connected(1, crate::common::TIMEOUT))
             .await
             .ok();
-        tokio::time::timeout(Duration::ZERO, facts.carried(1, crate::common::PATIENCE))
-            .await
-            .ok();
+        tokio::time::timeout(
+            Duration::ZERO,
+            facts.wait_accepted(1, crate::common::TIMEOUT),
+        )
+        .await
+        .ok();
         tokio::time::timeout(Duration::ZERO, reader.ready_to_publish())
             .await
             .ok();
     }
-    assert_eq!(reader.connected(1, crate::common::PATIENCE).await, Ok(1));
-    assert_eq!(facts.carried(1, crate::common::PATIENCE).await, Ok(1));
+    assert_eq!(reader.connected(1, crate::common::TIMEOUT).await, Ok(1));
+    assert_eq!(facts.wait_accepted(1, crate::common::TIMEOUT).await, Ok(1));
     let short = Duration::from_millis(20);
     let expected = WaitError::TimedOut {
         reached: 1,
         wanted: 2,
     };
-    assert_eq!(facts.carried(2, short).await, Err(expected));
+    assert_eq!(facts.wait_accepted(2, short).await, Err(expected));
     assert_eq!(reader.connected(2, short).await, Err(expected));
     tokio::time::timeout(Duration::ZERO, reader.close())
         .await
         .ok();
     reader.close().await;
-    assert_eq!(facts.carried(1, short).await, Err(WaitError::Ended));
+    assert_eq!(facts.wait_accepted(1, short).await, Err(WaitError::Ended));
     assert_eq!(reader.connected(1, short).await, Err(WaitError::Ended));
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::common::{PATIENCE, key, number, numbered, open};
+use crate::common::{TIMEOUT, key, number, numbered, open};
 use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
 use tidings_tokio::{Node, StationServer};
@@ -29,10 +29,10 @@ async fn stations_that_die_in_turn_lose_nothing() {
             .unwrap()
     };
     let (reader, writer) = (both(3), both(4));
-    reader.connected(2, PATIENCE).await.unwrap();
-    writer.connected(2, PATIENCE).await.unwrap();
+    reader.connected(2, TIMEOUT).await.unwrap();
+    writer.connected(2, TIMEOUT).await.unwrap();
     let mut facts = reader.subscribe(open("chaos/facts")).unwrap();
-    facts.carried(2, PATIENCE).await.unwrap();
+    facts.wait_accepted(2, TIMEOUT).await.unwrap();
     let mut watch = reader.subscribe(open("chaos/none")).unwrap();
 
     let over = Arc::new(AtomicBool::new(false));
@@ -84,9 +84,9 @@ async fn stations_that_die_in_turn_lose_nothing() {
         tokio::time::sleep(Duration::from_millis(50)).await;
         stations[dies] = start(u8::try_from(dies).unwrap() + 1, &at).await;
         // Wait until both stations carry the subscription before the next crash.
-        watch.carried(2, PATIENCE).await.unwrap();
-        reader.connected(2, PATIENCE).await.unwrap();
-        writer.connected(2, PATIENCE).await.unwrap();
+        watch.wait_accepted(2, TIMEOUT).await.unwrap();
+        reader.connected(2, TIMEOUT).await.unwrap();
+        writer.connected(2, TIMEOUT).await.unwrap();
     }
     over.store(true, Ordering::SeqCst);
     let published = publishing.await.unwrap();

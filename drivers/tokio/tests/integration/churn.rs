@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
+use crate::common::{TIMEOUT, fact, key, node, number, numbered, open, station, subscribe, up};
 use tidings_tokio::{Node, StartError, StationServer};
 use tokio::net::TcpStream;
 
@@ -81,7 +81,7 @@ async fn connections_beyond_the_limit_are_dropped_at_once() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert_eq!(station.io().refused_connections, 8);
-    assert_eq!(reader.connected(1, PATIENCE).await, Ok(1));
+    assert_eq!(reader.connected(1, TIMEOUT).await, Ok(1));
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn a_killed_station_frees_its_port_at_once() {
         .await
         .unwrap();
     assert_eq!(second.local_addr(), at);
-    reader.connected(1, PATIENCE).await.unwrap();
+    reader.connected(1, TIMEOUT).await.unwrap();
     let third = StationServer::builder(key(9))
         .listen(&at.to_string())
         .unwrap()

@@ -38,7 +38,7 @@ impl<const SECURE: bool> Driver for On<SECURE> {
         Seen {
             status: station.status(),
             io: station.io(),
-            doors: station.doors(),
+            doors: station.connection_counts(),
             tls_faults: station.tls_faults(),
         }
     }
@@ -77,10 +77,10 @@ impl<const SECURE: bool> Driver for On<SECURE> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Resolver + 'static,
+        resolver: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
         let _inside = self.runtime.enter();
-        let mut builder = Node::builder(key).answers(answers);
+        let mut builder = Node::builder(key).resolver(resolver);
         for station in stations {
             builder = builder.station(station)?;
         }
@@ -111,7 +111,7 @@ impl<const SECURE: bool> Driver for On<SECURE> {
 
     fn carried(&self, subscription: &mut Subscription, stations: usize, within: Duration) -> bool {
         self.runtime
-            .block_on(subscription.carried(stations, within))
+            .block_on(subscription.wait_accepted(stations, within))
             .is_ok()
     }
 

@@ -12,10 +12,10 @@ use tidings_tokio::hub::{
 use tidings_tokio::{Node, SharedKeys, StaticResolver};
 use tokio::time::timeout;
 
-use crate::common::{PATIENCE, fact, node, number, numbered, open, realm, station, subscribe, up};
+use crate::common::{TIMEOUT, fact, node, number, numbered, open, realm, station, subscribe, up};
 
 async fn soon<F: Future>(future: F) -> F::Output {
-    timeout(PATIENCE, future).await.expect("a result in time")
+    timeout(TIMEOUT, future).await.expect("a result in time")
 }
 
 async fn message<T: Payload>(worker: &mut Subscription<T>) -> Message<T> {
@@ -266,7 +266,7 @@ async fn a_route_never_publishes_a_sealed_fact() {
         60_000,
         &[9; 32],
     );
-    let node = up(node(2, &station).answers(StaticResolver::new().group(keys.unwrap()))).await;
+    let node = up(node(2, &station).resolver(StaticResolver::new().group(keys.unwrap()))).await;
     let group = node.join_group(Group::new(realm(), "suite/acme")).unwrap();
     let mut facts = subscribe(&node, open("suite/acme/a").group(group)).await;
     node.publish(numbered("suite/acme/a", 7).group(group))

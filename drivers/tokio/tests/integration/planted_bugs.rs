@@ -89,9 +89,9 @@ impl<const BUG: u8> Driver for Broken<BUG> {
         &self,
         key: SecretKey,
         stations: &[String],
-        answers: impl Resolver + 'static,
+        resolver: impl Resolver + 'static,
     ) -> Result<Node, Self::Error> {
-        self.0.start_answered_node(key, stations, answers)
+        self.0.start_answered_node(key, stations, resolver)
     }
 
     fn join_group(&self, node: &Node, group: Group) -> Result<GroupId, Refusal> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{PATIENCE, fact, node, number, numbered, open, realm, station, subscribe, up};
+use crate::common::{TIMEOUT, fact, node, number, numbered, open, realm, station, subscribe, up};
 use tidings::{ClientLimits, OnFull, Outcome, Publish, Refusal, StationLimits};
 
 #[tokio::test]
@@ -60,7 +60,7 @@ async fn a_paused_reader_loses_nothing_of_50_000_facts() {
     const FACTS: u64 = 50_000;
     let station = station().start().await.unwrap();
     // On a busy machine a thread that checks signatures may itself wait for a quarter of a second.
-    let patient = node(2, &station).order_timeout(PATIENCE);
+    let patient = node(2, &station).order_timeout(TIMEOUT);
     let (reader, writer) = (up(patient).await, up(node(3, &station)).await);
     let slow = open("pressure/pause")
         .on_full(OnFull::Pause)

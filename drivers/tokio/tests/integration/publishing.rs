@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::common::{PATIENCE, fact, node, number, numbered, open, station, subscribe, up};
+use crate::common::{TIMEOUT, fact, node, number, numbered, open, station, subscribe, up};
 use tidings::{Delivery, Item, Outcome, Refusal};
 use tidings_tokio::{EpochFile, EpochFileError, Node, StartError, Subscription};
 
@@ -52,7 +52,7 @@ async fn epochs_increase_across_restarts_despite_a_clock_change() {
 /// The epoch of the fact with payload `wanted`. Restart notices are skipped.
 async fn epoch_of(facts: &mut Subscription, wanted: u64) -> u64 {
     loop {
-        let item = tokio::time::timeout(PATIENCE, facts.next()).await.unwrap();
+        let item = tokio::time::timeout(TIMEOUT, facts.next()).await.unwrap();
         if let Some(Item::Fact(fact)) = item {
             assert_eq!(number(&fact), wanted);
             return fact.epoch().unwrap();

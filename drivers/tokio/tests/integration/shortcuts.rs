@@ -7,7 +7,7 @@ use tidings::code::{DiagnosticCode, EndReason};
 use tidings::{Notice, Outcome, Sources, StationLimits};
 use tidings_tokio::{Handlers, Node, NodeError, StationServer, StationSettings, TlsFault};
 
-use crate::common::{PATIENCE, fact, key, number, numbered, open, until};
+use crate::common::{TIMEOUT, fact, key, number, numbered, open, until};
 
 async fn station(
     scheme: &str,
@@ -60,7 +60,7 @@ async fn a_refused_subscription_is_reported_on_both_sides() {
         "{second:?}"
     );
     assert_eq!(
-        reports.recv_timeout(PATIENCE),
+        reports.recv_timeout(TIMEOUT),
         Ok(DiagnosticCode::RegistrationRefused)
     );
 }
@@ -70,10 +70,10 @@ async fn facts_and_notices_queued_at_close_reach_the_handlers() {
     let station = station("tcp", |settings| settings).await;
     let node = Node::connect(&station.address()).await.unwrap();
     let unread = node
-        .subscribe_and_wait(open("a").queue_capacity(4), PATIENCE)
+        .subscribe_and_wait(open("a").queue_capacity(4), TIMEOUT)
         .await
         .unwrap();
-    let mut read = node.subscribe_and_wait(open("a"), PATIENCE).await.unwrap();
+    let mut read = node.subscribe_and_wait(open("a"), TIMEOUT).await.unwrap();
     for n in 0..10 {
         node.publish(numbered("a", n)).await.unwrap();
         fact(&mut read).await;
@@ -102,10 +102,10 @@ async fn a_report_callback_may_call_the_node() {
     });
     let settings = settings.station(&station.address()).unwrap();
     let node = shared.get_or_init(|| settings.start().unwrap());
-    node.connected(1, PATIENCE).await.unwrap();
+    node.connected(1, TIMEOUT).await.unwrap();
     station.kill().await;
     assert_eq!(
-        reports.recv_timeout(PATIENCE),
+        reports.recv_timeout(TIMEOUT),
         Ok((DiagnosticCode::LinkDown, Some(1)))
     );
 }
@@ -129,15 +129,15 @@ async fn a_checkpoint_before_the_first_fact_resumes() {
     let station = station("tcp", |settings| settings).await;
     let first = Node::connect(&station.address()).await.unwrap();
     let facts = first
-        .subscribe_and_wait(open("a").committing(), PATIENCE)
+        .subscribe_and_wait(open("a").committing(), TIMEOUT)
         .await
         .unwrap();
     let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
     first.publish(numbered("a", 7)).await.unwrap();
     let second = Node::connect(&station.address()).await.unwrap();
-    let mut resumed = second.subscribe_and_wait(request, PATIENCE).await.unwrap();
+    let mut resumed = second.subscribe_and_wait(request, TIMEOUT).await.unwrap();
     loop {
-        if let tidings::Item::Fact(fact) = tokio::time::timeout(PATIENCE, resumed.next())
+        if let tidings::Item::Fact(fact) = tokio::time::timeout(TIMEOUT, resumed.next())
             .await
             .unwrap()
             .unwrap()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{PATIENCE, fact, key, node, number, numbered, open, station, subscribe, up};
+use crate::common::{TIMEOUT, fact, key, node, number, numbered, open, station, subscribe, up};
 
 #[tokio::test]
 async fn copies_that_race_over_a_slowed_station_are_one_fact() {
@@ -14,10 +14,10 @@ async fn copies_that_race_over_a_slowed_station_are_one_fact() {
     let slow = slow.start().await.unwrap();
     let both = |part| node(part, &fast).station(&slow.address()).unwrap();
     let (reader, writer) = (both(2).start().unwrap(), both(3).start().unwrap());
-    reader.connected(2, PATIENCE).await.unwrap();
-    writer.connected(2, PATIENCE).await.unwrap();
+    reader.connected(2, TIMEOUT).await.unwrap();
+    writer.connected(2, TIMEOUT).await.unwrap();
     let mut facts = reader.subscribe(open("sockets/race")).unwrap();
-    facts.carried(2, PATIENCE).await.unwrap();
+    facts.wait_accepted(2, TIMEOUT).await.unwrap();
     for n in 0..100 {
         writer.publish(numbered("sockets/race", n)).await.unwrap();
     }

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::{PATIENCE, fact, key, open, realm, subscribe, up};
+use crate::common::{TIMEOUT, fact, key, open, realm, subscribe, up};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
@@ -48,7 +48,7 @@ async fn keyless(at: std::net::SocketAddr, alpn: &'static [u8]) {
         let name = ServerName::from(at.ip());
         let mut connection = ClientConnection::new(Arc::new(config), name).unwrap();
         let mut socket = std::net::TcpStream::connect(at).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut stream = rustls::Stream::new(&mut connection, &mut socket);
         stream.write_all(b"let me in").ok();
         let refused = stream.read(&mut [0; 16]);
