@@ -1,56 +1,31 @@
 //! The `tidings` command. This module parses the command line and runs one subcommand.
+//!
+//! Each group of modules uses only the groups after it: `commands`, `startup`, `settings`, `files`,
+//! `values` and `terminal`.
 
-mod admission;
-mod args;
-mod audit;
-mod bench;
-mod blocking;
-mod command;
-mod config;
-mod conformance;
-mod demo;
-mod distributor;
-mod exit;
-mod explain;
-mod format;
-mod groupfile;
-mod json;
-mod keyfile;
-mod logging;
-mod manual;
-mod membership;
-mod missing;
-mod monitor;
-mod node;
-mod output;
-mod parse;
-mod payload;
-mod print;
-mod publish;
-mod realm;
-mod resume;
-mod sealing;
-mod signals;
-mod signedfile;
-mod sourcefile;
-mod station;
-mod stderr;
-mod subscribe;
-mod template;
-mod textfile;
-mod top;
+mod commands;
+mod files;
+mod settings;
+mod startup;
+mod terminal;
+mod values;
 
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use args::{ConfigCommand, GroupCommand};
-use command::Command;
-use exit::{Exit, Failure};
-use signals::Shutdown;
+use commands::cli::{self, Command};
+use commands::{
+    bench, config, conformance, demo, distributor, explain, group, manual, membership, publish,
+    station, subscribe, top,
+};
+use files::keyfile;
+use terminal::exit::{self, Exit, Failure};
+use terminal::signals::Shutdown;
+use terminal::stderr;
 
 fn main() -> ExitCode {
-    let outcome = match command::parse() {
+    let outcome = match cli::parse() {
         Ok(cli) => run(cli.command),
         Err(ended) => ended,
     };
@@ -69,19 +44,12 @@ fn run(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Bench(command) => block_on(bench::run(command)),
         Command::Completions { shell } => manual::print_completions(shell),
-        Command::Config(ConfigCommand::Check { file, json }) => config::check(&file, json),
-        Command::Config(ConfigCommand::Example) => config::print_example(),
+        Command::Config(command) => config::run(command),
         Command::Conformance(args) => block_on(conformance::run(args)),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Distributor(command) => block_on(distributor::run(command)),
         Command::Explain { code } => explain::run(code.as_deref()),
-        Command::Group(GroupCommand::Keygen {
-            prefix,
-            file,
-            realm,
-            rotation,
-            policy,
-        }) => groupfile::generate(&file, &prefix, realm.as_deref(), rotation, policy.into()),
+        Command::Group(command) => group::run(command),
         Command::Id { file } => exit::print(&format!("{}\n", keyfile::load(&file)?.node_id())),
         Command::Keygen { file } => {
             let key = keyfile::generate(&file)?;

@@ -8,7 +8,7 @@
 //! `TIDINGS_NAMESPACES=required` makes that a failure for root. `TIDINGS_NAMESPACES=later` always
 //! skips it.
 
-#[path = "../../src/audit.rs"]
+#[path = "../../src/commands/subscribe/audit.rs"]
 #[allow(dead_code, reason = "a part of the command, of which a part is used")]
 mod audit;
 mod balance;
@@ -16,16 +16,18 @@ mod balance;
 mod common;
 mod mesh;
 mod mio;
-#[path = "../../src/missing.rs"]
+#[path = "../../src/commands/subscribe/missing.rs"]
 #[allow(unused_imports, reason = "its tests are run where it belongs")]
 mod missing;
 mod net;
 mod party;
 
-/// The part of the command's `format` module that the ledger needs.
-mod format {
-    pub(crate) fn count(number: u64) -> String {
-        number.to_string()
+/// The part of the command's `terminal` module that the ledger needs.
+mod terminal {
+    pub(crate) mod format {
+        pub(crate) fn count(number: u64) -> String {
+            number.to_string()
+        }
     }
 }
 

@@ -1,0 +1,18 @@
+//! The subcommands, each with its own flags. `cli` lists them, and `monitor` serves `station` and
+//! `top`.
+
+pub(crate) mod bench;
+pub(crate) mod cli;
+pub(crate) mod config;
+pub(crate) mod conformance;
+pub(crate) mod demo;
+pub(crate) mod distributor;
+pub(crate) mod explain;
+pub(crate) mod group;
+pub(crate) mod manual;
+pub(crate) mod membership;
+mod monitor;
+pub(crate) mod publish;
+pub(crate) mod station;
+pub(crate) mod subscribe;
+pub(crate) mod top;

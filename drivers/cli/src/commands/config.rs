@@ -1,0 +1,52 @@
+//! `tidings config`: checks a configuration file, or prints an example.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+
+use crate::files::tomlfile;
+use crate::settings::config::Config;
+use crate::settings::example;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::stderr::log;
+use crate::values::parse;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Report every error in a file, with its key and line
+    Check {
+        /// The configuration file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// Print the result as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Print a configuration with every key, its meaning and its default
+    Example,
+}
+
+/// Runs `tidings config`.
+pub(crate) fn run(command: ConfigCommand) -> Result<Exit, Failure> {
+    match command {
+        ConfigCommand::Check { file, json } => check(&file, json),
+        ConfigCommand::Example => print(example::TEXT),
+    }
+}
+
+fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
+    let faults = Config::load(file).err().unwrap_or_default();
+    if json {
+        print(&tomlfile::json(file, &faults))?;
+    } else {
+        faults.iter().for_each(log);
+        if faults.is_empty() {
+            print(&format!("{}: valid\n", file.display()))?;
+        }
+    }
+    Ok(if faults.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Usage
+    })
+}

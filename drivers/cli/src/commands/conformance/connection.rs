@@ -1,0 +1,180 @@
+//! One end of a link, on which a case chooses every byte. It announces no capabilities.
+
+use std::io::{self, IoSlice, Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use tidings::crypto::{SecretKey, Signer};
+use tidings::link::{HandshakeStep, Link, LinkSettings};
+use tidings::wire::{DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
+use tidings_common::{Clock, Socket, Transport, would_block};
+use tidings_tls::Session;
+
+use super::wait::{Checked, PAUSE, wait_for};
+use crate::files::keyfile;
+
+pub(super) struct Connection {
+    transport: Transport<Stream>,
+    input: BytesMut,
+    output: BytesMut,
+    timeout: Duration,
+}
+
+impl Connection {
+    /// Completes the handshakes. A node dials, and a station answers.
+    pub(super) fn open(
+        stream: TcpStream,
+        session: Option<Session>,
+        key: &SecretKey,
+        role: Role,
+        timeout: Duration,
+    ) -> Checked<Self> {
+        stream.set_nonblocking(true)?;
+        stream.set_nodelay(true)?;
+        let mut transport = Transport::new(Stream(stream), session, None);
+        let mut input = BytesMut::new();
+        let binding = wait_for("a TLS handshake", timeout, || {
+            Ok(transport.handshake(&mut input)?)
+        })?;
+        let mut connection = Self {
+            transport,
+            input,
+            output: BytesMut::new(),
+            timeout,
+        };
+
+        let mut settings = LinkSettings::new(key.profile(), key.public_key(), role);
+        settings.allow_local = true;
+        let (clock, nonce) = (Clock::start(), *keyfile::random_seed()?);
+        let mut link = match role {
+            Role::Station => Link::accept(clock.now().mono, settings, binding, nonce)?,
+            _ => Link::dial(clock.now().mono, settings, None, binding, nonce)?,
+        };
+        wait_for("a handshake", timeout, || {
+            if let Some(body) = connection.read_body()?
+                && let HandshakeStep::Verified(_) = link.handle_frame(clock.now(), &body, key)?
+            {
+                link.admit(key)?;
+            }
+            let mut frames = Vec::new();
+            while link.poll_transmit(&mut frames) {}
+            connection.queue_bytes(&frames);
+            connection.flush()?;
+            Ok(link.is_up().then_some(()))
+        })?;
+        Ok(connection)
+    }
+
+    pub(super) fn queue(&mut self, frame: &Frame<'_>) {
+        let mut bytes = Vec::new();
+        frame.encode_framed(&mut bytes);
+        self.queue_bytes(&bytes);
+    }
+
+    pub(super) fn queue_bytes(&mut self, bytes: &[u8]) {
+        self.output.extend_from_slice(bytes);
+    }
+
+    /// Writes queued bytes without blocking. Returns whether all of them were written.
+    pub(super) fn flush(&mut self) -> Checked<bool> {
+        while !self.output.is_empty() || self.transport.wants_write() {
+            match self.transport.write(&[&self.output]) {
+                Ok(written) => self.output.advance(written.link),
+                Err(error) if would_block(&error) => return Ok(false),
+                Err(error) => return Err(format!("writing failed: {error}").into()),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Writes the queued bytes in pieces of `size`, with pauses that keep the pieces apart.
+    pub(super) fn trickle(&mut self, size: usize) -> Checked {
+        for piece in self.output.split().chunks(size) {
+            self.queue_bytes(piece);
+            self.flush()?;
+            std::thread::sleep(PAUSE);
+        }
+        Ok(())
+    }
+
+    /// Writes the first half of the queued bytes and closes.
+    pub(super) fn cut(mut self) -> Checked {
+        self.output.truncate(self.output.len() / 2);
+        self.flush().map(drop)
+    }
+
+    /// Waits for the next frame other than `ping` and `progress`. Fails unless `pick` accepts it.
+    pub(super) fn expect<T>(
+        &mut self,
+        expected: &str,
+        pick: impl Fn(Frame<'_>) -> Option<T>,
+    ) -> Checked<T> {
+        wait_for(expected, self.timeout, || self.poll(&pick))
+    }
+
+    /// Like [`Self::expect`], without waiting.
+    pub(super) fn poll<T>(&mut self, pick: impl Fn(Frame<'_>) -> Option<T>) -> Checked<Option<T>> {
+        self.flush()?;
+        let Some(body) = self.read_body()? else {
+            return Ok(None);
+        };
+        match Frame::decode(&body, Phase::Established).map_err(invalid_frame)? {
+            Frame::Ping(nonce) => self.queue(&Frame::Pong(nonce)),
+            Frame::Progress(_) => {}
+            frame => {
+                let unexpected = || format!("received {:.200}", format!("{frame:?}"));
+                return Ok(Some(pick(frame).ok_or_else(unexpected)?));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn expect_pong(&mut self, number: u128) -> Checked {
+        self.expect(&format!("the pong for ping {number}"), |frame| {
+            matches!(frame, Frame::Pong(nonce) if *nonce == number.to_be_bytes()).then_some(())
+        })
+    }
+
+    pub(super) fn queue_ping(&mut self, number: u128) {
+        self.queue(&Frame::Ping(&number.to_be_bytes()));
+    }
+
+    fn read_body(&mut self) -> Checked<Option<BytesMut>> {
+        let mut ended = false;
+        loop {
+            let split = next_frame(&self.input, DEFAULT_MAX_FRAME).map_err(invalid_frame)?;
+            if let FrameSplit::Frame { taken, .. } = split {
+                return Ok(Some(self.input.split_to(taken).split_off(PREFIX)));
+            }
+            if ended {
+                return Err("the connection was closed".into());
+            }
+            match self.transport.read(&mut self.input) {
+                Ok(read) => ended = read.ended,
+                Err(error) if would_block(&error) => return Ok(None),
+                Err(error) => return Err(format!("reading failed: {error}").into()),
+            }
+        }
+    }
+}
+
+fn invalid_frame(fault: impl std::fmt::Display) -> String {
+    format!("received an invalid frame: {fault}")
+}
+
+struct Stream(TcpStream);
+
+impl Socket for Stream {
+    fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.0.read(into)
+    }
+
+    fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.write_vectored(slices)
+    }
+
+    fn shut(&mut self) -> io::Result<()> {
+        self.0.shutdown(std::net::Shutdown::Write)
+    }
+}

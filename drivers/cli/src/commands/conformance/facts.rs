@@ -1,0 +1,92 @@
+//! The publications that the cases send.
+
+use tidings::crypto::SecretKey;
+use tidings::wire::{Body, Draft, to_payload};
+use tidings::{RealmId, WallMs};
+
+use super::wait::Checked;
+use crate::terminal::format;
+
+const DAY_MS: u64 = 86_400_000;
+
+pub(super) fn realm() -> RealmId {
+    RealmId::of_name("conformance")
+}
+
+/// The payload of the genuine publication `seq`.
+pub(super) fn text(seq: u64) -> String {
+    format!("fact {seq}")
+}
+
+/// A way in which a publication is unfit for delivery.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Flaw {
+    /// The payload differs from the one that was signed.
+    Altered,
+    /// Another key signed in the publisher's name.
+    WrongKey,
+    Expired,
+    NotYetValid,
+    OtherTopic,
+    OtherRealm,
+}
+
+/// One publisher's sequence. The same number always gives the same bytes.
+pub(super) struct Facts {
+    key: SecretKey,
+    pub(super) topic: String,
+    published_at: u64,
+}
+
+impl Facts {
+    pub(super) fn new(key: SecretKey, topic: String) -> Self {
+        Self {
+            key,
+            topic,
+            published_at: format::now(),
+        }
+    }
+
+    pub(super) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
+        sign(&self.draft(seq, &to_payload(&text(seq))?), &self.key)
+    }
+
+    /// The payload names the flaw, so a report shows which one was delivered.
+    pub(super) fn flawed(&self, seq: u64, flaw: Flaw) -> Checked<Vec<u8>> {
+        let payload = to_payload(&format!("{flaw:?}"))?;
+        let mut draft = self.draft(seq, &payload);
+        match flaw {
+            Flaw::Altered => {
+                // The signature is the last 64 bytes of an object.
+                let (forged, genuine) = (sign(&draft, &self.key)?, self.genuine(seq)?);
+                return Ok([&forged[..forged.len() - 64], &genuine[genuine.len() - 64..]].concat());
+            }
+            Flaw::WrongKey => return sign(&draft, &SecretKey::from_seed([1; 32])),
+            Flaw::Expired => draft.published_at = draft.published_at.saturating_sub(DAY_MS),
+            Flaw::NotYetValid => draft.published_at = draft.published_at.saturating_add(DAY_MS),
+            Flaw::OtherTopic => draft.topic = "conformance/other",
+            Flaw::OtherRealm => draft.realm = RealmId::of_name("conformance-other"),
+        }
+        sign(&draft, &self.key)
+    }
+
+    fn draft<'a>(&'a self, seq: u64, payload: &'a [u8]) -> Draft<'a> {
+        Draft {
+            realm: realm(),
+            topic: &self.topic,
+            publisher: self.key.node_id(),
+            epoch: Some(self.published_at * 1000),
+            seq,
+            published_at: WallMs::new(self.published_at),
+            ttl_ms: None,
+            one: false,
+            body: Body::Payload(payload),
+        }
+    }
+}
+
+fn sign(draft: &Draft<'_>, key: &SecretKey) -> Checked<Vec<u8>> {
+    let mut object = Vec::new();
+    draft.sign(key, &mut object)?;
+    Ok(object)
+}

@@ -1,0 +1,281 @@
+//! Plays scripted nodes to a station, and checks its frames against WIRE.md section 9.
+
+use std::net::TcpStream;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use tidings::RunId;
+use tidings::code::{CloseReason, SubscribeRefusal};
+use tidings::crypto::SecretKey;
+use tidings::wire::cbor::Writer;
+use tidings::wire::{Frame, Position, Publish, ResumeOutcome, Role, Route, Subscribe, Subscribed};
+use tidings_common::StationAddress;
+use tidings_tls::{NodeKey, Tls};
+
+use super::connection::Connection;
+use super::facts::{self, Facts, Flaw};
+use super::wait::{Case, Checked};
+use crate::files::keyfile;
+use crate::terminal::exit::{Exit, Failure};
+
+pub(super) const ALL: &[Case<Rig>] = &[
+    ("in_order", in_order),
+    ("filters", filters),
+    ("duplicates", duplicates),
+    ("forgeries", forgeries),
+    ("split_frames", split_frames),
+    ("unsubscribe", unsubscribe),
+    ("resume", resume),
+    ("unknown_position", unknown_position),
+    ("unknown_frame", unknown_frame),
+    ("invalid_frame", invalid_frame),
+];
+
+fn in_order(rig: &mut Rig) -> Checked {
+    let mut reader = rig.subscribe(None)?;
+    rig.publish(1..=50)?;
+    rig.expect_events(&mut reader, 1..=50)
+}
+
+fn filters(rig: &mut Rig) -> Checked {
+    for wildcard in ["*", "**"] {
+        let mut reader = rig.subscribe_to(&rig.facts.topic.replace("facts", wildcard), None)?;
+        rig.queue(&rig.facts.flawed(rig.last_id + 1, Flaw::OtherTopic)?);
+        rig.expect_answer(&["no_subscriber", "routed"])?;
+        rig.publish([rig.last_id + 1])?;
+        rig.expect_events(&mut reader, [rig.last_id])?;
+    }
+    let mut reader = rig.request("conformance/**/facts", None)?;
+    reader.expect("the refusal bad_filter", |frame| match frame {
+        Frame::Refused(refused) => (refused.reason == SubscribeRefusal::BadFilter).then_some(()),
+        _ => None,
+    })
+}
+
+fn duplicates(rig: &mut Rig) -> Checked {
+    let mut reader = rig.subscribe(None)?;
+    rig.publish([1, 1, 2, 1, 3])?;
+    rig.expect_events(&mut reader, 1..=3)
+}
+
+fn forgeries(rig: &mut Rig) -> Checked {
+    let mut reader = rig.subscribe(None)?;
+    for (flaw, reason) in [
+        (Flaw::Altered, "signature_invalid"),
+        (Flaw::WrongKey, "key_id_mismatch"),
+        (Flaw::Expired, "expired"),
+        (Flaw::NotYetValid, "not_yet_valid"),
+    ] {
+        rig.queue(&rig.facts.flawed(1, flaw)?);
+        rig.expect_answer(&[reason])?;
+    }
+    let stranger = Facts::new(keyfile::throwaway()?, rig.facts.topic.clone());
+    rig.queue(&stranger.genuine(1)?);
+    rig.expect_answer(&["not_the_publisher"])?;
+    rig.publish([1])?;
+    rig.expect_events(&mut reader, [1])
+}
+
+fn split_frames(rig: &mut Rig) -> Checked {
+    let mut reader = rig.subscribe(None)?;
+    rig.queue(&rig.facts.genuine(1)?);
+    rig.publisher.trickle(1)?;
+    rig.expect_answer(&["routed"])?;
+    rig.expect_events(&mut reader, [1])
+}
+
+fn unsubscribe(rig: &mut Rig) -> Checked {
+    let (mut leaving, mut staying) = (rig.subscribe(None)?.connection, rig.subscribe(None)?);
+    leaving.queue(&Frame::Unsubscribe(1));
+    round_trip(&mut leaving)?;
+    rig.publish([1])?;
+    rig.expect_events(&mut staying, [1])?;
+    // The first pong may overtake a stray event.
+    round_trip(&mut leaving)?;
+    round_trip(&mut leaving)
+}
+
+fn resume(rig: &mut Rig) -> Checked {
+    let mut reader = rig.subscribe(None)?;
+    rig.publish(1..=3)?;
+    rig.expect_events(&mut reader, [1])?;
+    drop(reader.connection);
+    let mut resumed = rig.subscribe(Some(reader.position))?;
+    if resumed.outcome != (ResumeOutcome::Resumed { count: 2 }) {
+        return Err(format!("expected a replay of 2, but received {:?}", resumed.outcome).into());
+    }
+    resumed.position = reader.position;
+    rig.publish([4])?;
+    rig.expect_events(&mut resumed, 2..=4)
+}
+
+fn unknown_position(rig: &mut Rig) -> Checked {
+    let run = RunId::new(*b"unknown!");
+    match rig.subscribe(Some(Position { run, offset: 0 }))?.outcome {
+        ResumeOutcome::Expired { .. } => Ok(()),
+        outcome => Err(format!("expected expired, but received {outcome:?}").into()),
+    }
+}
+
+/// A station skips a frame type that it does not know.
+fn unknown_frame(rig: &mut Rig) -> Checked {
+    queue_bare_frame(&mut rig.publisher, "conformance");
+    round_trip(&mut rig.publisher)
+}
+
+fn invalid_frame(rig: &mut Rig) -> Checked {
+    queue_bare_frame(&mut rig.publisher, "subscribe");
+    rig.publisher
+        .expect("a goodbye with protocol_error", |frame| match frame {
+            Frame::Goodbye(goodbye) => (goodbye.reason == CloseReason::ProtocolError).then_some(()),
+            _ => None,
+        })
+}
+
+fn queue_bare_frame(connection: &mut Connection, frame_type: &str) {
+    let mut body = Vec::new();
+    let mut writer = Writer::new(&mut body);
+    writer.map(2).text("version").unsigned(1);
+    writer.text("frame_type").text(frame_type);
+    connection.queue_bytes(&(body.len() as u32).to_be_bytes());
+    connection.queue_bytes(&body);
+}
+
+fn round_trip(connection: &mut Connection) -> Checked {
+    connection.queue_ping(0);
+    connection.expect_pong(0)
+}
+
+/// A publisher with a topic of its own, connected to the station.
+pub(super) struct Rig {
+    address: StationAddress,
+    timeout: Duration,
+    facts: Facts,
+    publisher: Connection,
+    /// The id of the last `publish` frame.
+    last_id: u64,
+}
+
+struct Reader {
+    connection: Connection,
+    outcome: ResumeOutcome,
+    position: Position,
+}
+
+impl Rig {
+    pub(super) fn new(text: &str, timeout: Duration) -> Result<Self, Failure> {
+        let address = StationAddress::parse(text)
+            .map_err(|error| Failure::usage(format!("cannot test the station: {error}")))?;
+        let (publisher, key) = dial(&address, timeout).map_err(|error| {
+            let next = "check the address, and that the station accepts any node";
+            Failure::new(
+                Exit::NoStation,
+                format!("cannot connect to {text}: {error}. {next}"),
+            )
+        })?;
+        let topic = format!("conformance/{:.16}/facts", key.node_id().to_string());
+        Ok(Self {
+            address,
+            timeout,
+            facts: Facts::new(key, topic),
+            publisher,
+            last_id: 0,
+        })
+    }
+
+    /// Connects a new node and asks for a subscription.
+    fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
+        let (mut connection, _) = dial(&self.address, self.timeout)?;
+        connection.queue(&Frame::Subscribe(Subscribe {
+            id: 1,
+            realm: facts::realm(),
+            filter,
+            resume,
+        }));
+        Ok(connection)
+    }
+
+    fn subscribe(&self, resume: Option<Position>) -> Checked<Reader> {
+        self.subscribe_to(&self.facts.topic, resume)
+    }
+
+    fn subscribe_to(&self, filter: &str, resume: Option<Position>) -> Checked<Reader> {
+        let mut connection = self.request(filter, resume)?;
+        let answer = connection.expect("subscribed", |frame| match frame {
+            Frame::Subscribed(answer @ Subscribed { id: 1, .. }) => Some(answer),
+            _ => None,
+        })?;
+        Ok(Reader {
+            connection,
+            outcome: answer.resume,
+            position: answer.position,
+        })
+    }
+
+    fn queue(&mut self, publication: &[u8]) {
+        self.last_id += 1;
+        self.publisher.queue(&Frame::Publish(Publish {
+            id: self.last_id,
+            route: Route::All,
+            publication,
+        }));
+    }
+
+    /// Expects one of these outcomes or refusal reasons for the last publication.
+    fn expect_answer(&mut self, codes: &[&str]) -> Checked {
+        self.publisher
+            .expect(&codes.join(" or "), |frame| match frame {
+                Frame::Published(answer) if answer.id == self.last_id => {
+                    let outcome = answer.outcome.text();
+                    codes
+                        .contains(&answer.reason.map_or(outcome, |reason| reason.text()))
+                        .then_some(())
+                }
+                _ => None,
+            })
+    }
+
+    fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {
+        for seq in numbers {
+            self.queue(&self.facts.genuine(seq)?);
+            self.expect_answer(&["routed"])?;
+        }
+        Ok(())
+    }
+
+    /// Expects these publications unchanged, at rising offsets.
+    fn expect_events(
+        &self,
+        reader: &mut Reader,
+        numbers: impl IntoIterator<Item = u64>,
+    ) -> Checked {
+        for seq in numbers {
+            let (wanted, last) = (self.facts.genuine(seq)?, reader.position.offset);
+            let expected = format!("fact {seq} at an offset above {last}");
+            reader.position.offset = reader.connection.expect(&expected, |frame| match frame {
+                Frame::Event(event) if event.id == 1 && event.publication == wanted => {
+                    (event.offset > last).then_some(event.offset)
+                }
+                _ => None,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Connects with a new key.
+fn dial(address: &StationAddress, timeout: Duration) -> Checked<(Connection, SecretKey)> {
+    let (sender, found) = mpsc::channel();
+    address.look_up(move |sockets| drop(sender.send(sockets)));
+    let mut stream = Err(std::io::ErrorKind::AddrNotAvailable.into());
+    for socket in found.recv_timeout(timeout)?? {
+        stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, timeout));
+    }
+    let seed = keyfile::random_seed()?;
+    let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
+    let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
+    Ok((
+        Connection::open(stream?, session, &key, Role::Node, timeout)?,
+        key,
+    ))
+}

@@ -1,0 +1,33 @@
+//! The result of a case, and waiting for what a case expects.
+
+use std::error::Error;
+use std::time::{Duration, Instant};
+
+use crate::terminal::signals::Shutdown;
+
+/// The error says how the subject deviated.
+pub(super) type Checked<T = ()> = Result<T, Box<dyn Error>>;
+
+/// A named test that runs on a rig of type `R`.
+pub(super) type Case<R> = (&'static str, fn(&mut R) -> Checked);
+
+/// The time between two polls.
+pub(super) const PAUSE: Duration = Duration::from_millis(1);
+
+/// Calls `poll` until it returns a value. An error names the `expected` thing.
+pub(super) fn wait_for<T>(
+    expected: &str,
+    timeout: Duration,
+    mut poll: impl FnMut() -> Checked<Option<T>>,
+) -> Checked<T> {
+    let start = Instant::now();
+    loop {
+        match poll().map_err(|why| format!("expected {expected}, but {why}"))? {
+            Some(value) => return Ok(value),
+            None if start.elapsed() > timeout || Shutdown::is_requested() => {
+                return Err(format!("expected {expected} within {timeout:?}").into());
+            }
+            None => std::thread::sleep(PAUSE),
+        }
+    }
+}

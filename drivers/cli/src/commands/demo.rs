@@ -1,0 +1,278 @@
+//! `tidings demo`: three stations, a publisher, three subscribers and a sealed group over loopback.
+//!
+//! Stations A and B form a mesh, and the publisher reaches B only through A. Station C stands
+//! alone, so that its restart affects one subscriber. The demo injects outages and then accounts
+//! for every published record.
+
+pub(super) mod args;
+mod data;
+mod error;
+mod faults;
+mod ledger;
+mod proxy;
+mod screen;
+mod sealed_group;
+mod setup;
+mod suspend;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+use tidings::{Outcome, Publish, RealmId, Refusal};
+use tidings_tokio::{Node, Pending};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::terminal::exit::{Exit, Failure, output_failed, print};
+use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+use args::DemoArgs;
+use data::Day;
+use error::broken;
+use ledger::Row;
+use screen::Screen;
+use sealed_group::{Report, SealedGroup};
+use setup::Setup;
+
+const REALM: &str = "demo";
+const TOPIC: &str = "demo/noaa/weather/seattle/day_v1";
+const SLOWED_BY: Duration = Duration::from_millis(40);
+/// The interval for publishing and redrawing.
+const TICK: Duration = Duration::from_millis(40);
+
+/// Runs `tidings demo`.
+pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
+    let days = Arc::new(data::days());
+    let (mut setup, faults, events) = Setup::start(&days).await?;
+    let screen = Screen::new(args.json);
+    let began = Instant::now();
+    let mut view = View {
+        screen,
+        failed: None,
+        began,
+        events,
+    };
+    let opened = view.screen.open(
+        days.len(),
+        setup.addresses(),
+        SLOWED_BY.as_millis(),
+        &setup.attach(),
+    );
+    view.keep(opened);
+
+    let pace = Duration::from_secs(args.seconds);
+    let sealed_group = SealedGroup::open(&setup.station(), pace, faults.announcer.clone()).await?;
+    let mut sealed_group = tokio::spawn(sealed_group.play(pace));
+    let mut faults = tokio::spawn(faults.inject(pace));
+    let node = setup.publisher.clone();
+    let mut publisher = Publisher {
+        node: &node,
+        days: &days,
+        published: 0,
+        pending: Vec::new(),
+    };
+    Shutdown::cancels(play(&mut publisher, &mut setup, &mut view, pace))
+        .await
+        .transpose()?;
+    let published = publisher.published;
+    // Stop early if the user interrupted or the output failed.
+    let (restartable, sealed) = if view.failed.is_some() {
+        faults.abort();
+        sealed_group.abort();
+        (None, None)
+    } else {
+        let restartable = view.until(&mut faults, &mut setup, published).await?;
+        let sealed = Shutdown::cancels(view.until(&mut sealed_group, &mut setup, published)).await;
+        sealed_group.abort();
+        (Some(restartable), sealed.transpose()?)
+    };
+    let outcomes = publisher.settle().await;
+    setup.settle(published).await;
+    view.refresh(&mut setup, published);
+
+    let (mut accounts, totals) = setup.shutdown(restartable).await;
+    let sabotaged = args
+        .sabotage
+        .and_then(|how| Some(accounts.first_mut()?.sabotage(how)));
+    let dates: Vec<&str> = days.iter().map(|day| day.date).collect();
+    let rows: Vec<Row> = accounts
+        .iter()
+        .map(|account| account.close(published, &dates))
+        .collect();
+    let mut findings: Vec<String> = rows
+        .iter()
+        .flat_map(|row| row.findings.iter().cloned())
+        .collect();
+    if outcomes.routed != published as u64 {
+        findings.push(format!(
+            "publisher: {} of {published} were routed",
+            outcomes.routed
+        ));
+    }
+    findings.extend(sealed.iter().flat_map(Report::findings));
+    let balances = findings.is_empty() && rows.iter().all(Row::balances);
+    if args.json {
+        let ledger = json!({
+            "published": published,
+            "routed": outcomes.routed,
+            "second_copies_dropped": totals.duplicates,
+            "forwarded": totals.forwarded,
+            "seconds": began.elapsed().as_secs_f64(),
+            "sabotage": sabotaged,
+            "subscribers": rows.iter().map(Row::json).collect::<Vec<_>>(),
+            "sealed": sealed.as_ref().map(Report::json),
+            "findings": findings,
+            "silently_lost": rows.iter().map(|row| row.silently_lost).sum::<u64>(),
+            "balances": balances,
+        });
+        print(&format!("{ledger:#}\n"))?;
+    } else {
+        let answers = format!(
+            "{} routed of {} published, {} duplicates dropped, {}",
+            format::count(outcomes.routed),
+            format::count(published as u64),
+            format::count(totals.duplicates),
+            format::duration(began.elapsed()),
+        );
+        let next = next_steps(sabotaged.as_deref());
+        let sealed = sealed.as_ref().map_or_else(String::new, Report::lines);
+        let closed = view
+            .screen
+            .close(&rows, &sealed, &answers, &findings, &next);
+        view.keep(closed);
+    }
+    match view.failed {
+        Some(error) => output_failed(&error),
+        None if balances => Ok(Exit::Done),
+        None => {
+            if args.json {
+                log(format_args!(
+                    "the ledger does not balance: {}",
+                    findings.join("; ")
+                ));
+            }
+            Ok(Exit::Lost)
+        }
+    }
+}
+
+fn next_steps(sabotaged: Option<&str>) -> String {
+    let program = format::program();
+    match sabotaged {
+        Some(sabotaged) => format!("sabotage: {sabotaged}\n"),
+        None => format!("try next: {program} demo --sabotage drop; {program} explain gap\n"),
+    }
+}
+
+/// The screen and its first write error, which is reported when the run ends.
+struct View {
+    screen: Screen,
+    failed: Option<std::io::Error>,
+    began: Instant,
+    /// Messages about injected faults.
+    events: mpsc::Receiver<String>,
+}
+
+impl View {
+    fn keep(&mut self, written: std::io::Result<()>) {
+        if let (Err(error), None) = (written, &self.failed) {
+            self.failed = Some(error);
+        }
+    }
+
+    /// Updates the screen until the task finishes.
+    async fn until<T>(
+        &mut self,
+        task: &mut JoinHandle<Result<T, Failure>>,
+        setup: &mut Setup,
+        published: usize,
+    ) -> Result<T, Failure> {
+        loop {
+            tokio::select! {
+                done = &mut *task => return done.map_err(|error| broken(&error))?,
+                () = tokio::time::sleep(TICK) => self.refresh(setup, published),
+            }
+        }
+    }
+
+    /// Shows new events and the current progress.
+    fn refresh(&mut self, setup: &mut Setup, published: usize) {
+        let after = self.began.elapsed();
+        let view = std::iter::from_fn(|| self.events.try_recv().ok());
+        let news: Vec<String> = view.chain(setup.news()).collect();
+        for what in &news {
+            let written = self.screen.announce(after, what);
+            self.keep(written);
+        }
+        let written = self.screen.show(&setup.progress(published));
+        self.keep(written);
+    }
+}
+
+/// Publishes at a steady rate and updates the screen, until finished or interrupted.
+async fn play(
+    publisher: &mut Publisher<'_>,
+    setup: &mut Setup,
+    view: &mut View,
+    pace: Duration,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    let mut tick = tokio::time::interval(TICK);
+    while publisher.published < publisher.days.len() && view.failed.is_none() {
+        tick.tick().await;
+        let share = began.elapsed().as_secs_f64() / pace.as_secs_f64();
+        let due = (publisher.days.len() as f64 * share).ceil() as usize;
+        publisher
+            .publish_until(due.min(publisher.days.len()))
+            .await?;
+        view.refresh(setup, publisher.published);
+    }
+    Ok(())
+}
+
+/// Counts of publish outcomes.
+struct Outcomes {
+    routed: u64,
+}
+
+/// Publishes the days in order.
+struct Publisher<'a> {
+    node: &'a Node,
+    days: &'a [Day],
+    published: usize,
+    pending: Vec<Pending>,
+}
+
+impl Publisher<'_> {
+    /// Publishes until `due` days have been sent.
+    async fn publish_until(&mut self, due: usize) -> Result<(), Failure> {
+        while let Some(day) = self.days[..due].get(self.published) {
+            let mut request = Publish::new(RealmId::of_name(REALM), TOPIC, &day.payload())
+                .map_err(|error| broken(&error))?;
+            loop {
+                match self.node.try_publish(request) {
+                    Ok(pending) => break self.pending.push(pending),
+                    Err(refused) if refused.reason == Refusal::WouldBlock => {
+                        self.node.ready_to_publish().await;
+                        request = refused.request;
+                    }
+                    Err(refused) => return Err(broken(&refused.reason)),
+                }
+            }
+            self.published += 1;
+        }
+        Ok(())
+    }
+
+    /// Waits for all outcomes.
+    async fn settle(self) -> Outcomes {
+        let mut routed = 0;
+        for pending in self.pending {
+            routed += u64::from(matches!(pending.await, Outcome::Routed { .. }));
+        }
+        Outcomes { routed }
+    }
+}

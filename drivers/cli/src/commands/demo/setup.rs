@@ -1,0 +1,372 @@
+//! Starts and stops the demo's stations, publisher and subscribers.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tidings::code::ObjectFault;
+use tidings::{Item, LinkState, Mode, NodeId, Notice, RealmId, Sources, Subscribe};
+use tidings_tokio::{Node, StationServer, Subscription};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::data::{self, Day};
+use super::error::broken;
+use super::faults::{self, Faults, RestartableStation};
+use super::ledger::{self, Account};
+use super::proxy::Proxy;
+use super::screen::Progress;
+use super::suspend::SuspendableRuntime;
+use super::{REALM, SLOWED_BY};
+use crate::files::keyfile;
+use crate::startup::node::counter;
+use crate::terminal::exit::Failure;
+use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
+
+/// The timeout for connecting and for the final deliveries.
+pub(super) const WITHIN: Duration = Duration::from_secs(5);
+
+/// The running stations and nodes.
+pub(super) struct Setup {
+    stations: [StationServer; 2],
+    /// Where each of the three stations listens.
+    addresses: [String; 3],
+    pub(super) publisher: Node,
+    subscribers: Vec<Subscriber>,
+    days: Arc<Vec<Day>>,
+    /// Keep the proxy and the suspendable thread alive.
+    _proxy: Proxy,
+    _suspendable: SuspendableRuntime,
+}
+
+/// Counters reported with the ledger.
+pub(super) struct Totals {
+    pub(super) duplicates: u64,
+    /// Publications that station B received from station A.
+    pub(super) forwarded: u64,
+}
+
+impl Setup {
+    /// Starts everything and waits until all subscriptions are accepted. Also returns the fault
+    /// injector.
+    pub(super) async fn start(
+        days: &Arc<Vec<Day>>,
+    ) -> Result<(Self, Faults, mpsc::Receiver<String>), Failure> {
+        let any = "127.0.0.1:0";
+        let a = faults::station(keyfile::throwaway()?, any, Duration::ZERO).await?;
+        let b = faults::station(keyfile::throwaway()?, any, SLOWED_BY).await?;
+        join_mesh(&a, &b).await?;
+        let c = RestartableStation::start().await?;
+        let proxy = Proxy::start(a.local_addr())
+            .await
+            .map_err(|error| broken(&error))?;
+        let suspendable = SuspendableRuntime::start().map_err(|error| broken(&error))?;
+        let (at_b, at_c) = (b.address(), c.server.address());
+        let entry_points = [a.address(), at_c.clone()];
+        let publisher = node(&entry_points)?;
+        let from = publisher.id();
+        let cuttable = format!("tcp://{}@{}", a.id(), proxy.address());
+        let ordered = Subscriber::start(vec![at_b.clone()], from, Mode::Ordered, Arc::clone(days));
+        // This node runs entirely on the suspendable thread.
+        let ordered = suspendable.handle().spawn(ordered).await;
+        let ordered = ordered.map_err(|error| broken(&error))??;
+        let latest = Subscriber::start(
+            vec![cuttable, at_b],
+            from,
+            Mode::LatestOnly,
+            Arc::clone(days),
+        );
+        let arrives =
+            Subscriber::start(vec![at_c], from, Mode::AsArrives, Arc::clone(days)).await?;
+        let subscribers = vec![ordered, latest.await?, arrives];
+        publisher
+            .connected(entry_points.len(), WITHIN)
+            .await
+            .map_err(|error| broken(&error))?;
+        let (announcer, events) = mpsc::channel(16);
+        let faults = Faults {
+            cut: proxy.cutter(),
+            suspender: suspendable.suspender(),
+            announcer,
+            restartable: c,
+        };
+        let addresses =
+            [&a, &b, &faults.restartable.server].map(|one| format!("tcp://{}", one.local_addr()));
+        let setup = Self {
+            stations: [a, b],
+            addresses,
+            publisher,
+            subscribers,
+            days: Arc::clone(days),
+            _proxy: proxy,
+            _suspendable: suspendable,
+        };
+        Ok((setup, faults, events))
+    }
+
+    pub(super) fn addresses(&self) -> &[String; 3] {
+        &self.addresses
+    }
+
+    /// The address of station A, with its identity.
+    pub(super) fn station(&self) -> String {
+        let [a, _] = &self.stations;
+        a.address()
+    }
+
+    /// The command that subscribes to the demo from another terminal.
+    pub(super) fn attach(&self) -> String {
+        let [address, ..] = self.addresses();
+        let line = format!("sub 'demo/**' --from open --station {address}");
+        let program = format::program();
+        if program.len() + 1 + line.len() <= 80 {
+            format!("{program} {line}")
+        } else {
+            format!("tidings {line}")
+        }
+    }
+
+    pub(super) fn progress(&self, published: usize) -> Progress {
+        let newest = published
+            .checked_sub(1)
+            .and_then(|n| self.days.get(n))
+            .map_or_else(String::new, |day| {
+                format!("{}, {}, {:.1} °C", day.date, day.weather, day.temp_max)
+            });
+        Progress {
+            total: self.days.len(),
+            published,
+            delivered: self
+                .subscribers
+                .iter()
+                .map(|one| (ledger::name(one.mode), one.account().facts.len()))
+                .collect(),
+            notices: self
+                .subscribers
+                .iter()
+                .map(|one| one.account().notices.len())
+                .sum(),
+            duplicates: self.subscribers.iter().map(Subscriber::duplicates).sum(),
+            newest,
+        }
+    }
+
+    /// Returns the outage notices received since the last call.
+    pub(super) fn news(&mut self) -> Vec<String> {
+        let mut news = Vec::new();
+        for one in &mut self.subscribers {
+            let account = lock(&one.account);
+            for notice in account.notices.iter().skip(one.shown) {
+                news.extend(headline(ledger::name(one.mode), notice));
+            }
+            one.shown = account.notices.len();
+        }
+        news
+    }
+
+    /// Waits up to 5 s until every subscriber has reconnected, has the last day and is idle.
+    pub(super) async fn settle(&self, published: usize) {
+        let deadline = Instant::now() + WITHIN;
+        let state = || -> (bool, usize, u64) {
+            let have_last = |one: &Subscriber| {
+                let up = one.node.status().links;
+                let up = up.iter().filter(|link| link.state == LinkState::Up);
+                // After a signal, the last day may lie in a gap and never arrive.
+                let in_gap = Shutdown::is_requested()
+                    && matches!(one.account().notices.last(), Some(Notice::Gap { .. }));
+                in_gap
+                    || up.count() == one.stations
+                        && one
+                            .account()
+                            .facts
+                            .iter()
+                            .rev()
+                            .take(64)
+                            .any(|fact| fact.day.is_some_and(|day| day + 1 == published))
+            };
+            let items = self
+                .subscribers
+                .iter()
+                .map(|one| one.account().facts.len())
+                .sum();
+            (
+                self.subscribers.iter().all(have_last),
+                items,
+                self.subscribers.iter().map(Subscriber::duplicates).sum(),
+            )
+        };
+        let mut before = state();
+        while Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            let now = state();
+            if (now.0 || published == 0) && now == before {
+                return;
+            }
+            before = now;
+        }
+    }
+
+    /// Stops everything and returns the subscribers' records.
+    pub(super) async fn shutdown(
+        self,
+        restartable: Option<RestartableStation>,
+    ) -> (Vec<Account>, Totals) {
+        let mut accounts = Vec::new();
+        let [_, b] = &self.stations;
+        let mut totals = Totals {
+            duplicates: 0,
+            forwarded: counter(&b.status().counters, "peer_events_received"),
+        };
+        for subscriber in self.subscribers {
+            totals.duplicates += subscriber.duplicates();
+            accounts.push(subscriber.end().await);
+        }
+        self.publisher.close().await;
+        let stations = self.stations.into_iter();
+        for station in stations.chain(restartable.map(|restartable| restartable.server)) {
+            station.close().await;
+        }
+        (accounts, totals)
+    }
+}
+
+/// Makes two stations peers and waits for their link. An earlier subscription would get a gap.
+async fn join_mesh(a: &StationServer, b: &StationServer) -> Result<(), Failure> {
+    for (station, peer) in [(a, b), (b, a)] {
+        station
+            .add_peer(&peer.address())
+            .map_err(|error| broken(&error))?;
+    }
+    let joined = |station: &StationServer| station.status().peers.iter().all(|peer| peer.connected);
+    let waiting = async {
+        while !(joined(a) && joined(b)) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(WITHIN, waiting)
+        .await
+        .map_err(|_| broken(&"stations A and B did not connect"))
+}
+
+fn node(addresses: &[String]) -> Result<Node, Failure> {
+    let mut builder = Node::builder(keyfile::throwaway()?).replication_factor(addresses.len());
+    for address in addresses {
+        builder = builder.station(address).map_err(|error| broken(&error))?;
+    }
+    // A suspended node must not keep working on other threads.
+    let builder = builder.verify_threads(0);
+    builder.start().map_err(|error| broken(&error))
+}
+
+/// Summarises an outage notice. Returns `None` for other notices.
+fn headline(name: &str, notice: &Notice) -> Option<String> {
+    let what = match notice {
+        Notice::Interrupted { reason, .. } => format!("interrupted ({reason})"),
+        Notice::Resumed { recovered } => {
+            // This count includes duplicates from several stations. The ledger counts deliveries.
+            format!("resumed, {} replayed", format::count(*recovered))
+        }
+        Notice::Gap { reason, .. } => format!("gap ({reason})"),
+        _ => return None,
+    };
+    Some(format!("{name}: {what}"))
+}
+
+/// A node with one subscription and its record.
+struct Subscriber {
+    mode: Mode,
+    node: Node,
+    stations: usize,
+    /// Notices shown so far.
+    shown: usize,
+    account: Arc<Mutex<Account>>,
+    stop: Arc<Notify>,
+    reader: JoinHandle<Subscription>,
+}
+
+impl Subscriber {
+    async fn start(
+        stations: Vec<String>,
+        publisher: NodeId,
+        mode: Mode,
+        days: Arc<Vec<Day>>,
+    ) -> Result<Self, Failure> {
+        let node = node(&stations)?;
+        let request = Subscribe::new(
+            RealmId::of_name(REALM),
+            "demo/**",
+            Sources::Nodes(vec![publisher]),
+        )
+        .mode(mode);
+        let mut subscription = node
+            .subscribe(request)
+            .map_err(|refused| broken(&refused.reason))?;
+        subscription
+            .wait_accepted(stations.len(), WITHIN)
+            .await
+            .map_err(|error| broken(&error))?;
+        let account = Arc::new(Mutex::new(Account::new(mode)));
+        let stop = Arc::new(Notify::new());
+        let (book, stopped) = (Arc::clone(&account), Arc::clone(&stop));
+        let reader = tokio::spawn(async move {
+            loop {
+                let item = tokio::select! {
+                    biased;
+                    item = subscription.next() => item,
+                    () = stopped.notified() => None,
+                };
+                let Some(item) = item else {
+                    return subscription;
+                };
+                let mut account = lock(&book);
+                match item {
+                    Item::Fact(fact) => {
+                        let payload = fact.decode().ok();
+                        let day = payload.and_then(|payload| data::which(&days, &payload));
+                        account.receive(day, fact.late(), fact.published_at());
+                    }
+                    Item::Notice(notice) => account.notice(*notice, format::now()),
+                    _ => {}
+                }
+            }
+        });
+        Ok(Self {
+            mode,
+            node,
+            stations: stations.len(),
+            shown: 0,
+            account,
+            stop,
+            reader,
+        })
+    }
+
+    fn account(&self) -> MutexGuard<'_, Account> {
+        lock(&self.account)
+    }
+
+    /// The number of duplicates that the node discarded.
+    fn duplicates(&self) -> u64 {
+        self.node.status().faults.of(ObjectFault::Duplicate)
+    }
+
+    /// Stops the node and returns its record.
+    async fn end(self) -> Account {
+        self.stop.notify_one();
+        // The record remains valid if the reader task failed.
+        let status = self
+            .reader
+            .await
+            .ok()
+            .and_then(|subscription| subscription.status());
+        self.node.close().await;
+        let mut account = lock(&self.account);
+        account.superseded = status.map_or(0, |status| status.superseded);
+        std::mem::replace(&mut account, Account::new(self.mode))
+    }
+}
+
+fn lock(account: &Mutex<Account>) -> MutexGuard<'_, Account> {
+    account.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,240 @@
+//! `tidings distributor`: runs a key distributor, and edits its removed set.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use tidings::distributor::{DistributorConfig, DistributorStatus, NotReady, Restriction};
+use tidings::record::RecordError;
+use tidings::{NodeId, RealmId};
+use tidings_tokio::{Distributor, DistributorError, RemovedFile, StaticResolver};
+use tokio::time::Instant;
+
+use crate::files::keyfile;
+use crate::settings::node_args::NodeArgs;
+use crate::settings::sealing::Policy;
+use crate::startup::node;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+use crate::values::{parse, realm};
+
+/// How often the command reads the removed file and the distributor's status.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The shortest time between two reports of the counts.
+const COUNTS_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DistributorCommand {
+    /// Hand out an organisation's group keys until Ctrl-C; needs --key and --trust
+    Run(Box<RunArgs>),
+    /// Deny nodes all keys, whatever their grants; a running distributor follows within a second
+    Remove(RemovalArgs),
+    /// Let removed nodes fetch keys again
+    Restore(RemovalArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("realm", |arg| arg.help("The realm [default: the one in --trust]")),
+    mut_arg("key", |arg| arg.help("The key file of the delegated node")),
+    mut_arg("wait", |arg| arg.help("How long to wait for the first station [default: 5s]")),
+    mut_arg("epochs", |arg| arg.hide(true))
+)]
+pub(crate) struct RunArgs {
+    /// The organisation, which is the second segment of its groups' prefixes
+    org: String,
+    /// The length of a key period, 1m to 24h
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse::duration)]
+    rotation: Duration,
+    /// Whether members refuse unsealed publications
+    #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
+    policy: Policy,
+    /// Require the realm's grant for the groups under this prefix; repeatable
+    #[arg(long, value_name = "PREFIX")]
+    refusing: Vec<String>,
+    /// Only count the pulls that --refusing would refuse; repeatable
+    #[arg(long, value_name = "PREFIX")]
+    counting: Vec<String>,
+    /// The most groups; one member may create a quarter of them
+    #[arg(long, value_name = "N", default_value_t = 1024)]
+    max_groups: usize,
+    /// The file of removed nodes; created if missing [default: KEYFILE.removed]
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    removed: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RemovalArgs {
+    /// The distributor's file of removed nodes, by default KEYFILE.removed
+    #[arg(value_parser = parse::path_flag())]
+    file: PathBuf,
+    /// The nodes
+    #[arg(value_name = "NODEID", required = true, value_parser = parse::node_id)]
+    nodes: Vec<NodeId>,
+}
+
+pub(crate) async fn run(command: DistributorCommand) -> Result<Exit, Failure> {
+    match command {
+        DistributorCommand::Run(args) => serve(&args).await?,
+        DistributorCommand::Remove(args) => edit(&args, true)?,
+        DistributorCommand::Restore(args) => edit(&args, false)?,
+    }
+    Ok(Exit::Done)
+}
+
+fn edit(args: &RemovalArgs, removed: bool) -> Result<(), Failure> {
+    for node in &args.nodes {
+        let changed = RemovedFile::new(&args.file).set(*node, removed);
+        let state = match (
+            changed.map_err(|error| failure(&args.file, &error))?,
+            removed,
+        ) {
+            (true, true) => "is removed",
+            (true, false) => "is restored",
+            (false, true) => "was already removed",
+            (false, false) => "was not removed",
+        };
+        log(format_args!("node {node} {state}"));
+    }
+    Ok(())
+}
+
+async fn serve(args: &RunArgs) -> Result<(), Failure> {
+    let config = args.config()?;
+    let Some(key) = &args.node.key else {
+        return Err(Failure::usage(
+            "cannot distribute keys: a temporary key has no delegation. add --key FILE",
+        ));
+    };
+    let path = &args
+        .removed
+        .clone()
+        .unwrap_or_else(|| key.with_added_extension("removed"));
+    let node = node::start(&args.node, false, StaticResolver::new())?;
+    let file = RemovedFile::new(path);
+    if file.create().map_err(|error| failure(path, &error))? {
+        log(format_args!(
+            "created {} with no removed nodes",
+            path.display()
+        ));
+    }
+    let mut distributor = node
+        .start_distributor(config, file)
+        .map_err(|error| failure(path, &error))?;
+    keyfile::log_identity(node.id(), Some(key));
+    let running = async {
+        node::connected(&node, &args.node).await?;
+        watch(&mut distributor, path).await;
+        Ok::<_, Failure>(())
+    };
+    Shutdown::cancels(running).await.transpose()?;
+    distributor.status().inspect(|status| log(counts(status)));
+    node::close(&node).await;
+    Ok(())
+}
+
+impl RunArgs {
+    fn config(&self) -> Result<DistributorConfig, Failure> {
+        let mut config = DistributorConfig::new(self.realm()?, &self.org)
+            .rotation(self.rotation)
+            .policy(self.policy.into())
+            .max_groups(self.max_groups);
+        // A prefix in both lists gets the stricter mode.
+        for prefix in &self.counting {
+            config = config.restrict(prefix, Restriction::Counting);
+        }
+        for prefix in &self.refusing {
+            config = config.restrict(prefix, Restriction::Refusing);
+        }
+        Ok(config)
+    }
+
+    fn realm(&self) -> Result<RealmId, Failure> {
+        match (&self.node.realm, &self.node.trust[..]) {
+            (Some(name), _) => realm::select(Some(name), ""),
+            (None, [(only, _)]) => Ok(*only),
+            (None, _) => Err(Failure::usage(
+                "cannot distribute keys: the realm is unknown. give one --trust REALM=KEYID, or choose among several with --realm",
+            )),
+        }
+    }
+}
+
+fn failure(file: &Path, error: &DistributorError) -> Failure {
+    let DistributorError::Config(error) = error else {
+        return Failure::usage(format!("cannot use {}: {error}", file.display()));
+    };
+    let name = match error.setting {
+        "org" => "the organisation".to_owned(),
+        "restrict" => "each --refusing and --counting".to_owned(),
+        setting => format!("--{}", setting.replace('_', "-")),
+    };
+    Failure::usage(format!(
+        "cannot distribute keys: {name} must be {}. correct it",
+        error.must
+    ))
+}
+
+/// Applies changes to the removed file, and logs each change of state.
+async fn watch(distributor: &mut Distributor, file: &Path) {
+    let [mut removed, mut ready, mut counted] = [const { String::new() }; 3];
+    let mut counted_at = Instant::now();
+    loop {
+        let reloaded = distributor.reload();
+        let Some(status) = distributor.status() else {
+            return;
+        };
+        let line = match reloaded {
+            Ok(()) => format!("removed nodes: {}", status.removed),
+            Err(error) => format!("{}. the previous list still applies", failure(file, &error)),
+        };
+        log_change(&mut removed, line);
+        log_change(&mut ready, readiness(&status));
+        if counted_at.elapsed() >= COUNTS_INTERVAL {
+            counted_at = Instant::now();
+            log_change(&mut counted, counts(&status));
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+fn log_change(last: &mut String, line: String) {
+    if *last != line {
+        log(&line);
+        *last = line;
+    }
+}
+
+fn readiness(status: &DistributorStatus) -> String {
+    match &status.ready {
+        Ok(()) => "distributor is ready".to_owned(),
+        Err(NotReady::Delegation(RecordError::Denied(reason))) => format!(
+            "not ready: this node has no valid delegation ({reason}). admit the organisation, run tidings org delegate --distributor, and keep tidings record renew running"
+        ),
+        Err(reason) => format!("not ready: {reason}"),
+    }
+}
+
+fn counts(status: &DistributorStatus) -> String {
+    let outcomes = |counts: &BTreeMap<&str, u64>| {
+        let each = counts
+            .iter()
+            .map(|(name, count)| format!("{} {name}", format::count(*count)));
+        each.reduce(|all, next| format!("{all}, {next}"))
+            .unwrap_or_else(|| "none".to_owned())
+    };
+    let mut parts = vec![format!(
+        "groups: {}; pulls: {}",
+        status.groups,
+        outcomes(&status.pulls)
+    )];
+    let restricted = status.restricted.iter();
+    parts
+        .extend(restricted.map(|(prefix, counts)| format!("under {prefix}: {}", outcomes(counts))));
+    parts.join("; ")
+}

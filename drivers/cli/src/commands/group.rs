@@ -1,0 +1,44 @@
+//! `tidings group`: creates the keys of a sealed group.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+
+use crate::files::groupfile;
+use crate::settings::sealing::Policy;
+use crate::terminal::exit::{Exit, Failure};
+use crate::values::parse;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum GroupCommand {
+    /// Create the secret that a group's members share; anyone with the file can read the group
+    Keygen {
+        /// Seal this topic and all topics below it, such as demo/acme
+        prefix: String,
+        /// The file to create; an existing file is never overwritten
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// The realm [default: the first segment of the prefix]
+        #[arg(long, value_name = "NAME")]
+        realm: Option<String>,
+        /// How often the keys change, 1m to 24h [default: 15m]
+        #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+        rotation: Option<Duration>,
+        /// Whether members require facts under the prefix to be sealed
+        #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
+        policy: Policy,
+    },
+}
+
+/// Runs `tidings group`.
+pub(crate) fn run(command: GroupCommand) -> Result<Exit, Failure> {
+    let GroupCommand::Keygen {
+        prefix,
+        file,
+        realm,
+        rotation,
+        policy,
+    } = command;
+    groupfile::generate(&file, &prefix, realm.as_deref(), rotation, policy.into())
+}

@@ -1,0 +1,119 @@
+//! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and
+//! grants.
+
+mod args;
+mod inspect;
+mod issue;
+mod issuer;
+mod renew;
+mod stations;
+
+use tidings::WallMs;
+use tidings::grant::{Capability, Grant};
+use tidings::record::{Statement, Subject};
+
+use self::args::GrantArgs;
+pub(crate) use self::args::{OrgCommand, RealmCommand, RecordCommand};
+use self::issuer::Issuer;
+use crate::files::signedfile;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+use crate::terminal::stderr::log;
+
+/// Runs `tidings realm`.
+pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
+    match command {
+        RealmCommand::Create { name, file } => print_id(&Issuer::create(&file, name, None)?),
+        RealmCommand::Id { file } => print_id(&Issuer::open_realm(&file)?),
+        RealmCommand::Admit {
+            file,
+            who,
+            life,
+            delivery,
+        } => issue::run(&Issuer::open_realm(&file)?, who, life, delivery).await,
+        RealmCommand::Revoke {
+            file,
+            who,
+            delivery,
+        } => {
+            let tombstones = who.into_iter().map(Statement::Tombstone).collect();
+            issue::run(&Issuer::open_realm(&file)?, tombstones, None, delivery).await
+        }
+        RealmCommand::Grant { grant, prefix } => {
+            let issuer = Issuer::open_realm(&grant.file)?;
+            print_grant(&issuer, Capability::Subscribe { prefix: &prefix }, &grant)
+        }
+    }
+}
+
+/// Runs `tidings org`.
+pub(crate) async fn org(command: OrgCommand) -> Result<Exit, Failure> {
+    match command {
+        OrgCommand::Create { name, file, realm } => {
+            print_id(&Issuer::create(&file, realm, Some(name))?)
+        }
+        OrgCommand::Id { file } => print_id(&Issuer::open_org(&file)?.0),
+        OrgCommand::Delegate {
+            file,
+            nodes,
+            distributor,
+            life,
+            delivery,
+        } => {
+            let (issuer, org) = Issuer::open_org(&file)?;
+            let delegate = |node| Statement::Delegation {
+                org: org.clone(),
+                node,
+                distributor,
+            };
+            let delegations = nodes.into_iter().map(delegate).collect();
+            issue::run(&issuer, delegations, life, delivery).await
+        }
+        OrgCommand::Revoke {
+            file,
+            nodes,
+            delivery,
+        } => {
+            let (issuer, org) = Issuer::open_org(&file)?;
+            let revoke = |node| Statement::Tombstone(Subject::Delegation(org.clone(), node));
+            let tombstones = nodes.into_iter().map(revoke).collect();
+            issue::run(&issuer, tombstones, None, delivery).await
+        }
+        OrgCommand::Grant(grant) => {
+            let (issuer, org) = Issuer::open_org(&grant.file)?;
+            print_grant(&issuer, Capability::GroupKeys { org: &org }, &grant)
+        }
+    }
+}
+
+/// Runs `tidings record`.
+pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
+    match command {
+        RecordCommand::Find(args) => inspect::find(args).await,
+        RecordCommand::List { file, json } => inspect::list(&Issuer::open(&file)?, json),
+        RecordCommand::Put { file, stations } => issue::put(&file, stations).await,
+        RecordCommand::Renew(args) => renew::run(args).await,
+        RecordCommand::Show { file, json } => inspect::show(&file, json),
+    }
+}
+
+fn print_id(issuer: &Issuer) -> Result<Exit, Failure> {
+    print(&format!("{}\n", issuer.public_name()))
+}
+
+fn print_grant(
+    issuer: &Issuer,
+    capability: Capability<'_>,
+    args: &GrantArgs,
+) -> Result<Exit, Failure> {
+    let now = WallMs::new(format::now());
+    let end = now.saturating_add(args.life.as_millis() as u64);
+    let grant = Grant::new(issuer.realm(), capability, args.node, now, end).sign(&issuer.key);
+    let grant = grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))?;
+    log(format_args!(
+        "granted to {} until {}",
+        args.node,
+        format::utc(end.as_millis())
+    ));
+    print(&signedfile::line(signedfile::GRANT, &grant))
+}

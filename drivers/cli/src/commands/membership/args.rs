@@ -1,0 +1,278 @@
+//! The arguments of `tidings realm`, `tidings org` and `tidings record`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use tidings::record::{Statement, Subject};
+use tidings::{KeyId, NodeId, RealmId, topic};
+
+use crate::settings::node_args::NodeArgs;
+use crate::terminal::exit::Failure;
+use crate::values::{parse, realm};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RealmCommand {
+    /// Create a realm's key in FILE and its list of records in FILE.records; print the value for
+    /// --trust
+    Create {
+        /// The realm's name, usually the first segment of its topics
+        #[arg(value_parser = parse_realm_name)]
+        name: String,
+        /// The key file; an existing key is kept and used
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+    },
+    /// Print the value for --trust
+    Id {
+        /// The realm's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+    },
+    /// Admit members and organisations
+    Admit {
+        /// The realm's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// A node id, or org:NAME=KEYID as tidings org create prints it
+        #[arg(required = true, value_parser = parse_admitted)]
+        who: Vec<Statement>,
+        /// End after this time and never renew [default: 30d for members and 6h for organisations,
+        /// renewable]
+        #[arg(long = "for", value_name = "TIME", value_parser = parse::duration)]
+        life: Option<Duration>,
+        #[command(flatten)]
+        delivery: DeliveryArgs,
+    },
+    /// Revoke members and organisations
+    Revoke {
+        /// The realm's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// A node id, or org:NAME
+        #[arg(required = true, value_parser = parse_subject)]
+        who: Vec<Subject>,
+        #[command(flatten)]
+        delivery: DeliveryArgs,
+    },
+    /// Print a grant that lets a member fetch the keys of restricted groups
+    Grant {
+        #[command(flatten)]
+        grant: GrantArgs,
+        /// The grant covers the groups at or below this prefix, such as demo/acme/payroll
+        #[arg(value_parser = parse_prefix)]
+        prefix: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OrgCommand {
+    /// Create an organisation's key in FILE and its list of records in FILE.records; print the
+    /// value for tidings realm admit
+    Create {
+        /// The organisation's name, which is the second segment of its groups
+        #[arg(value_parser = parse_org)]
+        name: String,
+        /// The key file; an existing key is kept and used
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// The organisation's realm
+        #[arg(long, value_name = "NAME", value_parser = parse_realm_name)]
+        realm: String,
+    },
+    /// Print the value for tidings realm admit
+    Id {
+        /// The organisation's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+    },
+    /// Let nodes publish for the organisation
+    Delegate {
+        /// The organisation's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// Node ids
+        #[arg(required = true, value_parser = parse::node)]
+        nodes: Vec<NodeId>,
+        /// Also let the nodes distribute the organisation's group keys
+        #[arg(long)]
+        distributor: bool,
+        /// End after this time and never renew [default: 30m, renewable]
+        #[arg(long = "for", value_name = "TIME", value_parser = parse::duration)]
+        life: Option<Duration>,
+        #[command(flatten)]
+        delivery: DeliveryArgs,
+    },
+    /// Revoke delegations
+    Revoke {
+        /// The organisation's key file
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// Node ids
+        #[arg(required = true, value_parser = parse::node)]
+        nodes: Vec<NodeId>,
+        #[command(flatten)]
+        delivery: DeliveryArgs,
+    },
+    /// Print a grant that lets a member fetch the keys of the organisation's groups
+    Grant(GrantArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RecordCommand {
+    /// Ask the stations about a member, an organisation or a delegate; exit with 4 if it is not
+    /// valid
+    Find(FindArgs),
+    /// List the records that a key has issued
+    List {
+        /// The key file of a realm or an organisation
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// Print one JSON object per record
+        #[arg(long)]
+        json: bool,
+    },
+    /// Send records that were signed with --offline to the stations
+    Put {
+        /// A file of records
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        #[command(flatten)]
+        stations: StationsArgs,
+    },
+    /// Renew the records that have passed a third of their life, and send all records to the
+    /// stations
+    Renew(RenewArgs),
+    /// Verify and describe a file of records or grants
+    Show {
+        /// A file of records or grants
+        #[arg(value_parser = parse::path_flag())]
+        file: PathBuf,
+        /// Print one JSON object per record or grant
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GrantArgs {
+    /// The issuer's key file
+    #[arg(value_parser = parse::path_flag())]
+    pub(super) file: PathBuf,
+    /// The member's node id
+    #[arg(value_parser = parse::node)]
+    pub(super) node: NodeId,
+    /// How long the grant is valid, at most 30d
+    #[arg(long = "for", value_name = "TIME", default_value = "30d", value_parser = parse::duration)]
+    pub(super) life: Duration,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FindArgs {
+    /// A member's node id, or org:NAME
+    #[arg(value_parser = parse_subject)]
+    pub(super) who: Subject,
+    /// Find the organisation's delegation to this node
+    #[arg(long, value_name = "NODE", value_parser = parse::node)]
+    pub(super) delegate: Option<NodeId>,
+    /// Find the organisation's running distributors
+    #[arg(long, conflicts_with = "delegate")]
+    pub(super) distributors: bool,
+    /// The realm and its key [default: the only entry of node.trust]
+    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
+    pub(super) trust: Option<(RealmId, KeyId)>,
+    /// Print one JSON object per record
+    #[arg(long)]
+    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) stations: StationsArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RenewArgs {
+    /// Key files of realms and organisations
+    #[arg(required = true, value_parser = parse::path_flag())]
+    pub(super) files: Vec<PathBuf>,
+    /// Repeat at this interval until Ctrl-C, also through outages; 1m suits every type of record
+    #[arg(long, value_name = "TIME", value_parser = parse_interval)]
+    pub(super) every: Option<Duration>,
+    #[command(flatten)]
+    pub(super) stations: StationsArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DeliveryArgs {
+    /// Print the records for tidings record put, instead of sending them
+    #[arg(long, conflicts_with = "stations")]
+    pub(super) offline: bool,
+    #[command(flatten)]
+    pub(super) to: StationsArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StationsArgs {
+    /// Read settings from the [node] table of this file; flags take precedence
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    config: Option<PathBuf>,
+    /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
+    /// tcp://127.0.0.1:7400]
+    #[arg(long = "station", value_name = "ADDRESS")]
+    stations: Vec<String>,
+    /// How long to wait for a station [default: 5s]
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    wait: Option<Duration>,
+}
+
+impl StationsArgs {
+    /// Loads the configuration file, and returns the settings for a node.
+    pub(super) fn load(self) -> Result<NodeArgs, Failure> {
+        let mut args = NodeArgs {
+            config: self.config,
+            stations: self.stations,
+            wait: self.wait,
+            ..NodeArgs::default()
+        };
+        args.apply_config()?;
+        Ok(args)
+    }
+}
+
+fn parse_realm_name(name: &str) -> Result<String, String> {
+    realm::parse(name).map(|_| name.to_owned())
+}
+
+fn parse_org(name: &str) -> Result<String, String> {
+    match topic::is_topic_segment(name) && name.len() <= 255 && !name.contains('=') {
+        true => Ok(name.to_owned()),
+        false => Err("an organisation's name is one segment of up to 255 bytes without =".into()),
+    }
+}
+
+fn parse_prefix(prefix: &str) -> Result<String, String> {
+    topic::check_topic(prefix).map_err(|fault| fault.to_string())?;
+    Ok(prefix.to_owned())
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let every = Some(parse::duration(text)?).filter(|every| every.as_secs() >= 1);
+    every.ok_or_else(|| "at least 1s".to_owned())
+}
+
+/// Parses a node id or `org:NAME`. A key id after the name is ignored.
+fn parse_subject(text: &str) -> Result<Subject, String> {
+    match text.trim().strip_prefix("org:") {
+        Some(org) => parse_org(org.split('=').next().unwrap_or(org)).map(Subject::Directory),
+        None => parse::node(text).map(Subject::Member),
+    }
+}
+
+fn parse_admitted(text: &str) -> Result<Statement, String> {
+    match (parse_subject(text)?, text.split_once('=')) {
+        (Subject::Member(node), _) => Ok(Statement::Member { node }),
+        (Subject::Directory(org), Some((_, key))) => Ok(Statement::Directory {
+            org,
+            org_key: parse::key_id(key)?,
+        }),
+        _ => Err("write org:NAME=KEYID, as tidings org id prints it".to_owned()),
+    }
+}

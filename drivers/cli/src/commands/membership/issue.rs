@@ -1,0 +1,147 @@
+//! Signs new records and delivers them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use tidings::WallMs;
+use tidings::record::{Record, RecordDraft, Statement, key_id};
+
+use super::args::{DeliveryArgs, StationsArgs};
+use super::inspect;
+use super::issuer::{Issued, Issuer};
+use super::stations::{Answers, Stations};
+use crate::files::signedfile;
+use crate::startup::node;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+use crate::terminal::stderr::log;
+
+/// Issues the statements. With a `life`, they are not renewable.
+pub(super) async fn run(
+    issuer: &Issuer,
+    statements: Vec<Statement>,
+    life: Option<Duration>,
+    delivery: DeliveryArgs,
+) -> Result<Exit, Failure> {
+    let node_args = delivery.to.load()?;
+    let mut all = sign_all(issuer, statements, life)?;
+    if delivery.offline {
+        issuer.remember(&all)?;
+        let line = |issued: &Issued| signedfile::line(signedfile::RECORD, issued.record.as_bytes());
+        return print(&all.iter().map(line).collect::<String>());
+    }
+    // A revocation stops the renewals even if no station answers. For other records, this write
+    // only proves that the list is writable before anything is sent.
+    let revokes = all.iter().all(|issued| issued.record.is_tombstone());
+    issuer.remember(if revokes { &all } else { &[] })?;
+    let stations = Stations::connect(node_args).await.inspect_err(|_| {
+        if revokes {
+            log("the revocation is saved but not in effect. repeat the command, or run tidings record renew");
+        }
+    })?;
+
+    let mut answers = stations
+        .put_all(all.iter().map(|issued| &issued.record))
+        .await;
+    let mut applied = Vec::new();
+    for (issued, answers) in all.iter_mut().zip(&mut answers) {
+        // Another host with this key, whose clock is ahead, may have used a greater version.
+        if let Some(held) = stations.successor(&issued.record, answers).await {
+            issued.record = sign(issuer, issued.record.statement().clone(), life, Some(&held))?;
+            *answers = stations.put(&issued.record).await;
+        }
+        if answers.is_applied() {
+            applied.push(issued.clone());
+        }
+    }
+    issuer.remember(&applied)?;
+    finish(&stations, all.iter().map(|issued| &issued.record), &answers).await
+}
+
+/// Runs `tidings record put`.
+pub(super) async fn put(file: &Path, stations: StationsArgs) -> Result<Exit, Failure> {
+    let objects = signedfile::read(file, signedfile::RECORD)?;
+    let records = objects
+        .iter()
+        .zip(1..)
+        .map(|(bytes, number)| inspect::verify(file, number, bytes));
+    let records = records.collect::<Result<Vec<_>, _>>()?;
+    let stations = Stations::connect(stations.load()?).await?;
+    let answers = stations.put_all(records.iter()).await;
+    finish(&stations, records.iter(), &answers).await
+}
+
+/// Signs the first statement about each subject.
+fn sign_all(
+    issuer: &Issuer,
+    statements: Vec<Statement>,
+    life: Option<Duration>,
+) -> Result<Vec<Issued>, Failure> {
+    let listed = issuer.issued()?;
+    let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
+    for statement in statements {
+        let subject = statement.subject();
+        let key = subject.key(issuer.realm(), key_id(&issuer.key));
+        if !seen.insert(key) {
+            continue;
+        }
+        let previous = listed.get(&key).map(|issued| &issued.record);
+        let record = sign(issuer, statement, life, previous)?;
+        if record.is_tombstone() && previous.is_none() {
+            let name = inspect::name(&subject);
+            log(format_args!(
+                "warning: this key's list has no {name}. check it for a typing error"
+            ));
+        }
+        let renew = life.is_none() && !record.is_tombstone();
+        all.push(Issued { record, renew });
+    }
+    Ok(all)
+}
+
+fn sign(
+    issuer: &Issuer,
+    statement: Statement,
+    life: Option<Duration>,
+    previous: Option<&Record>,
+) -> Result<Record, Failure> {
+    let subject = statement.subject();
+    let mut draft = RecordDraft::new(issuer.realm(), statement, WallMs::new(format::now()));
+    draft.version = draft
+        .version
+        .max(previous.map_or(0, |record| record.version() + 1));
+    if let Some(life) = life {
+        let longest = Duration::from_millis(subject.max_life_ms());
+        if life.as_secs() == 0 || life > longest {
+            return Err(Failure::usage(format!(
+                "cannot use --for: a {} record lasts from 1s to {}. for longer, omit --for and run tidings record renew",
+                subject.type_name(),
+                humantime::format_duration(longest)
+            )));
+        }
+        draft.expires_at = draft.issued_at.saturating_add(life.as_millis() as u64);
+    }
+    issuer.sign(&draft)
+}
+
+/// Prints each applied record, logs each failure, and closes the node.
+async fn finish(
+    stations: &Stations,
+    records: impl ExactSizeIterator<Item = &Record>,
+    answers: &[Answers],
+) -> Result<Exit, Failure> {
+    let (mut exit, mut lines) = (Exit::Done, String::new());
+    if answers.len() < records.len() {
+        log("stopped before all records were sent. repeat the command");
+        exit = Exit::NoStation;
+    }
+    for (record, answers) in records.zip(answers) {
+        exit = exit.max(stations.check(&inspect::name(&record.statement().subject()), answers));
+        if answers.is_applied() {
+            lines += &format!("{}, {}\n", inspect::describe(record), answers.summary());
+        }
+    }
+    node::close(&stations.node).await;
+    print(&lines).map(|_| exit)
+}

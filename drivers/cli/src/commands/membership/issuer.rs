@@ -1,0 +1,231 @@
+//! The key of a realm or an organisation, and the list of what it has issued.
+//!
+//! The list is a JSON file named `KEY.records`. It holds no secret. Every change merges into it
+//! under a lock, so an operator can admit and revoke while a renewal runs.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tidings::crypto::{Profile, SecretKey};
+use tidings::record::{Record, RecordDraft, RecordKey, key_id};
+use tidings::{RealmId, WallMs};
+use tidings_common::{StateFile, StateFileError};
+
+use crate::files::{keyfile, textfile};
+use crate::terminal::exit::Failure;
+use crate::terminal::format;
+
+const FORMAT: u64 = 1;
+const MAX_BYTES: u64 = 256 << 20;
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Deserialize, Serialize)]
+struct ListFile {
+    format: u64,
+    realm: String,
+    org: Option<String>,
+    /// The id of the key that the list belongs to.
+    key: String,
+    records: Vec<ListEntry>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct ListEntry {
+    renew: bool,
+    /// The signed object in hex.
+    record: String,
+}
+
+/// The latest record about one subject.
+#[derive(Clone, Debug)]
+pub(super) struct Issued {
+    pub(super) record: Record,
+    /// Whether `tidings record renew` extends it.
+    pub(super) renew: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Issuer {
+    pub(super) key: SecretKey,
+    realm_name: String,
+    /// `None` for a realm's key.
+    pub(super) org: Option<String>,
+    list: PathBuf,
+}
+
+impl Issuer {
+    /// Creates an empty list, and the key unless it exists.
+    pub(super) fn create(
+        file: &Path,
+        realm_name: String,
+        org: Option<String>,
+    ) -> Result<Self, Failure> {
+        let list = file.with_added_extension("records");
+        if list.exists() {
+            return Err(unusable(
+                &list,
+                "it exists, and is never overwritten. choose another key file",
+            ));
+        }
+        let key = match file.exists() {
+            true => keyfile::load(file)?,
+            false => keyfile::create(file)?,
+        };
+        let issuer = Self {
+            key,
+            realm_name,
+            org,
+            list,
+        };
+        issuer.rewrite(|| Ok(Vec::new()))?;
+        Ok(issuer)
+    }
+
+    pub(super) fn open(file: &Path) -> Result<Self, Failure> {
+        let list = file.with_added_extension("records");
+        if !list.exists() {
+            let why = format!(
+                "{} is missing. name a key from tidings realm create or tidings org create",
+                list.display()
+            );
+            return Err(unusable(file, why));
+        }
+        let (key, contents) = (keyfile::load(file)?, read(&list)?);
+        if contents.key != key_id(&key).to_string() {
+            return Err(unusable(
+                &list,
+                "it belongs to another key. restore the matching pair",
+            ));
+        }
+        Ok(Self {
+            key,
+            realm_name: contents.realm,
+            org: contents.org,
+            list,
+        })
+    }
+
+    pub(super) fn open_realm(file: &Path) -> Result<Self, Failure> {
+        let issuer = Self::open(file)?;
+        match issuer.org {
+            None => Ok(issuer),
+            Some(_) => Err(unusable(
+                file,
+                "it is an organisation's key. name the realm's key, or use tidings org",
+            )),
+        }
+    }
+
+    /// Also returns the organisation's name.
+    pub(super) fn open_org(file: &Path) -> Result<(Self, String), Failure> {
+        let issuer = Self::open(file)?;
+        match issuer.org.clone() {
+            Some(org) => Ok((issuer, org)),
+            None => Err(unusable(
+                file,
+                "it is a realm's key. name the organisation's key, or use tidings realm",
+            )),
+        }
+    }
+
+    pub(super) fn realm(&self) -> RealmId {
+        RealmId::of_name(&self.realm_name)
+    }
+
+    /// `REALM=KEYID` or `org:NAME=KEYID`.
+    pub(super) fn public_name(&self) -> String {
+        let key = key_id(&self.key);
+        match &self.org {
+            Some(org) => format!("org:{org}={key}"),
+            None => format!("{}={key}", self.realm_name),
+        }
+    }
+
+    pub(super) fn sign(&self, draft: &RecordDraft) -> Result<Record, Failure> {
+        draft
+            .sign(&self.key)
+            .map_err(|error| Failure::usage(format!("cannot sign the record: {error}")))
+    }
+
+    /// Reads the list. It must hold only this key's records, because a renewal signs them again.
+    pub(super) fn issued(&self) -> Result<BTreeMap<RecordKey, Issued>, Failure> {
+        let own = (key_id(&self.key), self.realm());
+        let mut all = BTreeMap::new();
+        for (ListEntry { renew, record }, number) in read(&self.list)?.records.into_iter().zip(1..)
+        {
+            let bytes = base16ct::mixed::decode_vec(record).unwrap_or_default();
+            let record = Record::verify(Profile::ED25519, &bytes).ok();
+            let Some(record) = record.filter(|record| (record.signer(), record.realm()) == own)
+            else {
+                let why =
+                    format!("record {number} is not from this key and realm. restore the file");
+                return Err(unusable(&self.list, why));
+            };
+            merge(&mut all, Issued { record, renew });
+        }
+        Ok(all)
+    }
+
+    /// Adds the records that supersede the listed ones, and drops those that no station retains.
+    pub(super) fn remember(&self, changes: &[Issued]) -> Result<(), Failure> {
+        self.rewrite(|| {
+            let (mut all, now) = (self.issued()?, WallMs::new(format::now()));
+            for change in changes {
+                merge(&mut all, change.clone());
+            }
+            all.retain(|_, issued| issued.renew || now < issued.record.retain_until());
+            Ok(all.into_values().collect())
+        })
+    }
+
+    /// Replaces the list with the result of `records`, which runs under the lock.
+    fn rewrite(
+        &self,
+        records: impl FnOnce() -> Result<Vec<Issued>, Failure>,
+    ) -> Result<(), Failure> {
+        let failed = |error: StateFileError| unusable(&self.list, error);
+        let file = StateFile::new(&self.list).map_err(failed)?;
+        let _lock = keyfile::lock(&file, LOCK_TIMEOUT).map_err(failed)?;
+        let entry = |issued: &Issued| ListEntry {
+            renew: issued.renew,
+            record: base16ct::lower::encode_string(issued.record.as_bytes()),
+        };
+        let contents = ListFile {
+            format: FORMAT,
+            realm: self.realm_name.clone(),
+            org: self.org.clone(),
+            key: key_id(&self.key).to_string(),
+            records: records()?.iter().map(entry).collect(),
+        };
+        let text =
+            serde_json::to_string_pretty(&contents).map_err(|error| unusable(&self.list, error))?;
+        file.replace((text + "\n").as_bytes()).map_err(failed)
+    }
+}
+
+fn merge(all: &mut BTreeMap<RecordKey, Issued>, new: Issued) {
+    let key = new.record.key();
+    if all
+        .get(&key)
+        .is_none_or(|old| new.record.supersedes(&old.record))
+    {
+        all.insert(key, new);
+    }
+}
+
+fn read(list: &Path) -> Result<ListFile, Failure> {
+    let text = textfile::read(list, MAX_BYTES)
+        .map_err(|error| unusable(list, textfile::describe(&error)))?;
+    match serde_json::from_str::<ListFile>(&text) {
+        Ok(contents) if contents.format == FORMAT => Ok(contents),
+        Ok(_) => Err(unusable(list, "its format is unknown. use a newer release")),
+        Err(error) => Err(unusable(list, format!("{error}. restore the file"))),
+    }
+}
+
+fn unusable(file: &Path, why: impl Display) -> Failure {
+    Failure::usage(format!("cannot use {}: {why}", file.display()))
+}

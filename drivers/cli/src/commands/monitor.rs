@@ -1,0 +1,117 @@
+//! A station's HTTP endpoint: `/metrics`, `/healthz` and `/status`.
+
+mod metrics;
+pub(crate) mod snapshot;
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tidings_common::timeouts::ACCEPT_PAUSE;
+use tidings_tokio::StationServer;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+use crate::terminal::exit::Failure;
+use snapshot::Snapshot;
+
+/// Further connections wait in the listener's backlog.
+const MAX_CONNECTIONS: usize = 64;
+const MAX_REQUEST: usize = 16 * 1024;
+/// How long one request and its response may take.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+const TEXT: &str = "text/plain; charset=utf-8";
+const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+pub(crate) struct Monitor {
+    listener: TcpListener,
+    pub(crate) address: SocketAddr,
+}
+
+impl Monitor {
+    pub(crate) fn bind(address: SocketAddr) -> Result<Self, Failure> {
+        let bound = std::net::TcpListener::bind(address).and_then(|listener| {
+            listener.set_nonblocking(true)?;
+            Ok(Self {
+                address: listener.local_addr()?,
+                listener: TcpListener::from_std(listener)?,
+            })
+        });
+        bound.map_err(|error| {
+            Failure::usage(format!("cannot serve metrics on {address}: {error}. give --metrics a free port of this host"))
+        })
+    }
+
+    pub(crate) async fn serve(self, station: Arc<StationServer>) {
+        if !self.address.ip().is_loopback() {
+            tracing::warn!(
+                target: "tidings",
+                "anyone who can reach {} can read topic names and node ids. restrict that port",
+                self.address
+            );
+        }
+        let started = Instant::now();
+        let mut connections = JoinSet::new();
+        loop {
+            if connections.len() == MAX_CONNECTIONS {
+                connections.join_next().await;
+            }
+            match self.listener.accept().await {
+                Ok((stream, _)) => _ = connections.spawn(answer(stream, station.clone(), started)),
+                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            }
+        }
+    }
+}
+
+async fn answer(stream: TcpStream, station: Arc<StationServer>, started: Instant) {
+    let service = service_fn(|request| {
+        std::future::ready(Ok::<_, Infallible>(route(&request, &station, started)))
+    });
+    let connection = http1::Builder::new()
+        .keep_alive(false)
+        .half_close(true)
+        .max_buf_size(MAX_REQUEST)
+        .serve_connection(TokioIo::new(stream), service);
+    // A failed exchange affects only its client.
+    tokio::time::timeout(TIMEOUT, connection).await.ok();
+}
+
+fn route(
+    request: &Request<Incoming>,
+    station: &StationServer,
+    started: Instant,
+) -> Response<String> {
+    let snapshot = || Snapshot::of(station, started.elapsed());
+    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    let (status, kind, body) = match request.uri().path() {
+        _ if !reads => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
+        "/metrics" => (
+            StatusCode::OK,
+            PROMETHEUS,
+            metrics::Metrics::of(&snapshot()).to_string(),
+        ),
+        "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
+        "/healthz" if station.status().accepting => (StatusCode::OK, TEXT, "ok\n".into()),
+        "/healthz" => (StatusCode::SERVICE_UNAVAILABLE, TEXT, "draining\n".into()),
+        _ => (
+            StatusCode::NOT_FOUND,
+            TEXT,
+            "try /metrics, /healthz or /status\n".into(),
+        ),
+    };
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    headers.insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
+    response
+}

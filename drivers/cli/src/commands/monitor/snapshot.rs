@@ -1,0 +1,183 @@
+//! The state of a station at one moment. Its JSON form is the body of `/status`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tidings::{PeerStatus, StationLink};
+use tidings_tokio::{LimitReached, StationServer};
+
+use crate::terminal::format;
+
+/// The most links, and the most topics, that a snapshot lists.
+const MAX_ROWS: usize = 1000;
+
+/// Totals since the station started, by name.
+pub(crate) type Counts = BTreeMap<String, u64>;
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Snapshot {
+    pub(crate) id: String,
+    pub(crate) version: String,
+    pub(crate) uptime_ms: u64,
+    pub(crate) accepting: bool,
+    pub(crate) counters: Counts,
+    /// Invalid and duplicate publications.
+    pub(crate) faults: Counts,
+    pub(crate) rejected_connections: Counts,
+    pub(crate) tables: BTreeMap<String, Table>,
+    pub(crate) peers: Vec<Peer>,
+    /// The links with the most unanswered publications come first.
+    pub(crate) links: Vec<Link>,
+    pub(crate) links_omitted: usize,
+    /// The topics with the most lag come first.
+    pub(crate) topics: Vec<Topic>,
+    pub(crate) topics_omitted: usize,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Table {
+    pub(crate) used: u64,
+    pub(crate) capacity: Option<u64>,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Peer {
+    pub(crate) id: String,
+    pub(crate) connected: bool,
+    pub(crate) backlog: u64,
+    pub(crate) last_error: Option<String>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Link {
+    /// `None` during the handshake.
+    pub(crate) id: Option<String>,
+    pub(crate) role: Option<String>,
+    pub(crate) age_ms: u64,
+    pub(crate) round_trip_ms: Option<u64>,
+    pub(crate) subscriptions: u64,
+    pub(crate) unanswered: u64,
+}
+
+/// A topic or a subscribed filter.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Topic {
+    pub(crate) realm: String,
+    pub(crate) name: String,
+    pub(crate) subscribers: u64,
+    pub(crate) published: u64,
+    pub(crate) retained: u64,
+    pub(crate) lag: u64,
+}
+
+impl Snapshot {
+    pub(super) fn of(station: &StationServer, uptime: Duration) -> Self {
+        let (mut status, io) = (station.status(), station.io());
+        let traffic = [
+            ("received_bytes", io.bytes_read),
+            ("sent_bytes", io.bytes_written),
+        ];
+        status
+            .links
+            .sort_by_key(|link| Reverse((link.unanswered, link.subscriptions)));
+        let mut topics = topics(station);
+        topics.sort_by_key(|topic| Reverse((topic.lag, topic.published)));
+        Self {
+            id: status.id.to_string(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime_ms: uptime.as_millis() as u64,
+            accepting: status.accepting,
+            counters: counts(status.counters.into_iter().chain(traffic)),
+            faults: counts(
+                status
+                    .faults
+                    .iter()
+                    .map(|(fault, total)| (fault.text(), total)),
+            ),
+            rejected_connections: counts(rejected_connections(station)),
+            tables: tables(station),
+            peers: status.peers.iter().map(Peer::from).collect(),
+            links_omitted: status.links.len().saturating_sub(MAX_ROWS),
+            links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),
+            topics_omitted: topics.len().saturating_sub(MAX_ROWS),
+            topics: topics.into_iter().take(MAX_ROWS).collect(),
+        }
+    }
+
+    pub(super) fn to_json(&self) -> String {
+        format::printable_json(&serde_json::json!(self).to_string()) + "\n"
+    }
+}
+
+/// Failed TLS handshakes and connections rejected at a limit, by reason.
+pub(crate) fn rejected_connections(station: &StationServer) -> Vec<(&'static str, u64)> {
+    let (faults, connections) = (station.tls_faults(), station.connection_counts());
+    let faults = faults.iter().map(|(fault, total)| (fault.text(), total));
+    let limits = LimitReached::ALL
+        .iter()
+        .map(|limit| (limit.text(), connections.refused(*limit)));
+    faults.chain(limits).collect()
+}
+
+fn counts(totals: impl IntoIterator<Item = (&'static str, u64)>) -> Counts {
+    totals
+        .into_iter()
+        .map(|(name, total)| (name.to_owned(), total))
+        .collect()
+}
+
+fn tables(station: &StationServer) -> BTreeMap<String, Table> {
+    let lines = station.memory().lines.into_iter().map(|line| {
+        let table = Table {
+            used: line.used as u64,
+            capacity: (line.capacity != usize::MAX).then_some(line.capacity as u64),
+            bytes: line.bytes as u64,
+        };
+        (line.name.to_owned(), table)
+    });
+    lines.collect()
+}
+
+fn topics(station: &StationServer) -> Vec<Topic> {
+    let topics = station.realms().into_iter().flat_map(|realm| {
+        station
+            .topics(realm.id)
+            .into_iter()
+            .map(move |topic| Topic {
+                realm: realm.id.to_string(),
+                name: topic.name,
+                subscribers: topic.subscribers as u64,
+                published: topic.published,
+                retained: topic.retained as u64,
+                lag: topic.lag,
+            })
+    });
+    topics.collect()
+}
+
+impl From<&PeerStatus> for Peer {
+    fn from(peer: &PeerStatus) -> Self {
+        Self {
+            id: peer.id.to_string(),
+            connected: peer.connected,
+            backlog: peer.backlog,
+            last_error: peer.last_error.map(str::to_owned),
+        }
+    }
+}
+
+impl From<&StationLink> for Link {
+    fn from(link: &StationLink) -> Self {
+        Self {
+            id: link.peer.map(|id| id.to_string()),
+            role: link.role.map(|role| role.to_string()),
+            age_ms: format::now().saturating_sub(link.since.as_millis()),
+            round_trip_ms: link.round_trip.map(|time| time.as_millis() as u64),
+            subscriptions: link.subscriptions as u64,
+            unanswered: link.unanswered as u64,
+        }
+    }
+}

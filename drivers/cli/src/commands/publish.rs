@@ -1,0 +1,259 @@
+//! `tidings pub`: publishes each record of the input and waits for every outcome.
+
+pub(super) mod args;
+mod input;
+mod json_stream;
+mod ledger;
+mod lines;
+mod outbox;
+mod record;
+
+use std::time::Duration;
+
+use tidings::{GroupId, Publish, RealmId, Refusal, topic};
+use tokio::time::Instant;
+
+use crate::files::keyfile;
+use crate::startup::sealing::KeyWait;
+use crate::startup::{node, sealing};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format::count;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+use crate::values::{payload, realm};
+use args::{OnInvalid, PubArgs};
+use input::{Input, Source};
+pub(crate) use ledger::Ledger;
+use ledger::add_one;
+pub(crate) use outbox::{Outbox, Unsent};
+use record::{Content, Record};
+
+/// How many invalid records are logged one by one. The ledger counts all of them.
+const MAX_LOGGED_INVALID: u64 = 10;
+/// How far `--rate` may catch up after a pause in the input or an outage.
+const MAX_CATCH_UP: Duration = Duration::from_secs(1);
+
+/// Runs `tidings pub`.
+pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
+    check(&args)?;
+    let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
+    let sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
+    let start = async {
+        let source = Source::open(&args).await?;
+        let node = node::start(&args.node, true, sealing.resolver())?;
+        let group = sealing.join(&node, &args.node, realm).await?;
+        node::connected(&node, &args.node).await?;
+        Ok::<_, Failure>((source, node, group))
+    };
+    let Some((source, node, group)) = Shutdown::cancels(start).await.transpose()? else {
+        log(Ledger::new().line());
+        return Ok(Exit::NoStation);
+    };
+    keyfile::log_identity(node.id(), args.node.key.as_deref());
+    if let Some(prefix) = &sealing.prefix {
+        log(format_args!("sealed for group {prefix}"));
+    }
+
+    let ledger = Ledger::new();
+    let mut input = source.start(&args);
+    let mut sender = Sender {
+        args: &args,
+        realm,
+        group,
+        ledger: &ledger,
+        outbox: Outbox::new(&node, &args.node, &ledger),
+        next_send: Instant::now(),
+        current_line: None,
+    };
+    let result = tokio::select! {
+        result = sender.publish_all(&mut input) => result,
+        () = ledger.show_progress() => Ok(()),
+        () = Shutdown::requested() => Ok(()),
+    };
+    sender.outbox.settle_all().await;
+    ledger.records_read.set(input.close().await);
+    if let Some(line) = sender.current_line {
+        log(format_args!(
+            "stopped at line {line}: the input from there on was not sent"
+        ));
+    }
+    if ledger.was_refused_for_time() {
+        log(node::clock_advice(&node, &args.node));
+    }
+    node::close(&node).await;
+    log(ledger.line());
+    if ledger.no_subscriber.get() > 0 {
+        log("some publications had no subscriber. to receive them, start tidings sub first");
+    }
+    result.map(|()| ledger.exit())
+}
+
+fn check(args: &PubArgs) -> Result<(), Failure> {
+    let refuse = |why: &str| Failure::usage(format!("cannot publish to {:?}: {why}", args.topic));
+    topic::check_topic(&args.topic).map_err(|fault| {
+        refuse(&format!(
+            "{fault}. a topic is 1 to 16 segments joined by /, without *"
+        ))
+    })?;
+    if topic::is_system(&args.topic) {
+        return Err(refuse(node::SYSTEM_TOPIC));
+    }
+    if args.ttl.is_some_and(|ttl| ttl > Duration::from_secs(3600)) {
+        return Err(refuse("--ttl is over one hour. choose a shorter one"));
+    }
+    Ok(())
+}
+
+/// Turns records into publications.
+struct Sender<'a> {
+    args: &'a PubArgs,
+    realm: RealmId,
+    group: Option<GroupId>,
+    ledger: &'a Ledger,
+    outbox: Outbox<'a>,
+    /// The earliest time at which `--rate` allows the next publication.
+    next_send: Instant,
+    /// The line of the record that is being sent.
+    current_line: Option<u64>,
+}
+
+impl Sender<'_> {
+    async fn publish_all(&mut self, input: &mut Input) -> Result<(), Failure> {
+        loop {
+            let batch = tokio::select! {
+                batch = input.next() => batch?,
+                // Keeps the progress display current while the input is idle.
+                true = self.outbox.settle_next() => continue,
+            };
+            let Some(batch) = batch else { return Ok(()) };
+            for Record { line, content } in batch {
+                self.current_line = line;
+                // Signals and progress need a turn even if nothing blocks.
+                tokio::task::consume_budget().await;
+                self.publish(content).await?;
+            }
+            self.current_line = None;
+        }
+    }
+
+    async fn publish(&mut self, content: Content) -> Result<(), Failure> {
+        let (realm, topic) = (self.realm, self.args.topic.as_str());
+        let mut invalid = None;
+        let mut request = match content {
+            Content::Text(text) => Publish::raw(realm, topic, payload::text(&text)),
+            Content::Bytes(bytes) => Publish::raw(realm, topic, payload::bytes(&bytes)),
+            Content::Json(value) => match Publish::new(realm, topic, &value) {
+                Ok(request) => request,
+                Err(fault) => {
+                    return self.reject(
+                        &format!("the wire cannot carry it ({fault})"),
+                        "simplify the value",
+                    );
+                }
+            },
+            Content::Invalid { why, bytes: None } => return self.reject(&why, "split it"),
+            Content::Invalid {
+                why,
+                bytes: Some(bytes),
+            } => {
+                if self.args.on_invalid != OnInvalid::Bytes {
+                    return self.reject(
+                        &why,
+                        "correct it, or use --on-invalid skip or --on-invalid bytes",
+                    );
+                }
+                invalid = Some(why);
+                Publish::raw(realm, topic, payload::bytes(&bytes))
+            }
+        };
+        if let Some(ttl) = self.args.ttl {
+            request = request.ttl(ttl);
+        }
+        if let Some(group) = self.group {
+            request = request.group(group);
+        }
+        if self.args.one {
+            request = request.one();
+        }
+        self.pace().await;
+        match self.send(request).await? {
+            Ok(()) => {
+                if let Some(why) = invalid {
+                    add_one(&self.ledger.sent_as_bytes);
+                    self.log_invalid("sent as bytes", &why);
+                }
+                Ok(())
+            }
+            Err(Unsent::NoStation(failure)) => Err(failure),
+            Err(Unsent::Refused(Refusal::TooLarge { limit })) => self.reject(
+                &format!("it is too large, {} bytes are allowed", count(limit.into())),
+                "split it, or raise max_frame and publication_bytes in the configuration",
+            ),
+            Err(Unsent::Refused(reason)) => Err(match (reason, self.args.node.epoch_file()) {
+                (Refusal::EpochNotKept { .. }, Some(file)) => self.failure(&format!(
+                    "{} cannot be written. check its folder, or name another file with --epochs",
+                    file.display()
+                )),
+                (reason, _) => self.failure(&reason.to_string()),
+            }),
+        }
+    }
+
+    /// Sends a publication, and waits through an outage of the group's distributor.
+    async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
+        if self.args.seal.pull.grant.is_none() {
+            return Ok(self.outbox.send(request).await);
+        }
+        let mut wait = KeyWait::new(self.args.node.wait.unwrap_or(node::OUTAGE_TIMEOUT));
+        loop {
+            match self.outbox.send(request.clone()).await {
+                Err(Unsent::Refused(Refusal::Group { reason, .. })) => {
+                    wait.pause(Some(reason)).await?
+                }
+                Err(Unsent::Refused(Refusal::GroupPending { .. })) => wait.pause(None).await?,
+                sent => return Ok(sent),
+            }
+        }
+    }
+
+    /// Waits until `--rate` allows the next publication.
+    async fn pace(&mut self) {
+        let Some(rate) = self.args.rate else { return };
+        if self.next_send > Instant::now() {
+            tokio::time::sleep_until(self.next_send).await;
+        }
+        let forfeited = self.next_send.elapsed().saturating_sub(MAX_CATCH_UP);
+        self.next_send += forfeited + Duration::from_secs(1) / rate;
+    }
+
+    /// Skips the current record if `--on-invalid skip` allows that, and fails otherwise.
+    fn reject(&self, why: &str, next_step: &str) -> Result<(), Failure> {
+        if self.args.on_invalid != OnInvalid::Skip {
+            return Err(self.failure(&format!("{why}. {next_step}")));
+        }
+        add_one(&self.ledger.skipped);
+        self.log_invalid("skipped", why);
+        Ok(())
+    }
+
+    fn log_invalid(&self, action: &str, why: &str) {
+        let total = self.ledger.skipped.get() + self.ledger.sent_as_bytes.get();
+        if total <= MAX_LOGGED_INVALID {
+            log(format_args!("{} {action}: {why}", self.location()));
+        } else if total == MAX_LOGGED_INVALID + 1 {
+            log("further invalid lines are only counted");
+        }
+    }
+
+    fn failure(&self, why: &str) -> Failure {
+        Failure::usage(format!("cannot publish {}: {why}", self.location()))
+    }
+
+    fn location(&self) -> String {
+        match (self.current_line, &self.args.message) {
+            (Some(line), _) => format!("line {line}"),
+            (None, Some(_)) => "the message".to_owned(),
+            (None, None) => "the file".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The flags of `tidings pub`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+
+use crate::settings::node_args::NodeArgs;
+use crate::settings::sealing::SealArgs;
+use crate::values::parse;
+
+#[derive(Debug, Args)]
+pub(crate) struct PubArgs {
+    /// The topic, such as demo/hello
+    pub(crate) topic: String,
+    /// The file to publish; - is standard input
+    #[arg(default_value = "-", value_parser = parse::path_flag())]
+    pub(crate) file: PathBuf,
+    /// Publish this text instead of reading a file
+    #[arg(
+        short,
+        long,
+        value_name = "TEXT",
+        conflicts_with = "file",
+        allow_hyphen_values = true
+    )]
+    pub(crate) message: Option<String>,
+    /// Publish each JSON value; a value may span several lines
+    #[arg(long, conflicts_with_all = ["lines", "raw"])]
+    pub(crate) json: bool,
+    /// Publish each line as text (the default)
+    #[arg(long, conflicts_with = "raw")]
+    pub(crate) lines: bool,
+    /// Publish the whole input as one byte string
+    #[arg(long)]
+    pub(crate) raw: bool,
+    /// What to do with a line that is not UTF-8, not JSON or too large
+    #[arg(long, value_name = "ACTION", value_enum, ignore_case = true, default_value_t = OnInvalid::Stop, conflicts_with = "raw")]
+    pub(crate) on_invalid: OnInvalid,
+    /// Deliver each publication to one subscriber, in rotation; without ordering or gap notices
+    #[arg(long)]
+    pub(crate) one: bool,
+    /// Maximum publications per second
+    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=u32::MAX.into()))]
+    pub(crate) rate: Option<u32>,
+    /// How long a publication stays valid, one hour at most
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    pub(crate) ttl: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) seal: SealArgs,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OnInvalid {
+    /// Stop, and name the line
+    Stop,
+    /// Skip the line and count it
+    Skip,
+    /// Publish the line as a byte string; stop if it is too large
+    Bytes,
+}

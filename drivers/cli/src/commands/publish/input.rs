@@ -1,0 +1,170 @@
+//! Reads the input of `pub` on a thread of its own, because a read may block indefinitely.
+//!
+//! Records are passed on after every read, so a typed line is published at once.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::args::PubArgs;
+use super::json_stream::JsonStream;
+use super::lines::{LineSplitter, MAX_BYTES};
+use super::record::{Content, Record};
+use crate::files::textfile;
+use crate::terminal::blocking::Blocking;
+use crate::terminal::exit::Failure;
+
+const READ_BYTES: usize = 64 << 10;
+/// How long to spend counting the rest of a file after an early end.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// An input that is open, but of which nothing has been read.
+pub(super) struct Source {
+    reader: Box<dyn Read + Send>,
+    name: String,
+    /// Whether reading leaves the data in place, as it does in a regular file.
+    rereadable: bool,
+}
+
+impl Source {
+    /// Opens `--message`, the file or standard input.
+    pub(super) async fn open(args: &PubArgs) -> Result<Self, Failure> {
+        let source = |reader, name: &str, rereadable| Self {
+            reader,
+            name: name.to_owned(),
+            rereadable,
+        };
+        if let Some(message) = &args.message {
+            return Ok(source(
+                Box::new(io::Cursor::new(message.clone())),
+                "the message",
+                true,
+            ));
+        }
+        if args.file == Path::new("-") {
+            return Ok(source(
+                Box::new(Blocking(io::stdin())),
+                "standard input",
+                false,
+            ));
+        }
+        let (path, name) = (args.file.clone(), args.file.display().to_string());
+        let refuse = |why: &str| {
+            Failure::usage(format!(
+                "cannot read {name}: {why}. name a file or - for standard input, or publish a text with -m/--message TEXT"
+            ))
+        };
+        // Opening a FIFO blocks until it has a writer.
+        let opened = tokio::task::spawn_blocking(move || File::open(path)).await;
+        let file = opened
+            .unwrap_or_else(|error| Err(error.into()))
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => refuse("no such file"),
+                _ => refuse(&error.to_string()),
+            })?;
+        if args.file.is_dir() {
+            return Err(refuse("it is a folder"));
+        }
+        Ok(source(Box::new(Blocking(file)), &name, args.file.is_file()))
+    }
+
+    /// Starts reading records in the format that `args` selects.
+    pub(super) fn start(self, args: &PubArgs) -> Input {
+        let (sender, batches) = mpsc::channel(1);
+        let total = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&total);
+        let (raw, json, message) = (args.raw, args.json, args.message.clone());
+        std::thread::spawn(move || {
+            let send = |records: Vec<Record>| {
+                counter.fetch_add(records.len() as u64, Ordering::Relaxed);
+                sender
+                    .blocking_send(Ok(records))
+                    .map_err(|_| io::ErrorKind::BrokenPipe.into())
+            };
+            let send_whole = |content| {
+                send(vec![Record {
+                    line: None,
+                    content,
+                }])
+            };
+            let result = match message {
+                _ if raw => read_whole(self.reader).and_then(send_whole),
+                Some(text) if !json => send_whole(Content::Text(
+                    text.trim_start_matches('\u{feff}').to_owned(),
+                )),
+                _ => read_lines(self.reader, json.then(JsonStream::default), send),
+            };
+            if let Err(error) = result {
+                let message = format!("cannot read {}: {}", self.name, textfile::describe(&error));
+                sender.blocking_send(Err(Failure::usage(message))).ok();
+            }
+        });
+        Input {
+            batches,
+            total,
+            rereadable: self.rereadable,
+        }
+    }
+}
+
+/// The receiving end of the reader thread, which runs at most two reads ahead.
+pub(super) struct Input {
+    batches: mpsc::Receiver<Result<Vec<Record>, Failure>>,
+    total: Arc<AtomicU64>,
+    rereadable: bool,
+}
+
+impl Input {
+    /// The next records, or `None` at the end of the input. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Record>>, Failure> {
+        self.batches.recv().await.transpose()
+    }
+
+    /// Stops reading and returns the number of records read. The rest of a regular file is counted
+    /// too, as far as [`COUNT_TIMEOUT`] allows.
+    pub(super) async fn close(mut self) -> u64 {
+        if self.rereadable {
+            let rest = async { while self.batches.recv().await.is_some() {} };
+            tokio::time::timeout(COUNT_TIMEOUT, rest).await.ok();
+        }
+        self.total.load(Ordering::Relaxed)
+    }
+}
+
+fn read_whole(reader: impl Read) -> io::Result<Content> {
+    let mut bytes = Vec::new();
+    reader.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(if bytes.len() > MAX_BYTES {
+        Content::too_large()
+    } else {
+        Content::Bytes(bytes)
+    })
+}
+
+fn read_lines(
+    mut reader: impl Read,
+    mut json: Option<JsonStream>,
+    send: impl Fn(Vec<Record>) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut splitter = LineSplitter::default();
+    let (mut buffer, mut head) = (vec![0; READ_BYTES], Vec::new());
+    loop {
+        let length = reader.read(&mut buffer)?;
+        let chunk = &buffer[..length];
+        head.extend(chunk.iter().take(textfile::HEAD_BYTES - head.len()));
+        textfile::check_encoding(&head)?;
+        let lines = splitter.feed(chunk);
+        send(match &mut json {
+            Some(json) => json.feed(lines, chunk.is_empty()),
+            None => lines.into_iter().map(Record::text).collect(),
+        })?;
+        if chunk.is_empty() {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The closing ledger of a publisher, and its progress display.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use tidings::Outcome;
+use tidings::code::PublishRefusal;
+use tokio::time::Instant;
+
+use crate::terminal::exit::Exit;
+use crate::terminal::format::{self, count};
+use crate::terminal::stderr::{self, log};
+
+/// Counts of this run's records and publications, by outcome.
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    began: Instant,
+    pub(crate) published: Cell<u64>,
+    routed: Cell<u64>,
+    pub(super) no_subscriber: Cell<u64>,
+    refused: Cell<u64>,
+    unknown: Cell<u64>,
+    last_refusal: Cell<Option<PublishRefusal>>,
+    pub(super) skipped: Cell<u64>,
+    pub(super) sent_as_bytes: Cell<u64>,
+    /// Set when the run ends. Records that were neither published nor skipped are "not sent".
+    pub(super) records_read: Cell<u64>,
+}
+
+pub(super) fn add_one(counter: &Cell<u64>) {
+    counter.set(counter.get() + 1);
+}
+
+impl Ledger {
+    pub(crate) fn new() -> Self {
+        Self {
+            began: Instant::now(),
+            published: Cell::new(0),
+            routed: Cell::new(0),
+            no_subscriber: Cell::new(0),
+            refused: Cell::new(0),
+            unknown: Cell::new(0),
+            last_refusal: Cell::new(None),
+            skipped: Cell::new(0),
+            sent_as_bytes: Cell::new(0),
+            records_read: Cell::new(0),
+        }
+    }
+
+    pub(super) fn settle(&self, outcome: Outcome) {
+        match outcome {
+            Outcome::Routed { .. } => add_one(&self.routed),
+            Outcome::NoSubscriber => add_one(&self.no_subscriber),
+            Outcome::Refused(reason) => {
+                add_one(&self.refused);
+                self.last_refusal.set(Some(reason));
+            }
+            _ => add_one(&self.unknown),
+        }
+    }
+
+    fn answered(&self) -> u64 {
+        self.routed.get() + self.no_subscriber.get() + self.refused.get() + self.unknown.get()
+    }
+
+    fn unanswered(&self) -> u64 {
+        self.published.get() - self.answered()
+    }
+
+    pub(crate) fn line(&self) -> String {
+        let spent = self.began.elapsed();
+        let mut line = format!(
+            "published {}: routed {}, no subscriber {}, refused {}, unknown {}",
+            count(self.published.get()),
+            count(self.routed.get()),
+            count(self.no_subscriber.get()),
+            count(self.refused.get()),
+            count(self.unknown.get()),
+        );
+        let handled = self.published.get() + self.skipped.get();
+        for (name, number) in [
+            ("unanswered", self.unanswered()),
+            ("sent as bytes", self.sent_as_bytes.get()),
+            ("skipped", self.skipped.get()),
+            ("not sent", self.records_read.get().saturating_sub(handled)),
+        ] {
+            if number > 0 {
+                line += &format!(", {name} {}", count(number));
+            }
+        }
+        if let Some(reason) = self.last_refusal.get() {
+            line += &format!(" (last refusal: {})", reason.text());
+        }
+        line + &format!("; {}{}", format::duration(spent), self.rate())
+    }
+
+    /// Publications per second. Empty for a run that is too short to measure.
+    fn rate(&self) -> String {
+        let spent = self.began.elapsed().as_secs_f64();
+        if spent < 0.1 {
+            return String::new();
+        }
+        format!(
+            ", {}/s",
+            count((self.published.get() as f64 / spent) as u64)
+        )
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        if self.refused.get() > 0 {
+            Exit::Refused
+        } else if self.unknown.get() + self.unanswered() > 0 {
+            Exit::Lost
+        } else {
+            Exit::Done
+        }
+    }
+
+    /// Whether the last refusal points to a wrong clock.
+    pub(super) fn was_refused_for_time(&self) -> bool {
+        matches!(
+            self.last_refusal.get(),
+            Some(PublishRefusal::NotYetValid | PublishRefusal::Expired)
+        )
+    }
+
+    /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s.
+    pub(super) async fn show_progress(&self) {
+        let terminal = format::stderr_is_terminal();
+        let mut tick = tokio::time::interval(Duration::from_secs(if terminal { 1 } else { 5 }));
+        tick.tick().await;
+        loop {
+            tick.tick().await;
+            if terminal {
+                let (published, answered) = (count(self.published.get()), count(self.answered()));
+                stderr::progress(format_args!(
+                    "published {published}, answered {answered}{}",
+                    self.rate()
+                ));
+            } else {
+                log(self.line());
+            }
+        }
+    }
+}

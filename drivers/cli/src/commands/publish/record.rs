@@ -1,0 +1,54 @@
+//! The unit of input that becomes one publication.
+
+use serde_json::Value;
+
+use super::lines::{Line, MAX_BYTES};
+use crate::terminal::format::count;
+
+/// A line, a JSON value or a whole input.
+#[derive(Debug)]
+pub(super) struct Record {
+    /// The line where the record starts. `None` if the record is the whole input.
+    pub(super) line: Option<u64>,
+    pub(super) content: Content,
+}
+
+#[derive(Debug)]
+pub(super) enum Content {
+    Text(String),
+    Json(Value),
+    Bytes(Vec<u8>),
+    /// Input that is not in the requested format. `bytes` is `None` if it was too long to keep.
+    Invalid {
+        why: String,
+        bytes: Option<Vec<u8>>,
+    },
+}
+
+impl Content {
+    pub(super) fn too_large() -> Self {
+        let why = format!("it is too large, over {} bytes", count(MAX_BYTES as u64));
+        Self::Invalid { why, bytes: None }
+    }
+}
+
+impl Record {
+    /// Reads a line as text.
+    pub(super) fn text(line: Line) -> Self {
+        let content = match line.bytes.map(String::from_utf8) {
+            Some(Ok(text)) => Content::Text(text),
+            Some(Err(error)) => Content::Invalid {
+                why: format!(
+                    "it is not UTF-8 at byte {}, perhaps Latin-1 or Windows-1252",
+                    error.utf8_error().valid_up_to() + 1
+                ),
+                bytes: Some(error.into_bytes()),
+            },
+            None => Content::too_large(),
+        };
+        Self {
+            line: Some(line.number),
+            content,
+        }
+    }
+}

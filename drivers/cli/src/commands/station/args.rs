@@ -1,0 +1,72 @@
+//! The flags of `tidings station`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use tidings::StationConfig;
+
+use crate::settings::admission::AdmissionSettings;
+use crate::settings::backbone::BackboneSettings;
+use crate::settings::config::Config;
+use crate::settings::station::StationPart;
+use crate::terminal::exit::Failure;
+use crate::values::parse;
+
+#[derive(Debug, Args)]
+pub(crate) struct StationArgs {
+    /// Read settings from the [station] table of this file; flags take precedence
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    config: Option<PathBuf>,
+    /// Where to listen: tls://HOST:PORT, or tcp://HOST:PORT for this host only; port 0 picks a free
+    /// port [default: tcp://127.0.0.1:7400]
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<String>,
+    /// The station's key file [default: a temporary key]
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    key: Option<PathBuf>,
+    /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = parse::probe)]
+    probe: Option<Duration>,
+    /// Publications retained per topic for slow or returning subscribers [default: 10,000]
+    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=10_000_000))]
+    ring: Option<u32>,
+    /// Another station of the mesh: tls://NODEID@HOST:PORT, or tcp://NODEID@HOST:PORT on this host;
+    /// repeatable; needs --key; the station skips its own address
+    #[arg(long = "peer", value_name = "ADDRESS")]
+    peers: Vec<String>,
+    /// The name of the mesh; peers with different names refuse each other
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    mesh_name: Option<String>,
+    /// Serve /metrics, /healthz and /status over HTTP, without authentication, such as on
+    /// 127.0.0.1:7401
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
+    metrics: Option<SocketAddr>,
+    #[command(flatten)]
+    admission: AdmissionSettings,
+    #[command(flatten)]
+    backbone: BackboneSettings,
+}
+
+impl StationArgs {
+    /// Loads the configuration file and overrides its settings with the flags.
+    pub(super) fn into_settings(self) -> Result<StationPart, Failure> {
+        let mut settings = Config::load_or_default(self.config.as_deref())?.station;
+        settings.key = self.key.or(settings.key);
+        settings.listen = self.listen.or(settings.listen);
+        settings.metrics = self.metrics.or(settings.metrics);
+        if let Some(ring) = self.ring {
+            settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
+        }
+        settings.core.set(self.probe, StationConfig::probe_every);
+        settings.mesh_name = self.mesh_name.or(settings.mesh_name);
+        if !self.peers.is_empty() {
+            settings.peers = self.peers;
+        }
+        settings.admission.override_with(self.admission)?;
+        settings.backbone.override_with(self.backbone);
+        Ok(settings)
+    }
+}

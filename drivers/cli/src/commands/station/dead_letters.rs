@@ -1,0 +1,52 @@
+//! Tells the operator about input that reached no subscriber.
+
+use std::time::{Duration, Instant};
+
+use tidings::{DeadLetter, StationStatus};
+use tidings_tokio::StationServer;
+
+use crate::terminal::format::count;
+use crate::terminal::stderr::log;
+
+/// Publishing without a subscriber is often normal, so it must not fill the log.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The most dead letters read per update. A busy station may never run out of them.
+const MAX_BATCH: usize = 4096;
+
+/// Logs the first dead letter at once, and then the totals at most once a minute.
+#[derive(Default)]
+pub(super) struct DeadLetterLog {
+    latest: Option<DeadLetter>,
+    logged_at: Option<Instant>,
+}
+
+impl DeadLetterLog {
+    pub(super) async fn update(&mut self, station: &StationServer) {
+        for _ in 0..MAX_BATCH {
+            match station.next_dead_letter(Duration::ZERO).await {
+                Some(letter) => self.latest = Some(letter),
+                None => break,
+            }
+        }
+        if self.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
+            && let Some(letter) = self.latest.take()
+        {
+            self.logged_at = Some(Instant::now());
+            log(format_args!(
+                "dead letters so far: {}; most recently {:?} from {:.8}",
+                totals(&station.status()).join(", "),
+                letter.subject,
+                letter.origin.to_string(),
+            ));
+        }
+    }
+}
+
+/// The count of each reason that has occurred, such as `3 no_subscriber`.
+pub(super) fn totals(status: &StationStatus) -> Vec<String> {
+    let totals = status.counters.iter().filter_map(|&(name, total)| {
+        let reason = name.strip_prefix("dead_letters_")?;
+        (total > 0 && reason != "discarded").then(|| format!("{} {reason}", count(total)))
+    });
+    totals.collect()
+}

@@ -1,0 +1,120 @@
+//! `tidings sub`: prints facts to standard output, and notices and a ledger to standard error.
+
+pub(super) mod args;
+mod audit;
+mod checkpoints;
+mod missing;
+mod output;
+mod print;
+mod reader;
+mod template;
+
+use tidings::{OnFull, RealmId, Sources, Subscribe, topic};
+
+use crate::files::keyfile;
+use crate::files::positionfile::PositionFile;
+use crate::files::sourcefile::{self, AllowedPublishers};
+use crate::startup::{node, sealing};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+use crate::values::realm;
+use args::SubArgs;
+use audit::Audit;
+use reader::Reader;
+
+/// Runs `tidings sub`.
+pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
+    let filter = args.filter.as_str();
+    let refuse = |why: &str| Failure::usage(format!("cannot subscribe to {filter:?}: {why}"));
+    topic::check_filter(filter).map_err(|fault| {
+        refuse(&format!(
+            "{fault}. a filter is 1 to 16 segments joined by /; {WILDCARDS}"
+        ))
+    })?;
+    if topic::is_system(filter) {
+        return Err(refuse(node::SYSTEM_TOPIC));
+    }
+    if let Some(foreign) = filter
+        .split(['/', '.'])
+        .find(|segment| ["#", "+", ">"].contains(segment))
+    {
+        log(format_args!(
+            "hint: {foreign} is a plain character here, not a wildcard. segments are joined by /; {WILDCARDS}"
+        ));
+    }
+    let realm = realm::select(args.node.realm.as_deref(), filter)?;
+    let sources = args::sources(&args.from)?;
+    let position_file = args
+        .resume
+        .as_ref()
+        .map(|path| PositionFile::open(path, realm, filter))
+        .transpose()?;
+    let sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
+    let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
+    let node = node::start(&args.node, false, resolver)?;
+
+    let summary = format!("hears {filter} from {sources}");
+    let mut request = Subscribe::new(realm, filter, sources)
+        .mode(args.mode.into())
+        .on_full(OnFull::Pause);
+    if let Some(file) = &position_file {
+        request = match file.positions() {
+            Some(positions) => request
+                .resume_from(positions)
+                .map_err(|_| file.malformed())?,
+            None => request.committing(),
+        };
+    }
+    let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
+        return Ok(stopped_early(&args));
+    };
+    if let Some(group) = joined? {
+        request = request.group(group);
+    }
+    // Subscribing before the first link is up sends the request with the least delay.
+    let subscription = node
+        .subscribe(request)
+        .map_err(|refused| refuse(&format!("{refused}. correct the filter or the sources")))?;
+    let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;
+    if connected.transpose()?.is_none() && !node::has_connected(&node) {
+        return Ok(stopped_early(&args));
+    }
+    keyfile::log_identity(node.id(), args.node.key.as_deref());
+    log(summary);
+    Reader::new(&args, node, subscription, position_file)
+        .run()
+        .await
+}
+
+/// Ends a run that a signal stopped before it could subscribe.
+fn stopped_early(args: &SubArgs) -> Exit {
+    log(Audit::default().close(args.mode.into(), None, 0).0);
+    Exit::NoStation
+}
+
+const WILDCARDS: &str = "* matches one whole segment, and a final ** matches one or more";
+
+/// Loads the sources file, if `sources` needs one.
+fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<AllowedPublishers, Failure> {
+    if !matches!(sources, Sources::Members | Sources::Org(_)) {
+        return Ok(AllowedPublishers::default());
+    }
+    let realm = realm::name(args.node.realm.as_deref(), &args.filter);
+    if args.node.trusts(RealmId::of_name(realm)) {
+        return match args.sources {
+            None => Ok(AllowedPublishers::default()),
+            Some(_) => Err(Failure::usage(format!(
+                "cannot subscribe: both --sources and a trusted key define the members of {realm:?}. keep one of the two"
+            ))),
+        };
+    }
+    let Some(file) = args.sources.as_ref().or(args.node.file.sources.as_ref()) else {
+        return Err(Failure::usage(format!(
+            "cannot subscribe: the members are unknown. pass --trust {realm}=KEYID, or --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.trust or node.sources in the configuration"
+        )));
+    };
+    let publishers = sourcefile::load(file)?;
+    publishers.check(file, realm, sources)?;
+    Ok(publishers)
+}

@@ -1,0 +1,194 @@
+//! The standard output of `sub`. A thread writes it, so a slow reader cannot block signals.
+//!
+//! Offsets count the bytes of this run. Output is first *produced*, then *written* to the operating
+//! system, then *consumed*. The last two differ only for a pipe.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+
+use tokio::sync::mpsc;
+
+use crate::terminal::blocking::Blocking;
+
+/// The buffer size at which the caller should stop producing and flush.
+const BUFFER_BYTES: usize = 32 << 10;
+/// Linux writes this many bytes to a pipe either completely or not at all.
+const ATOMIC_PIPE_WRITE: usize = 4096;
+
+/// The kind of object behind standard output.
+#[derive(Debug)]
+enum Target {
+    File(File),
+    #[cfg(unix)]
+    Pipe,
+    Other,
+}
+
+impl Target {
+    fn detect() -> io::Result<Self> {
+        #[cfg(unix)]
+        let handle = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned()?;
+        #[cfg(windows)]
+        let handle =
+            std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned()?;
+        let file = File::from(handle);
+        Ok(match file.metadata()?.file_type() {
+            kind if kind.is_file() => Self::File(file),
+            #[cfg(unix)]
+            kind if std::os::unix::fs::FileTypeExt::is_fifo(&kind) => Self::Pipe,
+            _ => Self::Other,
+        })
+    }
+}
+
+/// A buffer and the thread that writes it. At most two further buffers are in flight.
+#[derive(Debug)]
+pub(crate) struct Output {
+    buffer: Vec<u8>,
+    sender: mpsc::Sender<Vec<u8>>,
+    writer: JoinHandle<io::Result<()>>,
+    target: Target,
+    /// Bytes passed to the thread.
+    flushed: u64,
+    written: Arc<AtomicU64>,
+}
+
+impl Output {
+    pub(crate) fn start() -> Self {
+        let target = Target::detect().unwrap_or(Target::Other);
+        let (sender, receiver) = mpsc::channel(1);
+        let written = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&written);
+        let max_write = match target {
+            Target::File(_) => usize::MAX,
+            _ => ATOMIC_PIPE_WRITE,
+        };
+        let writer = std::thread::spawn(move || write_all(receiver, max_write, &counter));
+        Self {
+            buffer: Vec::new(),
+            sender,
+            writer,
+            target,
+            flushed: 0,
+            written,
+        }
+    }
+
+    /// The buffer to append output to.
+    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.buffer
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.buffer.is_empty()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.buffer.len() >= BUFFER_BYTES
+    }
+
+    /// Whether the output is a regular file, which has no reader that could stall.
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(self.target, Target::File(_))
+    }
+
+    /// Passes the buffer to the thread once it has room. Returns false if a write has failed.
+    /// Cancel safe.
+    pub(crate) async fn flush(&mut self) -> bool {
+        let Ok(permit) = self.sender.reserve().await else {
+            return false;
+        };
+        self.flushed += self.buffer.len() as u64;
+        permit.send(std::mem::take(&mut self.buffer));
+        true
+    }
+
+    pub(crate) fn produced(&self) -> u64 {
+        self.flushed + self.buffer.len() as u64
+    }
+
+    pub(crate) fn written(&self) -> u64 {
+        self.written.load(Ordering::Acquire)
+    }
+
+    /// A lower bound on the bytes that the reader has taken. It also holds after the reader exits.
+    pub(crate) fn consumed(&self) -> u64 {
+        // In this order, a concurrent write can only make the result too low.
+        let written = self.written();
+        let unread = match self.target {
+            #[cfg(unix)]
+            Target::Pipe => rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0),
+            _ => 0,
+        };
+        written.saturating_sub(unread)
+    }
+
+    /// Makes the written bytes durable, if the output is a file.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        let Target::File(file) = &self.target else {
+            return Ok(());
+        };
+        file.sync_data().or_else(|error| match error.kind() {
+            // Some file systems cannot sync.
+            io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+            _ => Err(error),
+        })
+    }
+
+    /// Whether a write has failed or the reader has exited.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.sender.is_closed() || reader_has_exited()
+    }
+
+    /// Returns the error of a failed write. Does not wait for a blocked write.
+    pub(crate) fn close(self) -> io::Result<()> {
+        if !self.sender.is_closed() {
+            return Ok(());
+        }
+        self.writer
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("the writer panicked")))
+    }
+}
+
+/// Writes whole lines of up to `max_write` bytes at a time. A run that ends while the pipe is full
+/// then leaves no partial line in it, unless the line is longer than that.
+fn write_all(
+    mut buffers: mpsc::Receiver<Vec<u8>>,
+    max_write: usize,
+    written: &AtomicU64,
+) -> io::Result<()> {
+    let mut out = Blocking(io::stdout().lock());
+    while let Some(buffer) = buffers.blocking_recv() {
+        let mut rest = &buffer[..];
+        while !rest.is_empty() {
+            let window = &rest[..rest.len().min(max_write)];
+            let line_end = window.iter().rposition(|byte| *byte == b'\n');
+            let length = line_end.map_or(window.len(), |at| at + 1);
+            out.write_all(&rest[..length])?;
+            out.flush()?;
+            written.fetch_add(length as u64, Ordering::Release);
+            rest = &rest[length..];
+        }
+    }
+    Ok(())
+}
+
+#[cfg(unix)]
+fn reader_has_exited() -> bool {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    let stdout = io::stdout();
+    let mut polled = [PollFd::new(&stdout, PollFlags::OUT)];
+    poll(&mut polled, Some(&Timespec::default())).is_ok()
+        && polled[0]
+            .revents()
+            .intersects(PollFlags::ERR | PollFlags::HUP)
+}
+
+#[cfg(not(unix))]
+fn reader_has_exited() -> bool {
+    false
+}

@@ -1,0 +1,470 @@
+//! Formats the facts and notices that `sub` prints. Times are shown in UTC.
+//!
+//! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
+//! lines unless `--json` is given.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::io::Write as _;
+use std::time::Duration;
+
+use tidings::code::UnopenedReason;
+use tidings::{Delivery, Notice, SequenceId, WallMs};
+
+use super::args::SubArgs;
+use super::template::Template;
+use crate::terminal::format::{self, clock, count};
+use crate::terminal::stderr::log;
+use crate::values::payload;
+
+/// Prints items in the format that the command line selects.
+#[derive(Debug)]
+pub(crate) struct Printer {
+    json: bool,
+    raw: bool,
+    terminal: bool,
+    template: Template,
+    stations: Vec<String>,
+    /// The start of the current interruption.
+    interrupted: Option<WallMs>,
+    /// Reasons whose advice has already been printed.
+    advised: BTreeSet<&'static str>,
+}
+
+impl Printer {
+    pub(crate) fn new(args: &SubArgs, terminal: bool) -> Self {
+        Self {
+            json: args.json,
+            raw: args.raw,
+            terminal,
+            template: args
+                .format
+                .clone()
+                .unwrap_or_else(|| Template::plain(terminal && args.filter.contains('*'))),
+            stations: args.node.stations.clone(),
+            interrupted: None,
+            advised: BTreeSet::new(),
+        }
+    }
+
+    /// Appends a fact.
+    pub(crate) fn fact(&self, out: &mut Vec<u8>, fact: &Delivery) {
+        if self.raw {
+            payload::write_raw(out, fact.payload());
+        } else if self.json {
+            write_fact(out, fact);
+        } else {
+            self.template.write(out, fact, self.terminal);
+        }
+    }
+
+    /// Appends a notice with `--json`, and otherwise logs it to standard error.
+    pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
+        if self.json {
+            out.extend_from_slice(self.notice_json(notice).as_bytes());
+            out.push(b'\n');
+        } else {
+            log(self.notice_line(notice, format::now()));
+        }
+    }
+
+    fn station(&self, index: u16) -> String {
+        self.stations
+            .get(usize::from(index))
+            .cloned()
+            .unwrap_or_else(|| format!("station {index}"))
+    }
+
+    /// Describes a notice. The line starts with a code that `tidings explain` accepts. `now` is in
+    /// Unix milliseconds.
+    fn notice_line(&mut self, notice: &Notice, now: u64) -> String {
+        let code = notice.code();
+        match notice {
+            Notice::Conflict {
+                of,
+                first,
+                last,
+                count: total,
+            } => {
+                let (total, of) = (count(*total), sequence(of));
+                format!(
+                    "{code}: {total} not delivered, numbers {first} to {last} were used twice on {of}"
+                )
+            }
+            Notice::Dropped {
+                reason,
+                count: total,
+                publishers,
+                from,
+                to,
+            } => {
+                let (total, window) = (count(*total), window(*from, *to, now));
+                let why = means(reason.text(), reason.explain().means);
+                format!("{code} {window}: {total} from {publishers} publishers ({why})")
+            }
+            Notice::Ended { reason } => {
+                format!("{code} ({})", means(reason.text(), reason.explain().means))
+            }
+            Notice::Unopened {
+                of, seq, reason, ..
+            } => {
+                let explained = reason.explain();
+                let why = means(reason.text(), explained.means);
+                let advice = match self.advised.insert(reason.text()) {
+                    true => format!(". {}", advice(*reason, explained.advice)),
+                    false => String::new(),
+                };
+                let (seq, of) = (count(*seq), sequence(of));
+                format!("{code}: {seq} of {of} ({why}){advice}")
+            }
+            Notice::Gap {
+                from,
+                to,
+                reason,
+                count: total,
+            } => {
+                self.interrupted = None;
+                let total = total.map_or_else(
+                    || "some".to_owned(),
+                    |total| format!("up to {}", count(total)),
+                );
+                let window = window(*from, *to, now);
+                let why = means(reason.text(), reason.explain().means);
+                format!("{code} {window}: {total} may be missing ({why})")
+            }
+            Notice::Interrupted { from, reason } => {
+                self.interrupted = Some(*from);
+                let at = clock(from.as_millis(), now);
+                let why = means(reason.text(), reason.explain().means);
+                format!("{code} at {at} UTC ({why})")
+            }
+            Notice::Lagged {
+                missed,
+                notices,
+                from,
+                to,
+                ..
+            } => {
+                let (missed, notices) = (count(*missed), count(*notices));
+                let window = window(*from, *to, now);
+                format!("{code} {window}: {missed} facts and {notices} notices discarded")
+            }
+            Notice::Restarted { of, greater } => {
+                let which = if *greater {
+                    "a new numbering"
+                } else {
+                    "an older numbering"
+                };
+                format!("{code}: {which}, {}", sequence(of))
+            }
+            Notice::Resumed { recovered } => {
+                let after = self.interrupted.take().map_or_else(String::new, |from| {
+                    let lasted = now.saturating_sub(from.as_millis());
+                    format!(" after {}", format::duration(Duration::from_millis(lasted)))
+                });
+                format!("{code}{after}: {} recovered", count(*recovered))
+            }
+            Notice::Resynced { of } => {
+                format!("{code}: earlier numbers unknown, {}", sequence(of))
+            }
+            Notice::Skipped { of, first, last } if first == last => {
+                let of = sequence(of);
+                format!("{code}: number {first} did not arrive in time, {of}")
+            }
+            Notice::Skipped { of, first, last } => {
+                let of = sequence(of);
+                format!("{code}: numbers {first} to {last} did not arrive in time, {of}")
+            }
+            Notice::SubscriptionRefused { station, reason } => {
+                let why = means(reason.text(), reason.explain().means);
+                format!("{code} by {} ({why})", self.station(station.0))
+            }
+            Notice::TwoCounters { of } => {
+                let of = sequence(of);
+                format!("{code}: two processes publish with one key, {of}")
+            }
+            Notice::Warning { table, fill } => format!("{code}: {table} is {fill} % full"),
+            _ => format!("{code}: see tidings explain"),
+        }
+    }
+
+    fn notice_json(&self, notice: &Notice) -> String {
+        let mut object = serde_json::json!({ "notice": notice.code().text() });
+        let mut put = |key: &str, value: serde_json::Value| {
+            object[key] = value;
+        };
+        let put_window =
+            |from: WallMs, to: WallMs, put: &mut dyn FnMut(&str, serde_json::Value)| {
+                put("from", from.as_millis().into());
+                put("to", to.as_millis().into());
+            };
+        match notice {
+            Notice::Conflict {
+                of,
+                first,
+                last,
+                count,
+            } => {
+                put_sequence(of, &mut put);
+                put("first", (*first).into());
+                put("last", (*last).into());
+                put("count", (*count).into());
+            }
+            Notice::Dropped {
+                reason,
+                count,
+                publishers,
+                from,
+                to,
+            } => {
+                put("reason", reason.text().into());
+                put("count", (*count).into());
+                put("publishers", (*publishers).into());
+                put_window(*from, *to, &mut put);
+            }
+            Notice::Ended { reason } => put("reason", reason.text().into()),
+            Notice::Gap {
+                from,
+                to,
+                reason,
+                count,
+            } => {
+                put("reason", reason.text().into());
+                put_window(*from, *to, &mut put);
+                if let Some(count) = count {
+                    put("count", (*count).into());
+                }
+            }
+            Notice::Interrupted { from, reason } => {
+                put("reason", reason.text().into());
+                put("from", from.as_millis().into());
+            }
+            Notice::Lagged {
+                missed,
+                notices,
+                first,
+                from,
+                to,
+            } => {
+                put("missed", (*missed).into());
+                put("notices", (*notices).into());
+                if let Some(first) = first {
+                    put_sequence(&first.0, &mut put);
+                    put("first", first.1.into());
+                }
+                put_window(*from, *to, &mut put);
+            }
+            Notice::Restarted { of, greater } => {
+                put_sequence(of, &mut put);
+                put("greater", (*greater).into());
+            }
+            Notice::Resumed { recovered } => put("recovered", (*recovered).into()),
+            Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(of, &mut put),
+            Notice::Skipped { of, first, last } => {
+                put_sequence(of, &mut put);
+                put("first", (*first).into());
+                put("last", (*last).into());
+            }
+            Notice::SubscriptionRefused { station, reason } => {
+                put("station", self.station(station.0).into());
+                put("reason", reason.text().into());
+            }
+            Notice::Unopened {
+                of,
+                seq,
+                seal_key_id,
+                reason,
+            } => {
+                put_sequence(of, &mut put);
+                put("seq", (*seq).into());
+                put("seal_key_id", key_id(seal_key_id).into());
+                put("reason", reason.text().into());
+            }
+            Notice::Warning { table, fill } => {
+                put("table", (*table).into());
+                put("fill", (*fill).into());
+            }
+            _ => {}
+        }
+        object.to_string()
+    }
+}
+
+fn key_id(id: &[u8; 8]) -> String {
+    base16ct::lower::encode_string(id)
+}
+
+/// Advice for an unopened fact, in terms of this command's flags.
+fn advice(reason: UnopenedReason, otherwise: &'static str) -> &'static str {
+    match reason {
+        UnopenedReason::NoGroup => "name its keys with --keys FILE",
+        UnopenedReason::UnknownPeriod => {
+            "check that its publisher has the same keys file and the same time"
+        }
+        _ => otherwise,
+    }
+}
+
+fn put_sequence(of: &SequenceId, put: &mut impl FnMut(&str, serde_json::Value)) {
+    put("publisher", of.publisher.to_string().into());
+    put("topic", of.topic.as_str().into());
+    put("epoch", of.epoch.into());
+}
+
+fn sequence(of: &SequenceId) -> String {
+    format!("{} from {}", of.topic, of.publisher)
+}
+
+/// A code and the first clause of its meaning.
+fn means(text: &str, means: &str) -> String {
+    let short = means.split(';').next().unwrap_or_default();
+    format!("{text}: {short}")
+}
+
+/// Formats `03:12:07–03:12:48 UTC, 41.2 s`, or `until 03:12:48 UTC` if the start is unknown.
+fn window(from: WallMs, to: WallMs, now: u64) -> String {
+    let (from, to) = (from.as_millis(), to.as_millis());
+    if from == 0 {
+        return format!("until {} UTC", clock(to, now));
+    }
+    let lasted = format::duration(Duration::from_millis(to.saturating_sub(from)));
+    format!("{}–{} UTC, {lasted}", clock(from, now), clock(to, now))
+}
+
+fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
+    let mut head = String::with_capacity(160);
+    out.extend_from_slice(b"{\"topic\":");
+    payload::write_text(out, fact.topic());
+    write!(head, ",\"publisher\":\"{}\",\"epoch\":", fact.publisher()).unwrap_or_default();
+    match fact.epoch() {
+        Some(epoch) => write!(head, "{epoch}").unwrap_or_default(),
+        None => head.push_str("null"),
+    }
+    let (seq, at, late) = (fact.seq(), fact.published_at().as_millis(), fact.late());
+    write!(
+        head,
+        ",\"seq\":{seq},\"published_at\":{at},\"late\":{late},"
+    )
+    .unwrap_or_default();
+    if let Some(id) = fact.seal_key_id() {
+        let id = key_id(&id);
+        write!(head, "\"sealed\":true,\"seal_key_id\":\"{id}\",").unwrap_or_default();
+    }
+    let kind = payload::type_name(fact.payload());
+    write!(head, "\"payload_type\":\"{kind}\",").unwrap_or_default();
+    if payload::is_ambiguous_as_json(fact.payload()) {
+        let cbor = base16ct::lower::encode_string(fact.payload());
+        write!(head, "\"payload_cbor\":\"{cbor}\",").unwrap_or_default();
+    }
+    head.push_str("\"payload\":");
+    out.extend_from_slice(head.as_bytes());
+    payload::write_json(out, fact.payload());
+    out.write_all(b"}\n").unwrap_or_default();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tidings::code::{CloseReason, GapReason};
+
+    const NOON: u64 = 1_796_040_000_000;
+
+    fn printer() -> Printer {
+        Printer {
+            json: false,
+            raw: false,
+            terminal: false,
+            template: Template::plain(false),
+            stations: Vec::new(),
+            interrupted: None,
+            advised: BTreeSet::new(),
+        }
+    }
+
+    #[test]
+    fn a_meaning_is_cut_at_its_first_remark() {
+        assert_eq!(means("io", "it failed; local only"), "io: it failed");
+    }
+
+    #[test]
+    fn an_interruption_and_its_end_show_their_times() {
+        let mut printer = printer();
+        let interrupted = Notice::Interrupted {
+            from: WallMs::new(NOON),
+            reason: CloseReason::Io,
+        };
+        assert_eq!(
+            printer.notice_line(&interrupted, NOON + 3000),
+            format!(
+                "interrupted at 12:00:00 UTC ({})",
+                means("io", CloseReason::Io.explain().means)
+            )
+        );
+        let resumed = Notice::Resumed { recovered: 20_512 };
+        assert_eq!(
+            printer.notice_line(&resumed, NOON + 41_000),
+            "resumed after 41.0 s: 20,512 recovered"
+        );
+        // The interruption began in an earlier run, so its length is unknown.
+        assert_eq!(
+            printer.notice_line(&resumed, NOON + 41_000),
+            "resumed: 20,512 recovered"
+        );
+    }
+
+    #[test]
+    fn a_gap_shows_its_window_and_bound() {
+        let gap = |count| Notice::Gap {
+            from: WallMs::new(NOON),
+            to: WallMs::new(NOON + 41_200),
+            reason: GapReason::Expired,
+            count,
+        };
+        let why = format!("({})", means("expired", GapReason::Expired.explain().means));
+        assert_eq!(
+            printer().notice_line(&gap(Some(20_512)), NOON + 50_000),
+            format!("gap 12:00:00–12:00:41 UTC, 41.2 s: up to 20,512 may be missing {why}")
+        );
+        assert_eq!(
+            printer().notice_line(&gap(None), NOON + 50_000),
+            format!("gap 12:00:00–12:00:41 UTC, 41.2 s: some may be missing {why}")
+        );
+        // Read on another day, after a weekend.
+        assert!(
+            printer()
+                .notice_line(&gap(None), NOON + 3 * 86_400_000)
+                .contains("2026-11-30 12:00:00–2026-11-30 12:00:41 UTC")
+        );
+    }
+
+    #[test]
+    fn a_window_with_an_unknown_start_shows_only_its_end() {
+        let dropped = Notice::Dropped {
+            reason: tidings::code::DropReason::BytesFull,
+            count: 3,
+            publishers: 1,
+            from: WallMs::new(0),
+            to: WallMs::new(NOON),
+        };
+        let line = printer().notice_line(&dropped, NOON + 3000);
+        assert!(
+            line.starts_with("dropped until 12:00:00 UTC: 3 from"),
+            "{line}"
+        );
+    }
+
+    #[test]
+    fn a_gap_in_json_has_codes_and_milliseconds() {
+        let gap = Notice::Gap {
+            from: WallMs::new(NOON),
+            to: WallMs::new(NOON + 41_200),
+            reason: GapReason::StationSkipped,
+            count: Some(3),
+        };
+        let object: serde_json::Value = serde_json::from_str(&printer().notice_json(&gap)).unwrap();
+        let expected = serde_json::json!({
+            "notice": "gap", "from": NOON, "to": NOON + 41_200, "reason": "station_skipped", "count": 3
+        });
+        assert_eq!(object, expected);
+    }
+}

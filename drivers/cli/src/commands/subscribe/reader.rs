@@ -1,0 +1,396 @@
+//! The main loop of `sub`: moves items from the subscription to the output, and ends the run.
+//!
+//! A slow output fills the subscription's queue. `OnFull::Pause` then stops the links.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use tidings::code::{DropReason, SubscribeRefusal};
+use tidings::{Item, Notice, Sources};
+use tidings_tokio::{Node, Subscription};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::args::{self, SubArgs};
+use super::audit::Audit;
+use super::checkpoints::Checkpoints;
+use super::output::Output;
+use super::print::Printer;
+use crate::files::positionfile::PositionFile;
+use crate::startup::node::{self, ready};
+use crate::terminal::exit::{Exit, Failure, output_failed};
+use crate::terminal::format::count;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+
+/// How often the status of the subscription and of the output is checked.
+const TICK: Duration = Duration::from_millis(100);
+/// How often positions are saved.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the output is checked while the run ends.
+const DRAIN_TICK: Duration = Duration::from_millis(5);
+/// After a signal, how long to wait for a reader that takes nothing.
+const STALL_AFTER_SIGNAL: Duration = Duration::from_millis(400);
+/// With `--resume`, how long to wait for a reader to empty the pipe.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most items that are read at the end to reach a point where a checkpoint is possible.
+const MAX_FINAL_ITEMS: usize = 1 << 16;
+
+pub(super) struct Reader<'a> {
+    args: &'a SubArgs,
+    node: Node,
+    subscription: Subscription,
+    printer: Printer,
+    output: Output,
+    audit: Audit,
+    position_file: Option<PositionFile>,
+    checkpoints: Checkpoints,
+    next_save: Instant,
+    /// Whether the position before the first fact still has to be saved.
+    needs_start: bool,
+    /// The number of carriers that was logged last.
+    carriers: usize,
+    refused_by_station: bool,
+    logged: LoggedOnce,
+    /// Prepared before the node closes, because closed links report no clock offset.
+    clock_advice: Option<String>,
+}
+
+/// Which of the once-per-run messages have been logged.
+#[derive(Default)]
+struct LoggedOnce {
+    source_refused: bool,
+    unsealed_refused: bool,
+    clock: bool,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(
+        args: &'a SubArgs,
+        node: Node,
+        subscription: Subscription,
+        position_file: Option<PositionFile>,
+    ) -> Self {
+        let looks_up = matches!(
+            args::sources(&args.from),
+            Ok(Sources::Members | Sources::Org(_))
+        );
+        Self {
+            args,
+            node,
+            subscription,
+            printer: Printer::new(args, std::io::stdout().is_terminal()),
+            output: Output::start(),
+            audit: Audit::new(looks_up && !args.node.trust.is_empty()),
+            needs_start: position_file.is_some(),
+            position_file,
+            checkpoints: Checkpoints::default(),
+            next_save: Instant::now(),
+            carriers: 0,
+            refused_by_station: false,
+            logged: LoggedOnce::default(),
+            clock_advice: None,
+        }
+    }
+
+    /// Reads until the run ends, then saves the positions and logs the ledger.
+    pub(super) async fn run(mut self) -> Result<Exit, Failure> {
+        let read = Shutdown::cancels(self.read()).await.unwrap_or(Ok(()));
+        self.final_checkpoint();
+        let status = self.subscription.status();
+        let node = self.node.clone();
+        self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
+        // Closing comes first: it makes the core report the losses that it was still counting.
+        let ((), saved) = tokio::join!(biased; node::close(&node), async {
+            self.take_remaining();
+            self.drain_output().await
+        });
+        self.audit_unsealed();
+        self.log_unread();
+        let unsealed = node::counter(&node.status().counters, "clear_refused");
+        let (ledger, lost) = self
+            .audit
+            .close(self.args.mode.into(), status.as_ref(), unsealed);
+        if let Err(error) = self.output.close() {
+            output_failed(&error)?;
+        }
+        log(ledger);
+        read.and(saved)?;
+        let locked_out = status.is_some_and(|status| {
+            status.carriers == 0 && status.refused == Some(SubscribeRefusal::NotAllowed)
+        });
+        let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
+        Ok(match (lost, refused) {
+            (true, _) => Exit::Lost,
+            (false, true) => Exit::Refused,
+            (false, false) => Exit::Done,
+        })
+    }
+
+    /// Reads until the stream ends, `--count` is reached or the output closes. Cancel safe.
+    async fn read(&mut self) -> Result<(), Failure> {
+        let mut tick = std::pin::pin!(sleep_until(Instant::now()));
+        while !self.count_reached() {
+            let may_read = self.save_start()? && !self.output.is_full();
+            tokio::select! {
+                biased;
+                () = &mut tick => {
+                    if self.output.is_closed() {
+                        break;
+                    }
+                    self.audit_unsealed();
+                    self.log_status();
+                    self.checkpoint();
+                    self.save_if_due()?;
+                    tick.as_mut().reset(Instant::now() + TICK);
+                }
+                item = self.subscription.next(), if may_read => {
+                    let Some(item) = item else { break };
+                    self.handle_queued(item);
+                }
+                open = self.output.flush(), if !self.output.is_empty() => {
+                    if !open {
+                        break;
+                    }
+                    self.log_status();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles `first` and the items that follow it without a wait, while the output has room.
+    fn handle_queued(&mut self, first: Item) {
+        let mut next = Some(first);
+        while let Some(item) = next.take() {
+            if matches!(item, Item::Notice(_)) {
+                self.log_status();
+            }
+            self.handle(item);
+            if !self.output.is_file() && self.checkpoints.is_due(self.output.produced()) {
+                self.checkpoint();
+            }
+            if !(self.needs_start || self.count_reached() || self.output.is_full()) {
+                next = ready(self.subscription.next()).flatten();
+            }
+        }
+    }
+
+    /// Saves the position at which a station accepts the subscription. Without it, the next run
+    /// could not recover an unread first fact. Returns whether the next item may be read.
+    fn save_start(&mut self) -> Result<bool, Failure> {
+        if !self.needs_start {
+            return Ok(true);
+        }
+        let Some(status) = self.subscription.status() else {
+            return Ok(true);
+        };
+        if self.checkpoint() && status.carriers > 0 {
+            self.needs_start = false;
+            self.save()?;
+        }
+        Ok(!self.needs_start || status.queued > 0)
+    }
+
+    fn count_reached(&self) -> bool {
+        self.args
+            .count
+            .is_some_and(|count| self.audit.delivered >= count)
+    }
+
+    fn handle(&mut self, item: Item) {
+        match item {
+            Item::Fact(fact) => {
+                self.audit.fact(&fact);
+                self.printer.fact(self.output.buffer(), &fact);
+            }
+            Item::Notice(notice) => {
+                self.refused_by_station |= matches!(*notice, Notice::SubscriptionRefused { .. });
+                self.audit.notice(&notice);
+                self.printer.notice(self.output.buffer(), &notice);
+                if matches!(
+                    *notice,
+                    Notice::Dropped {
+                        reason: DropReason::OutOfDate,
+                        ..
+                    }
+                ) && first_time(&mut self.logged.clock)
+                {
+                    let advice = self.clock_advice.take();
+                    log(advice.unwrap_or_else(|| node::clock_advice(&self.node, &self.args.node)));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Records the positions after the items handled so far. Returns false if the core requires
+    /// that more items are read first.
+    fn checkpoint(&mut self) -> bool {
+        if self.position_file.is_none() {
+            return true;
+        }
+        let Ok(positions) = self.subscription.checkpoint() else {
+            return false;
+        };
+        self.checkpoints.push(self.output.produced(), positions);
+        true
+    }
+
+    fn final_checkpoint(&mut self) {
+        for _ in 0..MAX_FINAL_ITEMS {
+            if self.checkpoint() {
+                return;
+            }
+            match ready(self.subscription.next()).flatten() {
+                // The previous checkpoint stands, so the next run repeats some facts.
+                Some(Item::Fact(_)) if self.count_reached() => return,
+                Some(item) => self.handle(item),
+                None => return,
+            }
+        }
+    }
+
+    fn save_if_due(&mut self) -> Result<(), Failure> {
+        if Instant::now() >= self.next_save {
+            self.save()?;
+        }
+        Ok(())
+    }
+
+    /// Saves the newest positions whose output has been consumed and is durable.
+    fn save(&mut self) -> Result<(), Failure> {
+        let Some(file) = &mut self.position_file else {
+            return Ok(());
+        };
+        let reached = self.checkpoints.advance(self.output.consumed());
+        let Some(positions) = reached.filter(|_| reached != file.positions()) else {
+            return Ok(());
+        };
+        if let Err(error) = self.output.sync() {
+            // A second sync can succeed although the data is gone, so nothing more is saved.
+            self.position_file = None;
+            return output_failed(&error).map(drop);
+        }
+        file.save(positions)?;
+        self.next_save = Instant::now() + SAVE_INTERVAL;
+        Ok(())
+    }
+
+    /// Handles the items that were queued when the node closed.
+    fn take_remaining(&mut self) {
+        // With `--resume`, facts after the last checkpoint belong to the next run.
+        let wants_facts = self.args.resume.is_none() && !self.output.is_closed();
+        while let Some(item) = ready(self.subscription.next()).flatten() {
+            let printing = wants_facts && !self.count_reached();
+            let wanted = match &item {
+                Item::Notice(notice) => match **notice {
+                    Notice::Ended { .. } => false,
+                    // These are reported with a delay, so they can concern facts before the end.
+                    Notice::Dropped { .. } | Notice::Conflict { .. } | Notice::Lagged { .. } => {
+                        true
+                    }
+                    _ => printing,
+                },
+                _ => printing,
+            };
+            if wanted {
+                self.handle(item);
+            }
+        }
+    }
+
+    /// The output offset that counts as done: consumed with `--resume`, and otherwise written.
+    fn completed(&self) -> u64 {
+        match self.args.resume {
+            Some(_) => self.output.consumed(),
+            None => self.output.written(),
+        }
+    }
+
+    /// Waits for the output to complete, and saves the positions that it reached.
+    async fn drain_output(&mut self) -> Result<(), Failure> {
+        let (mut completed, mut progressed) = (self.completed(), Instant::now());
+        let mut signalled = None;
+        while self.completed() < self.output.produced() && !self.output.is_closed() {
+            if !self.output.is_empty() {
+                ready(self.output.flush());
+            }
+            self.save_if_due()?;
+            sleep(DRAIN_TICK).await;
+            if self.completed() > completed {
+                (completed, progressed) = (self.completed(), Instant::now());
+            }
+            let all_written = self.output.written() == self.output.produced();
+            let timed_out = if Shutdown::is_requested() {
+                let limit = self
+                    .args
+                    .resume
+                    .as_ref()
+                    .map_or(STALL_AFTER_SIGNAL, |_| DRAIN_TIMEOUT);
+                signalled.get_or_insert_with(Instant::now).elapsed() >= limit
+                    || progressed.elapsed() >= STALL_AFTER_SIGNAL
+                    || Shutdown::is_urgent()
+            } else {
+                // A parent process may wait for the exit before it reads.
+                all_written && progressed.elapsed() >= DRAIN_TIMEOUT
+            };
+            if timed_out && !self.output.is_file() {
+                break;
+            }
+        }
+        self.save()
+    }
+
+    fn log_unread(&self) {
+        let unread = self.output.produced() - self.completed();
+        if unread > 0 {
+            let fate = match self.args.resume {
+                Some(_) => "the next run repeats them",
+                None => "they are discarded; --resume FILE would repeat them",
+            };
+            log(format_args!(
+                "standard output did not take the last {} bytes. {fate}",
+                count(unread)
+            ));
+        }
+    }
+
+    /// Records the numbers that were refused for being unsealed, which the stream does not show.
+    fn audit_unsealed(&mut self) {
+        for run in self.node.status().refused_in_clear {
+            if first_time(&mut self.logged.unsealed_refused) {
+                log(format_args!(
+                    "refused: fact {} on {} from {} is in the clear. its publisher lacks --keys FILE; further ones are only counted",
+                    run.first, run.topic, run.publisher
+                ));
+            }
+            if let Some(epoch) = run.epoch {
+                self.audit
+                    .refused(run.publisher, epoch, &run.topic, (run.first, run.last));
+            }
+        }
+    }
+
+    fn log_status(&mut self) {
+        let Some(status) = self.subscription.status() else {
+            return;
+        };
+        if status.source_refused > 0 && first_time(&mut self.logged.source_refused) {
+            log(
+                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; further ones are only counted",
+            );
+        }
+        if std::mem::replace(&mut self.carriers, status.carriers) != status.carriers {
+            log(format_args!(
+                "carried by {} of {} stations",
+                status.carriers,
+                self.args.node.stations.len()
+            ));
+        }
+    }
+}
+
+/// Sets `flag`, and returns whether it was unset.
+fn first_time(flag: &mut bool) -> bool {
+    !std::mem::replace(flag, true)
+}

@@ -1,0 +1,386 @@
+//! Reads TOML tables key by key, and reports each error with its key and line. Unknown keys are
+//! errors.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+use strsim::osa_distance;
+use toml::de::{DeTable, DeValue};
+
+use crate::values::parse;
+
+/// An error in a file, with its location.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Fault {
+    pub(crate) file: PathBuf,
+    /// The line, counted from 1. Zero means the whole file.
+    pub(crate) line: usize,
+    /// The dotted key. Empty if the error concerns no key.
+    pub(crate) key: String,
+    pub(crate) what: String,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.file.display())?;
+        if self.line > 0 {
+            write!(f, ":{}", self.line)?;
+        }
+        if !self.key.is_empty() {
+            write!(f, ": {}", self.key)?;
+        }
+        write!(f, ": {}", self.what)
+    }
+}
+
+/// One line with the first error and the number of further errors.
+pub(crate) fn first(faults: &[Fault]) -> String {
+    let first = faults.first().map_or_else(String::new, Fault::to_string);
+    match faults.len() {
+        0 | 1 => first,
+        all => format!("{first}, and {} more", all - 1),
+    }
+}
+
+/// Parses `text` and passes its top-level table to `read`. Returns all errors, sorted by line.
+pub(crate) fn parse<T>(
+    file: &Path,
+    text: &str,
+    read: impl FnOnce(&mut Section<'_>, &mut Context<'_>) -> T,
+) -> Result<T, Vec<Fault>> {
+    let mut context = Context::new(file, text);
+    let (table, errors) = DeTable::parse_recoverable(text);
+    for error in errors {
+        let line = error.span().map_or(0, |span| context.line(span.start));
+        context.report_at(line, "", error.message());
+    }
+    if !context.faults.is_empty() {
+        return Err(context.faults);
+    }
+    let mut top = Section::new(String::new(), table.into_inner(), &mut context);
+    let found = read(&mut top, &mut context);
+    top.end(&mut context);
+    match context.faults.is_empty() {
+        true => Ok(found),
+        false => {
+            context.faults.sort_by_key(|fault| fault.line);
+            Err(context.faults)
+        }
+    }
+}
+
+/// The result of checking `file`, as a JSON object.
+pub(crate) fn json(file: &Path, faults: &[Fault]) -> String {
+    let faults: Vec<_> = faults
+        .iter()
+        .map(|fault| json!({ "line": fault.line, "key": fault.key, "what": fault.what }))
+        .collect();
+    let found =
+        json!({ "file": file.display().to_string(), "valid": faults.is_empty(), "faults": faults });
+    format!("{found}\n")
+}
+
+/// The errors found in one file, and the line of each key.
+#[derive(Debug)]
+pub(crate) struct Context<'t> {
+    file: &'t Path,
+    text: &'t str,
+    lines: BTreeMap<String, usize>,
+    pub(crate) faults: Vec<Fault>,
+}
+
+impl<'t> Context<'t> {
+    pub(crate) fn new(file: &'t Path, text: &'t str) -> Self {
+        Self {
+            file,
+            text,
+            lines: BTreeMap::new(),
+            faults: Vec::new(),
+        }
+    }
+
+    /// The line that contains byte offset `at`, counted from 1.
+    pub(crate) fn line(&self, at: usize) -> usize {
+        let before = self.text.as_bytes().iter().take(at);
+        1 + before.filter(|byte| **byte == b'\n').count()
+    }
+
+    /// Whether the file sets this dotted key in a table that has been read.
+    pub(crate) fn has_key(&self, key: &str) -> bool {
+        self.lines.contains_key(key)
+    }
+
+    /// Records an error at the key's line. A missing key is reported at the line of its table.
+    pub(crate) fn report(&mut self, key: &str, what: impl Into<String>) {
+        let mut named = key;
+        let line = loop {
+            if let Some(line) = self.lines.get(named) {
+                break *line;
+            }
+            match named.rsplit_once('.') {
+                Some((above, _)) => named = above,
+                None => break 0,
+            }
+        };
+        self.report_at(line, key, what);
+    }
+
+    pub(crate) fn report_at(&mut self, line: usize, key: &str, what: impl Into<String>) {
+        self.faults.push(Fault {
+            file: self.file.to_owned(),
+            line,
+            key: key.to_owned(),
+            what: what.into(),
+        });
+    }
+}
+
+/// A TOML table. Reading a key removes it, so only unknown keys remain at the end.
+#[derive(Debug)]
+pub(crate) struct Section<'t> {
+    /// The dotted name. Empty for the top level.
+    name: String,
+    values: BTreeMap<String, (Range<usize>, DeValue<'t>)>,
+    known: Vec<&'static str>,
+}
+
+impl<'t> Section<'t> {
+    pub(crate) fn new(name: String, table: DeTable<'t>, context: &mut Context<'_>) -> Self {
+        let mut section = Self {
+            name,
+            values: BTreeMap::new(),
+            known: Vec::new(),
+        };
+        for (key, value) in table {
+            let (span, key) = (key.span(), key.into_inner().into_owned());
+            let line = context.line(span.start);
+            context.lines.insert(section.key(&key), line);
+            section.values.insert(key, (span, value.into_inner()));
+        }
+        section
+    }
+
+    /// The dotted name of `key` in this table.
+    pub(crate) fn key(&self, key: &str) -> String {
+        match self.name.is_empty() {
+            true => key.to_owned(),
+            false => format!("{}.{key}", self.name),
+        }
+    }
+
+    fn take(&mut self, key: &'static str) -> Option<DeValue<'t>> {
+        self.known.push(key);
+        self.values.remove(key).map(|(_, value)| value)
+    }
+
+    /// Converts a key's value with `read`, and records the error if that fails.
+    fn read<T>(
+        &mut self,
+        key: &'static str,
+        context: &mut Context<'_>,
+        read: impl FnOnce(&DeValue<'t>) -> Result<T, String>,
+    ) -> Option<T> {
+        let value = self.take(key)?;
+        read(&value)
+            .map_err(|what| context.report(&self.key(key), what))
+            .ok()
+    }
+
+    /// Reads an optional sub-table.
+    pub(crate) fn section(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<Self> {
+        Self::table(self.key(key), self.take(key)?, context)
+    }
+
+    /// Reads an optional sub-table that also has a former name. Returns the name that the file
+    /// uses. A file must not use both.
+    pub(crate) fn renamed_section(
+        &mut self,
+        key: &'static str,
+        former: &'static str,
+        context: &mut Context<'_>,
+    ) -> Option<(&'static str, Self)> {
+        let mut used = key;
+        if let Some(value) = self.values.remove(former) {
+            if self.values.contains_key(key) {
+                let current = self.key(key);
+                let what = format!(
+                    "it is the former name of {current}, which the file also sets. move its keys there"
+                );
+                context.report(&self.key(former), what);
+            } else {
+                self.values.insert(key.to_owned(), value);
+                used = former;
+            }
+        }
+        let value = self.take(key)?;
+        Some((used, Self::table(self.key(used), value, context)?))
+    }
+
+    fn table(name: String, value: DeValue<'t>, context: &mut Context<'_>) -> Option<Self> {
+        match value {
+            DeValue::Table(table) => Some(Self::new(name, table, context)),
+            other => {
+                context.report(&name, expected("a table", &other));
+                None
+            }
+        }
+    }
+
+    /// Reads an array of tables. A missing key gives an empty list.
+    pub(crate) fn sections(&mut self, key: &'static str, context: &mut Context<'_>) -> Vec<Self> {
+        let name = self.key(key);
+        let values = match self.take(key) {
+            None => return Vec::new(),
+            Some(DeValue::Array(values)) => values,
+            Some(other) => {
+                context.report(&name, expected("a list of tables", &other));
+                return Vec::new();
+            }
+        };
+        let mut all = Vec::new();
+        for (n, value) in values.into_iter().enumerate() {
+            let name = format!("{name}[{n}]");
+            let line = context.line(value.span().start);
+            context.lines.insert(name.clone(), line);
+            all.extend(Self::table(name, value.into_inner(), context));
+        }
+        all
+    }
+
+    /// Reads a required string and converts it with `read`.
+    pub(crate) fn required<T>(
+        &mut self,
+        key: &'static str,
+        context: &mut Context<'_>,
+        read: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        self.require(key, context);
+        self.read(key, context, |value| read(text(value)?))
+    }
+
+    /// Reports `key` if it is missing.
+    pub(crate) fn require(&self, key: &str, context: &mut Context<'_>) {
+        if !self.values.contains_key(key) {
+            context.report(&self.key(key), "it is missing");
+        }
+    }
+
+    pub(crate) fn text(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<String> {
+        self.read(key, context, |value| text(value).map(str::to_owned))
+    }
+
+    /// Reads a duration. A bare number means seconds, as it does on the command line.
+    pub(crate) fn duration(
+        &mut self,
+        key: &'static str,
+        context: &mut Context<'_>,
+    ) -> Option<Duration> {
+        self.read(key, context, |value| match value {
+            DeValue::Integer(seconds) if seconds.radix() == 10 => parse::duration(seconds.as_str()),
+            DeValue::Float(seconds) => parse::duration(seconds.as_str()),
+            other => parse::duration(text(other)?),
+        })
+    }
+
+    pub(crate) fn boolean(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<bool> {
+        self.read(key, context, |value| {
+            value
+                .as_bool()
+                .ok_or_else(|| expected("true or false", value))
+        })
+    }
+
+    /// Reads a whole number. Keys for bytes and milliseconds also accept a string with a unit.
+    pub(crate) fn number(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<usize> {
+        let sized = key.ends_with("_bytes") || key == "max_frame";
+        self.read(key, context, |value| match value {
+            DeValue::Integer(digits) => {
+                usize::from_str_radix(&digits.as_str().replace('_', ""), digits.radix())
+                    .map_err(|_| "a whole number of 0 or more is expected".to_owned())
+            }
+            DeValue::String(text) => {
+                let number = match parse::count(text) {
+                    Err(_) if sized => parse::size(text)?,
+                    Err(_) if key.ends_with("_ms") => parse::duration(text)?.as_millis() as u64,
+                    count => count?,
+                };
+                usize::try_from(number).map_err(|_| "more than this machine can address".to_owned())
+            }
+            other => Err(expected(
+                if sized {
+                    "a number or a size such as \"64MiB\""
+                } else {
+                    "a number"
+                },
+                other,
+            )),
+        })
+    }
+
+    /// Reads an array of strings and converts each with `read`.
+    pub(crate) fn list<T>(
+        &mut self,
+        key: &'static str,
+        context: &mut Context<'_>,
+        mut read: impl FnMut(&str) -> Result<T, String>,
+    ) -> Vec<T> {
+        let name = self.key(key);
+        let Some(value) = self.take(key) else {
+            return Vec::new();
+        };
+        let DeValue::Array(values) = value else {
+            context.report(&name, expected("a list of strings", &value));
+            return Vec::new();
+        };
+        let mut all = Vec::new();
+        for (n, value) in values.into_iter().enumerate() {
+            let line = context.line(value.span().start);
+            match text(value.get_ref()).and_then(&mut read) {
+                Ok(one) => all.push(one),
+                Err(what) => context.report_at(line, &format!("{name}[{n}]"), what),
+            }
+        }
+        all
+    }
+
+    /// Reports the remaining keys as unknown.
+    pub(crate) fn end(self, context: &mut Context<'_>) {
+        let all: Vec<&String> = self.values.keys().collect();
+        for key in all {
+            let near = self
+                .known
+                .iter()
+                .min_by_key(|known| osa_distance(known, key));
+            let what = match near.filter(|known| osa_distance(known, key) <= 2) {
+                Some(known) => format!("no such key. did you mean {known}?"),
+                None => format!("no such key. the keys are: {}", self.known.join(", ")),
+            };
+            context.report(&self.key(key), what);
+        }
+    }
+}
+
+fn text<'v>(value: &'v DeValue<'_>) -> Result<&'v str, String> {
+    value
+        .as_str()
+        .ok_or_else(|| expected("a quoted string", value))
+}
+
+fn expected(what: &str, found: &DeValue<'_>) -> String {
+    format!(
+        "{what} is expected, not {} {}",
+        article(found),
+        found.type_str()
+    )
+}
+
+fn article(found: &DeValue<'_>) -> &'static str {
+    match found.type_str().starts_with(['a', 'e', 'i', 'o', 'u']) {
+        true => "an",
+        false => "a",
+    }
+}

@@ -1,0 +1,13 @@
+//! What flags and the configuration file say about a node or station. Nothing here starts one.
+
+pub(crate) mod admission;
+pub(crate) mod backbone;
+mod changes;
+pub(crate) mod config;
+mod defaults;
+pub(crate) mod example;
+mod node;
+pub(crate) mod node_args;
+mod readers;
+pub(crate) mod sealing;
+pub(crate) mod station;

@@ -1,0 +1,143 @@
+//! A station's settings for records and admission, as flags and as keys of `[station]`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use tidings::{Admission, KeyId, RealmId, StationConfig};
+
+use crate::files::tomlfile::{Context, Section};
+use crate::terminal::exit::Failure;
+use crate::values::{parse, realm};
+
+/// A realm and the nodes to admit there. `None` stands for all realms without a rule.
+type Rule = (Option<RealmId>, Admission);
+
+const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only node:ID may repeat";
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct AdmissionSettings {
+    /// Keep records in this folder, so that memberships and revocations survive a restart
+    #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
+    pub(crate) data: Option<PathBuf>,
+    /// A realm and its key, as tidings realm create prints them; repeatable
+    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
+    pub(crate) trust: Vec<(RealmId, KeyId)>,
+    /// Who may subscribe and publish in a realm, or in all others: open, members, none or node:ID;
+    /// repeatable [default: open]
+    #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
+    admit: Vec<Rule>,
+}
+
+impl AdmissionSettings {
+    pub(crate) fn read(
+        section: &mut Section<'_>,
+        folder: &Path,
+        context: &mut Context<'_>,
+    ) -> Self {
+        let data = section.text("data", context);
+        let trust = section.list("trust", context, realm::parse_trust);
+        let admit = combine(section.list("admit", context, parse_rule));
+        if admit.is_none() {
+            context.report(&section.key("admit"), CONFLICT);
+        }
+        Self {
+            data: data.map(|data| parse::path(folder, data.as_ref())),
+            trust,
+            admit: admit.unwrap_or_default(),
+        }
+    }
+
+    /// Applies the flags. They override the file realm by realm, so they open no other realm.
+    pub(crate) fn override_with(&mut self, flags: Self) -> Result<(), Failure> {
+        let conflict = || Failure::usage(format!("cannot use --admit: {CONFLICT}"));
+        self.admit
+            .extend(combine(flags.admit).ok_or_else(conflict)?);
+        self.trust.extend(flags.trust);
+        self.data = flags.data.or_else(|| self.data.take());
+        Ok(())
+    }
+
+    pub(crate) fn apply(&self, mut config: StationConfig) -> StationConfig {
+        for (realm, key) in &self.trust {
+            config = config.trust(*realm, *key);
+        }
+        for (realm, admission) in self.admit.iter().cloned() {
+            config = match realm {
+                Some(realm) => config.admit(realm, admission),
+                None => config.admit_by_default(admission),
+            };
+        }
+        config
+    }
+
+    /// Whether other hosts can reach a realm that admits everybody.
+    pub(crate) fn is_exposed(&self, address: SocketAddr) -> bool {
+        let mut rules = BTreeMap::from([(None, Admission::Open)]);
+        rules.extend(self.admit.iter().cloned());
+        !address.ip().to_canonical().is_loopback()
+            && rules.values().any(|who| *who == Admission::Open)
+    }
+}
+
+fn parse_rule(text: &str) -> Result<Rule, String> {
+    let (realm, who) = realm::split_setting(text)?;
+    let admission = match who.trim().to_ascii_lowercase().as_str() {
+        "open" => Admission::Open,
+        "members" => Admission::Members,
+        "none" => Admission::Nodes([].into()),
+        node => match parse::node(node) {
+            Ok(node) => Admission::Nodes([node].into()),
+            Err(_) => return Err("write open, members, none, or node: and 64 hex digits".into()),
+        },
+    };
+    Ok((realm, admission))
+}
+
+/// Merges the listed nodes of each realm. Returns `None` if other rules for one realm differ.
+fn combine(rules: Vec<Rule>) -> Option<Vec<Rule>> {
+    let mut combined = BTreeMap::new();
+    for (realm, admission) in rules {
+        match (
+            combined.entry(realm).or_insert_with(|| admission.clone()),
+            admission,
+        ) {
+            (Admission::Nodes(all), Admission::Nodes(more)) => all.extend(more),
+            (earlier, later) if *earlier == later => {}
+            _ => return None,
+        }
+    }
+    Some(combined.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_station_is_exposed_if_any_realm_is_open_beyond_loopback() {
+        for (rules, address, exposed) in [
+            ("", "127.0.0.1:1", false),
+            ("", "[::1]:1", false),
+            ("", "0.0.0.0:1", true),
+            ("demo=members", "0.0.0.0:1", true),
+            ("members demo=open", "[::]:1", true),
+            ("members", "0.0.0.0:1", false),
+            ("demo=members none", "0.0.0.0:1", false),
+        ] {
+            let admit = rules
+                .split_whitespace()
+                .map(|rule| parse_rule(rule).unwrap());
+            let settings = AdmissionSettings {
+                admit: admit.collect(),
+                ..Default::default()
+            };
+            assert_eq!(
+                settings.is_exposed(address.parse().unwrap()),
+                exposed,
+                "{rules} {address}"
+            );
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! A station's backbone settings, as flags and as the table `[station.backbone]`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use tidings::RealmId;
+use tidings_nats::{Backbone, BackboneError, Credentials};
+
+use super::readers::{file_path, report_error};
+use crate::files::tomlfile::{Context, Section};
+use crate::files::{keyfile, textfile};
+use crate::terminal::exit::Failure;
+use crate::values::realm;
+
+const MAX_SECRET_BYTES: u64 = 64 * 1024;
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct BackboneSettings {
+    // These are validated later, because clap would print an address that contains a password.
+    /// Keep publications in NATS JetStream: nats://HOST:PORT or tls://HOST:PORT; repeatable for
+    /// the servers of one cluster; credentials go in the configuration file
+    #[arg(long = "backbone", value_name = "ADDRESS", value_delimiter = ',')]
+    pub(crate) servers: Vec<String>,
+    /// A realm to serve on the backbone; repeatable; all others are refused
+    #[arg(long = "backbone-realm", value_name = "NAME", value_parser = realm::parse)]
+    pub(crate) realms: Vec<RealmId>,
+    /// The name of the backbone; stations with the same name share streams [default: default]
+    #[arg(long = "backbone-name", value_name = "NAME")]
+    name: Option<String>,
+    /// Let publishers sign batches on the backbone; refuses subscribers that cannot verify them
+    #[arg(long = "backbone-batch-signatures", id = "backbone_batch_signatures")]
+    batch_signatures: bool,
+    #[arg(skip)]
+    replicas: Option<usize>,
+    #[arg(skip)]
+    credentials: Option<Credentials>,
+    #[arg(skip)]
+    root_certificates: Option<PathBuf>,
+    #[arg(skip)]
+    client_certificate: Option<(PathBuf, PathBuf)>,
+}
+
+impl BackboneSettings {
+    pub(crate) fn read(
+        station: &mut Section<'_>,
+        folder: &Path,
+        context: &mut Context<'_>,
+    ) -> Self {
+        let Some(mut table) = station.section("backbone", context) else {
+            return Self::default();
+        };
+        let [root_certificates, certificate, key] = ["tls_ca", "tls_cert", "tls_key"]
+            .map(|key| file_path(&mut table, key, folder, context, check_file));
+        if certificate.is_some() != key.is_some() {
+            context.report(
+                &table.key("tls_cert"),
+                "set both tls_cert and tls_key, or neither",
+            );
+        }
+        let settings = Self {
+            servers: table.list("servers", context, |text| {
+                Backbone::new([text])
+                    .map(|_| text.into())
+                    .map_err(|error| error.to_string())
+            }),
+            realms: table.list("realms", context, realm::parse),
+            name: table.text("name", context),
+            batch_signatures: table.boolean("batch_signatures", context) == Some(true),
+            replicas: table.number("replicas", context),
+            credentials: credentials(&mut table, folder, context),
+            root_certificates,
+            client_certificate: certificate.zip(key),
+        };
+        table.end(context);
+        // Flags may supply the servers and the realms.
+        if !settings.servers.is_empty() && !settings.realms.is_empty() {
+            report_error(context, &station.key("backbone"), settings.build().err());
+        }
+        settings
+    }
+
+    pub(crate) fn override_with(&mut self, flags: Self) {
+        if !flags.servers.is_empty() {
+            self.servers = flags.servers;
+        }
+        if !flags.realms.is_empty() {
+            self.realms = flags.realms;
+        }
+        self.name = flags.name.or_else(|| self.name.take());
+        self.batch_signatures |= flags.batch_signatures;
+    }
+
+    /// Whether the settings ask for a backbone, even incompletely.
+    pub(crate) fn is_requested(&self) -> bool {
+        !self.servers.is_empty()
+            || !self.realms.is_empty()
+            || self.name.is_some()
+            || self.batch_signatures
+    }
+
+    pub(crate) fn build(&self) -> Result<Backbone, BackboneError> {
+        let backbone = Backbone::new(&self.servers)?.batch_signatures(self.batch_signatures);
+        let mut backbone = self.realms.iter().copied().fold(backbone, Backbone::realm);
+        if let Some(name) = &self.name {
+            backbone = backbone.name(name);
+        }
+        if let Some(count) = self.replicas {
+            backbone = backbone.replicas(count);
+        }
+        if let Some(credentials) = &self.credentials {
+            backbone = backbone.credentials(credentials.clone());
+        }
+        if let Some(file) = &self.root_certificates {
+            backbone = backbone.root_certificates(file);
+        }
+        if let Some((certificate, key)) = &self.client_certificate {
+            backbone = backbone.client_certificate(certificate, key);
+        }
+        backbone.check().map(|()| backbone)
+    }
+}
+
+/// Reads the login. Secrets have files of their own, so the configuration need not be private.
+fn credentials(
+    table: &mut Section<'_>,
+    folder: &Path,
+    context: &mut Context<'_>,
+) -> Option<Credentials> {
+    let user = table.text("user", context);
+    if user.is_some() != context.has_key(&table.key("password_file")) {
+        context.report(
+            &table.key("user"),
+            "set both user and password_file, or neither",
+        );
+    }
+    let mut login = None;
+    let mut read = |key, convert: &dyn Fn(String) -> Credentials| {
+        file_path(table, key, folder, context, |file| {
+            match login.replace(convert(read_secret(file)?)) {
+                Some(_) => Err(Failure::usage(
+                    "the backbone has another login. keep only one",
+                )),
+                None => Ok(()),
+            }
+        })
+    };
+    read("password_file", &|password| Credentials::Password {
+        user: user.clone().unwrap_or_default(),
+        password,
+    });
+    read("token_file", &Credentials::Token);
+    read("nkey_file", &Credentials::NKey);
+    read("creds_file", &|text| Credentials::Jwt(text + "\n"));
+    login
+}
+
+fn read_secret(file: &Path) -> Result<String, Failure> {
+    // No subcommand creates these files, so the advice for a missing key file does not apply.
+    check_file(file)?;
+    let text = keyfile::read_secret(file, "credentials", "", MAX_SECRET_BYTES)?;
+    Ok(text.trim().to_owned())
+}
+
+fn check_file(file: &Path) -> Result<(), Failure> {
+    let why = match std::fs::metadata(file) {
+        Ok(metadata) if metadata.is_file() => return Ok(()),
+        Ok(_) => "it is not a file. check the path".into(),
+        Err(error) => textfile::describe(&error),
+    };
+    Err(Failure::usage(format!(
+        "cannot use {}: {why}",
+        file.display()
+    )))
+}

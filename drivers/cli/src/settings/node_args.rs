@@ -1,0 +1,84 @@
+//! The flags of every subcommand that runs a node.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use tidings::{ClientConfig, KeyId, RealmId};
+
+use super::config::Config;
+use super::node::NodePart;
+use super::station::DEFAULT_LISTEN;
+use crate::files::keyfile;
+use crate::terminal::exit::Failure;
+use crate::values::{parse, realm};
+
+/// Options of every subcommand that runs a node.
+#[derive(Debug, Default, Args)]
+pub(crate) struct NodeArgs {
+    /// Read settings from the [node] table of this file; flags take precedence
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    pub(crate) config: Option<PathBuf>,
+    /// The settings from `--config`.
+    #[arg(skip)]
+    pub(crate) file: NodePart,
+    /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
+    /// tcp://127.0.0.1:7400]
+    #[arg(long = "station", value_name = "ADDRESS")]
+    pub(crate) stations: Vec<String>,
+    /// The node's key file; publishing also needs FILE.epoch or --epochs [default: a temporary key]
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    pub(crate) key: Option<PathBuf>,
+    /// Where a publisher records the epochs of --key; created if missing [default: KEYFILE.epoch]
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    pub(crate) epochs: Option<PathBuf>,
+    /// The realm [default: the first segment of the topic or filter]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) realm: Option<String>,
+    /// A realm and its key, as tidings realm create prints them; the node then looks up members and
+    /// distributors at its stations; repeatable
+    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
+    pub(crate) trust: Vec<(RealmId, KeyId)>,
+    /// How long to wait for a station [default: 5s at the start, 5m when a publisher loses all
+    /// stations]
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    pub(crate) wait: Option<Duration>,
+    /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = parse::probe)]
+    pub(crate) probe: Option<Duration>,
+}
+
+impl NodeArgs {
+    /// The epoch file of the key. A temporary key has none.
+    pub(crate) fn epoch_file(&self) -> Option<PathBuf> {
+        let key = self.key.as_ref()?;
+        Some(
+            self.epochs
+                .clone()
+                .unwrap_or_else(|| keyfile::epoch_file(key)),
+        )
+    }
+
+    /// Whether the node has the key of a realm.
+    pub(crate) fn trusts(&self, realm: RealmId) -> bool {
+        self.trust.iter().any(|(trusted, _)| *trusted == realm)
+    }
+
+    /// Fills the options that the command line omits from the configuration file.
+    pub(crate) fn apply_config(&mut self) -> Result<(), Failure> {
+        self.file = Config::load_or_default(self.config.as_deref())?.node;
+        if self.stations.is_empty() {
+            self.stations.clone_from(&self.file.stations);
+        }
+        if self.stations.is_empty() {
+            self.stations.push(DEFAULT_LISTEN.to_owned());
+        }
+        // A later key for the same realm replaces an earlier one.
+        self.trust = [&self.file.trust[..], &self.trust].concat();
+        self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
+        self.key = self.key.take().or_else(|| self.file.key.clone());
+        self.realm = self.realm.take().or_else(|| self.file.realm.clone());
+        self.file.core.set(self.probe, ClientConfig::probe_every);
+        Ok(())
+    }
+}

@@ -1,0 +1,172 @@
+//! The `[station]` table.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use tidings::{StationConfig, StationLimits};
+use tidings_common::PeerAddress;
+use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
+
+use super::admission::AdmissionSettings;
+use super::backbone::BackboneSettings;
+use super::changes::Changes;
+use super::defaults;
+use super::readers::{
+    Limit, addresses, bounds, frame, key, limits, placeholder_key, report_error, report_setting,
+};
+use crate::files::tomlfile::{Context, Section};
+use crate::values::{parse, realm};
+
+/// The default address of a station, for listening and for connecting.
+pub(crate) const DEFAULT_LISTEN: &str = "tcp://127.0.0.1:7400";
+
+pub(super) const STATION_LIMITS: &[Limit<StationLimits>] = limits![
+    answers,
+    claims_per_peer,
+    dead_letters,
+    dedup_entries,
+    filters_per_link,
+    links,
+    ones_per_link,
+    peer_ring_bytes,
+    peer_ring_items,
+    peers,
+    publication_bytes,
+    publish_window,
+    publishers,
+    read_bytes,
+    record_bytes,
+    ring_bytes,
+    ring_items,
+    subscribed_realms,
+    subscribers_per_topic,
+    subscriptions_per_link,
+    topics
+];
+
+pub(super) const CONNECTION_LIMITS: &[Limit<ConnectionLimits>] =
+    limits![handshakes, handshakes_per_address, links_per_address];
+
+/// `[station]`.
+#[derive(Debug, Default)]
+pub(crate) struct StationPart {
+    pub(crate) listen: Option<String>,
+    pub(crate) key: Option<PathBuf>,
+    pub(crate) metrics: Option<SocketAddr>,
+    pub(crate) peers: Vec<String>,
+    pub(crate) mesh_name: Option<String>,
+    pub(crate) admission: AdmissionSettings,
+    pub(crate) backbone: BackboneSettings,
+    pub(crate) limits: StationLimits,
+    pub(super) connection_limits: ConnectionLimits,
+    pub(crate) core: Changes<StationConfig>,
+}
+
+impl StationPart {
+    pub(super) fn read(mut section: Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
+        let mut part = Self::default();
+        part.read_keys(&mut section, folder, context);
+        if let Some(listen) = &part.listen {
+            let refused = StationServer::builder(placeholder_key())
+                .listen(listen)
+                .err();
+            report_error(context, &section.key("listen"), refused);
+        }
+        report_error(context, &section.key("backbone"), part.backbone_conflict());
+        section.end(context);
+        // One address may be the station's own, which does not count towards `limits.peers`.
+        let peers = part.peers.iter().skip(usize::from(part.peers.len() > 1));
+        let ids = peers.filter_map(|text| Some(PeerAddress::parse(text).ok()?.id()));
+        let config = ids.fold(StationConfig::new(placeholder_key()), StationConfig::peer);
+        report_setting(context, "station", part.core(config).build().err());
+        part
+    }
+
+    /// Reads the keys in the order in which an error lists them.
+    fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
+        let core = &mut self.core;
+        self.listen = section.text("listen", context);
+        self.key = key(section, folder, context);
+        self.metrics = metrics(section, context);
+        core.set(
+            section.duration("probe_every", context),
+            StationConfig::probe_every,
+        );
+        let max_frame = frame(section, context);
+        core.set(
+            section.list("pin", context, realm::parse),
+            StationConfig::pin,
+        );
+        core.set(
+            section.list("gateways", context, parse::node_id),
+            StationConfig::gateway,
+        );
+        self.peers = addresses(section, "peers", context, PeerAddress::parse);
+        self.mesh_name = section.text("mesh_name", context);
+        core.set(
+            section.duration("interest_interval", context),
+            StationConfig::interest_interval,
+        );
+        self.admission = AdmissionSettings::read(section, folder, context);
+        self.backbone = BackboneSettings::read(section, folder, context);
+        let table = section.section("limits", context);
+        self.limits = bounds(table, context, StationLimits::default(), STATION_LIMITS);
+        let max_frame = defaults::adjust_station(&mut self.limits, max_frame, context);
+        core.set([max_frame], StationConfig::max_frame);
+        self.connection_limits = connection_limits(section, context);
+    }
+
+    /// Why the other settings rule out the backbone.
+    pub(crate) fn backbone_conflict(&self) -> Option<&'static str> {
+        if !self.backbone.is_requested() {
+            None
+        } else if !self.peers.is_empty() || self.mesh_name.is_some() {
+            Some("a backbone replaces the mesh. remove the peers and the mesh name")
+        } else {
+            let data = self.admission.data.as_ref();
+            data.map(|_| "a backbone stores the records itself. remove the data folder setting")
+        }
+    }
+
+    /// Applies these settings to the core's configuration.
+    pub(super) fn core(&self, mut config: StationConfig) -> StationConfig {
+        config = self.core.apply(config);
+        if let Some(name) = &self.mesh_name {
+            config = config.mesh_name(name);
+        }
+        self.admission.apply(config).limits(self.limits.clone())
+    }
+
+    /// Applies these settings to a station builder.
+    pub(crate) fn apply(&self, builder: StationServerBuilder) -> StationServerBuilder {
+        builder
+            .connection_limits(self.connection_limits)
+            .configure(|config| self.core(config))
+    }
+}
+
+/// Reads and validates `station.connection_limits`, which files may also call `station.doors`.
+fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> ConnectionLimits {
+    let mut limits = ConnectionLimits::default();
+    let Some((name, mut table)) = station.renamed_section("connection_limits", "doors", context)
+    else {
+        return limits;
+    };
+    if let Some(bound) = table.boolean("bound_loopback", context) {
+        limits.bound_loopback = bound;
+    }
+    limits = bounds(Some(table), context, limits, CONNECTION_LIMITS);
+    defaults::adjust_connections(&mut limits, &station.key(name), context);
+    if let Err(error) = limits.check() {
+        // The driver uses the former name. The message uses the file's.
+        let [key, must] = [error.setting, error.must].map(|text| text.replace("doors", name));
+        context.report(&station.key(&key), must);
+    }
+    limits
+}
+
+fn metrics(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<SocketAddr> {
+    let address = parse::socket_address(&section.text("metrics", context)?);
+    report_error(context, &section.key("metrics"), address.as_ref().err());
+    address.ok()
+}

@@ -1,0 +1,225 @@
+//! Starts and connects the node of a subcommand.
+
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use tidings::code::HandshakeRefusal;
+use tidings::{Group, GroupId, LinkError};
+use tidings_tokio::{Node, StaticResolver, TlsFault, WaitError};
+
+use super::failure::start_failure;
+use crate::files::keyfile;
+use crate::settings::node_args::NodeArgs;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+
+/// The default of `--wait` for the first connection.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default of `--wait` for a publisher that has lost all stations.
+pub(crate) const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long to wait for the links to close after a signal.
+const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
+
+pub(crate) const SYSTEM_TOPIC: &str =
+    "topics that begin with _ belong to the system. choose another";
+
+/// Starts a node that connects to the configured stations. A node that `publishes` with a key file
+/// also records its epochs.
+pub(crate) fn start(
+    args: &NodeArgs,
+    publishes: bool,
+    resolver: StaticResolver,
+) -> Result<Node, Failure> {
+    let key = keyfile::load_or_generate(args.key.as_deref())?;
+    let mut builder = args.file.apply(Node::builder(key)).resolver(resolver);
+    for (realm, key) in &args.trust {
+        builder = builder.trust(*realm, *key);
+    }
+    for address in &args.stations {
+        builder = builder
+            .station(address)
+            .map_err(|error| Failure::usage(format!("cannot use station {error}")))?;
+    }
+    match (&args.key, args.epoch_file()) {
+        (Some(key), Some(epochs)) if publishes => {
+            keyfile::prepare_epochs(key, &epochs)?;
+            builder = builder.epoch_file(epochs);
+        }
+        (None, _) if publishes && args.epochs.is_some() => {
+            return Err(Failure::usage(
+                "cannot record epochs: a temporary key has none. add --key FILE, or omit --epochs",
+            ));
+        }
+        _ => {}
+    }
+    builder.start().map_err(|error| start_failure(&error))
+}
+
+pub(super) fn join_group(node: &Node, group: Group, prefix: &str) -> Result<GroupId, Failure> {
+    node.join_group(group).map_err(|refused| {
+        Failure::usage(format!(
+            "cannot join group {prefix:?}: {refused}. choose another"
+        ))
+    })
+}
+
+/// Closes the node. A signal shortens the wait for its links.
+pub(crate) async fn close(node: &Node) {
+    if Shutdown::cancels(node.close()).await.is_none() {
+        tokio::time::timeout(CLOSE_AFTER_SIGNAL, node.close())
+            .await
+            .ok();
+    }
+}
+
+/// The result of `future`, if it is available without waiting.
+pub(crate) fn ready<T>(future: impl Future<Output = T>) -> Option<T> {
+    // An exhausted task budget would hide a result that is available.
+    let future = std::pin::pin!(tokio::task::unconstrained(future));
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => Some(value),
+        Poll::Pending => None,
+    }
+}
+
+/// The value of a named counter in a status.
+pub(crate) fn counter(counters: &[(&str, u64)], name: &str) -> u64 {
+    let found = counters.iter().find(|(known, _)| *known == name);
+    found.map_or(0, |(_, value)| *value)
+}
+
+/// Explains why publications are out of date, and names the clock to check.
+pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
+    let offsets = node.status().links.into_iter().filter_map(|link| {
+        Some((
+            link.clock_offset_ms?,
+            args.stations.get(usize::from(link.station.0))?,
+        ))
+    });
+    let largest = offsets.max_by_key(|(offset, _)| offset.unsigned_abs());
+    let now = format::utc(format::now());
+    match largest.filter(|(offset, _)| offset.unsigned_abs() >= 30_000) {
+        Some((offset, station)) => format!(
+            "a clock is wrong: this host's clock is about {} min {} that of {station}. if it is not {now} now, set this host's clock; otherwise set the station's",
+            format::count((offset.unsigned_abs() + 30_000) / 60_000),
+            if offset < 0 { "ahead of" } else { "behind" },
+        ),
+        None => format!(
+            "publications were out of date. check this host's clock, which shows {now}, and the publisher's clock and --ttl"
+        ),
+    }
+}
+
+/// Waits for the first station, then up to a second for the others.
+pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
+    let all = args.stations.len();
+    wait_for_station(node, args, args.wait.unwrap_or(CONNECT_TIMEOUT)).await?;
+    if all > 1 {
+        let reached = match node.connected(all, Duration::from_secs(1)).await {
+            Err(WaitError::TimedOut { reached, .. }) => reached,
+            _ => all,
+        };
+        log(format_args!("connected to {reached} of {all} stations"));
+    }
+    Ok(())
+}
+
+/// Waits through an outage of all stations, and logs its start and end.
+pub(crate) async fn reconnected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
+    let (start, timeout) = (
+        tokio::time::Instant::now(),
+        args.wait.unwrap_or(OUTAGE_TIMEOUT),
+    );
+    log(format_args!(
+        "no station is connected. waiting up to {} for one",
+        format::duration(timeout)
+    ));
+    wait_for_station(node, args, timeout).await?;
+    log(format_args!(
+        "reconnected after {}",
+        format::duration(start.elapsed())
+    ));
+    Ok(())
+}
+
+/// Whether any link has completed its handshake in this run.
+pub(crate) fn has_connected(node: &Node) -> bool {
+    node.status().links.iter().any(|link| link.links > 0)
+}
+
+pub(crate) async fn wait_for_station(
+    node: &Node,
+    args: &NodeArgs,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let why = match node.connected(1, timeout).await {
+        Ok(_) => return Ok(()),
+        Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {
+            format!(
+                "nothing answered within {}. start a station with {} station",
+                format::duration(timeout),
+                format::program()
+            )
+        }),
+        Err(other) => format!("{other}. try again"),
+    };
+    Err(Failure::new(
+        Exit::NoStation,
+        format!("cannot reach {}: {why}", addresses(&args.stations)),
+    ))
+}
+
+/// The cause of a failed connection attempt and the next step, if the cause is known.
+fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
+    let links = node.status().links;
+    if node.tls_faults().of(TlsFault::TlsRequired) > 0 {
+        let endpoint = match &args.stations[..] {
+            [only] => only.rsplit(['@', '/']).next().unwrap_or(only),
+            _ => "HOST:PORT",
+        };
+        return Some(format!(
+            "that station speaks TLS: use tls://NODEID@{endpoint}, with the node id that it prints when it starts"
+        ));
+    }
+    if links
+        .iter()
+        .any(|link| link.dial_failure == Some("unknown_host"))
+    {
+        let cause = "its name does not resolve here. check it, or use its IP address";
+        return Some(cause.to_owned());
+    }
+    let reason = links.iter().find_map(|link| {
+        let fault = link.dial_failure.and_then(TlsFault::from_text)?;
+        (fault != TlsFault::Io).then_some(fault)
+    });
+    let Some(reason) = reason else {
+        let error = links.iter().find_map(|link| link.last_error)?;
+        return Some(match error {
+            LinkError::OwnLink => {
+                "the station there has this node's own key. give each a key of its own".to_owned()
+            }
+            LinkError::RefusedByStation(HandshakeRefusal::Full | HandshakeRefusal::Draining) => {
+                format!("{error}. try another station, or later")
+            }
+            other => format!("{other}. check the address"),
+        });
+    };
+    let next = match reason {
+        TlsFault::Closed => "it may be full or at its limit for this address; see its log",
+        TlsFault::WrongStation => "compare the node id with the one it prints when it starts",
+        TlsFault::NotTls => "use tcp:// for a station on this host that listens without TLS",
+        TlsFault::Refused => "see the station's log",
+        _ => "check the address",
+    };
+    Some(format!("{reason}. {next}"))
+}
+
+fn addresses(stations: &[String]) -> String {
+    match stations {
+        [one] => one.clone(),
+        [first, rest @ ..] => format!("{first} or {} more", rest.len()),
+        [] => "a station".to_owned(),
+    }
+}

@@ -1,0 +1,8 @@
+//! The standard streams, signals and exit codes of the process.
+
+pub(crate) mod blocking;
+pub(crate) mod exit;
+pub(crate) mod format;
+pub(crate) mod logging;
+pub(crate) mod signals;
+pub(crate) mod stderr;

@@ -1,0 +1,135 @@
+//! Graceful shutdown on SIGINT, SIGTERM and SIGHUP.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::exit::Exit;
+use super::stderr;
+
+/// How long a shutdown may take. Container runtimes commonly send SIGKILL after 10 s.
+const DEADLINE: Duration = Duration::from_secs(8);
+/// How long waits continue after a second signal. `timeout` sends each signal twice, so a second
+/// signal must leave time for a healthy station to answer.
+const GRACE_AFTER_REPEAT: Duration = Duration::from_millis(500);
+/// How long an urgent shutdown may take to save its position and log its ledger.
+const URGENT_DEADLINE: Duration = Duration::from_millis(1500);
+
+static REQUESTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+static URGENT: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+
+/// The process-wide request to shut down. Once made, it stays in effect.
+#[derive(Debug)]
+pub(crate) struct Shutdown;
+
+impl Shutdown {
+    /// Installs the signal handlers on the current runtime, and ends the process if a shutdown
+    /// misses its deadline.
+    pub(crate) fn install() {
+        let mut signals = Signals::listen();
+        tokio::spawn(async move {
+            signals.next().await;
+            REQUESTED.send_replace(true);
+            let repeated = async {
+                signals.next().await;
+                tokio::time::sleep(GRACE_AFTER_REPEAT).await;
+                URGENT.send_replace(true);
+                tokio::time::sleep(URGENT_DEADLINE).await;
+            };
+            tokio::time::timeout(DEADLINE, repeated).await.ok();
+            stderr::log("shutdown did not finish in time. the output may be incomplete");
+            stderr::flush(stderr::SHORT_WAIT);
+            std::process::exit(Exit::Lost as i32);
+        });
+    }
+
+    pub(crate) fn is_requested() -> bool {
+        *REQUESTED.borrow()
+    }
+
+    /// Waits for the request. Cancel safe.
+    pub(crate) async fn requested() {
+        REQUESTED
+            .subscribe()
+            .wait_for(|requested| *requested)
+            .await
+            .ok();
+    }
+
+    /// Whether a second signal has ended all waits for stations and readers.
+    pub(crate) fn is_urgent() -> bool {
+        *URGENT.borrow()
+    }
+
+    /// Waits until the shutdown is urgent. Cancel safe.
+    pub(crate) async fn urgent() {
+        URGENT.subscribe().wait_for(|urgent| *urgent).await.ok();
+    }
+
+    /// Runs `work` to completion, or cancels it and returns `None` on shutdown.
+    pub(crate) async fn cancels<T>(work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = Self::requested() => None,
+            done = work => Some(done),
+        }
+    }
+}
+
+struct Signals(#[cfg(unix)] Vec<tokio::signal::unix::Signal>);
+
+#[cfg(unix)]
+impl Signals {
+    /// A signal whose handler cannot be installed keeps its default action.
+    fn listen() -> Self {
+        use tokio::signal::unix::{SignalKind, signal};
+        let hangup = (!may_ignore_hangup()).then(SignalKind::hangup);
+        let kinds = [SignalKind::interrupt(), SignalKind::terminate()]
+            .into_iter()
+            .chain(hangup);
+        Self(kinds.filter_map(|kind| signal(kind).ok()).collect())
+    }
+
+    async fn next(&mut self) {
+        use std::task::Poll;
+        std::future::poll_fn(|cx| {
+            match self
+                .0
+                .iter_mut()
+                .any(|signal| signal.poll_recv(cx).is_ready())
+            {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
+    }
+}
+
+/// Whether the process may run under `nohup`, which a SIGHUP handler would defeat.
+#[cfg(unix)]
+fn may_ignore_hangup() -> bool {
+    use std::io::IsTerminal;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    match mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()) {
+        // SIGHUP is signal 1, the lowest bit.
+        Some(ignored) => ignored & 1 != 0,
+        // `nohup` never leaves standard error on a terminal.
+        None => !std::io::stderr().is_terminal(),
+    }
+}
+
+#[cfg(not(unix))]
+impl Signals {
+    fn listen() -> Self {
+        Self()
+    }
+
+    async fn next(&mut self) {
+        if tokio::signal::ctrl_c().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Parses and converts single values: durations, names, JSON and payloads.
+
+pub(crate) mod json;
+pub(crate) mod parse;
+pub(crate) mod payload;
+pub(crate) mod realm;
