@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::byhand::wall;
+use common::raw_publisher::wall;
 use common::{Running, Station, Subscriber, folder, numbers, publish, run, setting, tidings};
 use serde_json::Value;
 

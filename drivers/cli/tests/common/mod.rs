@@ -1,7 +1,7 @@
 //! Running the real binary.
 #![allow(dead_code, reason = "each test file uses its own part")]
 
-pub(crate) mod byhand;
+pub(crate) mod raw_publisher;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;

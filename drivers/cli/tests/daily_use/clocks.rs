@@ -10,7 +10,7 @@ use tidings::{
     Binding, Entropy, LinkEvent, Now, Publish, RealmId, Seed, Station, StationConfig, Turn, WallMs,
 };
 
-use crate::common::byhand::wall;
+use crate::common::raw_publisher::wall;
 use crate::site::Site;
 
 /// Serves one connection with a clock that is `minutes` ahead. A subscriber receives five facts of

@@ -6,10 +6,10 @@ mod common;
 
 mod clocks;
 mod distributor;
+mod end_to_end;
 mod files;
 mod first_steps;
 mod input;
-mod main_job;
 mod membership;
 mod mesh;
 mod monitoring;

@@ -1,16 +1,17 @@
 //! The driver's integration tests. They share one binary, so that their waits overlap.
 
+mod backpressure;
 mod batches;
 mod cancel;
 mod chaos;
 mod churn;
 #[path = "../common/mod.rs"]
 mod common;
+mod deprecated;
 mod driver;
 #[cfg(feature = "hub")]
 mod hub;
 mod planted_bugs;
-mod pressure;
 mod publishing;
 mod shortcuts;
 mod sockets;

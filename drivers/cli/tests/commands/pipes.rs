@@ -1,12 +1,10 @@
 //! Lines through real stations and pipes.
 
-mod common;
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::{Running, Station, Subscriber, folder, run, stderr, tidings};
+use crate::common::{Running, Station, Subscriber, folder, run, stderr, tidings};
 
 const LONG: Duration = Duration::from_secs(120);
 
@@ -32,7 +30,7 @@ fn publish(stations: &[&Station], more: &[&str], input: &[u8]) -> (i32, String) 
         args.extend(["--station", &station.address]);
     }
     args.extend(more);
-    common::publish_to("demo/lines", &args, input)
+    crate::common::publish_to("demo/lines", &args, input)
 }
 
 #[test]
@@ -316,7 +314,7 @@ fn sigint_and_sigterm_print_the_ledger() {
     for signal in ["-INT", "-TERM"] {
         let (subscriber, file) = subscribe(&[&station], &[]);
         assert_eq!(publish(&[&station], &[], b"one\ntwo\n").0, 0);
-        common::wait_until(|| std::fs::read(&file).unwrap() == b"one\ntwo\n");
+        crate::common::wait_until(|| std::fs::read(&file).unwrap() == b"one\ntwo\n");
         subscriber.process.signal(signal);
         let (code, ledger) = subscriber.end(LONG);
         assert_eq!(code, 0, "{ledger}");

@@ -1,11 +1,10 @@
 //! The output and exit codes of `tidings conformance`.
 
-mod common;
-
 use std::path::{Path, PathBuf};
 
-use common::{Station, folder, refused, run, stderr, stdout, tidings};
 use serde_json::Value;
+
+use crate::common::{Station, folder, refused, run, stderr, stdout, tidings};
 
 fn vectors() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vectors")

@@ -1,12 +1,10 @@
 //! `sub --resume FILE` across runs: no fact is repeated, and missed facts are replayed.
 #![cfg(unix)]
 
-mod common;
-
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Station, Subscriber, folder, numbers, publish, run, stderr};
+use crate::common::{Station, Subscriber, folder, numbers, publish, run, stderr};
 
 const LONG: Duration = Duration::from_secs(60);
 

@@ -1,12 +1,12 @@
 //! Tests of `--config FILE`, `tidings config` and key rotation.
 #![cfg(unix)]
 
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common::{Running, Station, Subscriber, folder, numbers, publish_with, run, stderr, stdout};
+use crate::common::{
+    Running, Station, Subscriber, folder, numbers, publish_with, run, stderr, stdout,
+};
 
 const LONG: Duration = Duration::from_secs(60);
 

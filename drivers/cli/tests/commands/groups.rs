@@ -1,14 +1,13 @@
 //! Sealed groups and looked-up publishers, with the real command over real sockets.
 #![cfg(unix)]
 
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common::byhand::{Keys, Publisher, wall};
-use common::{Station, Subscriber, folder, publish_to, refused, run, stderr, stdout};
 use serde_json::Value;
+
+use crate::common::raw_publisher::{Keys, Publisher, wall};
+use crate::common::{Station, Subscriber, folder, publish_to, refused, run, stderr, stdout};
 
 const LONG: Duration = Duration::from_secs(60);
 

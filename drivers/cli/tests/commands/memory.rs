@@ -1,20 +1,19 @@
 //! Searches process memory. A station must hold no sealed plaintext, and a member no expired key.
 #![cfg(target_os = "linux")]
 
-mod common;
-
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::byhand::{Keys, Publisher, wall};
-use common::{Running, Station, Subscriber, folder, publish_to};
 use hkdf::Hkdf;
 use sha2::Sha384;
 use tidings::keyring::ACCEPT_MS;
 use tidings::wire::SKEW_MS;
 use tidings::{NodeId, WallMs};
+
+use crate::common::raw_publisher::{Keys, Publisher, wall};
+use crate::common::{Running, Station, Subscriber, folder, publish_to};
 
 const CHUNK: usize = 1 << 20;
 

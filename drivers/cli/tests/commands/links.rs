@@ -4,13 +4,12 @@
 //! links need `ulimit -n 20000`.
 #![cfg(target_os = "linux")]
 
-mod common;
-
 use std::time::Duration;
 
-use common::{Station, setting};
 use tidings::crypto::SecretKey;
 use tidings_tokio::Node;
+
+use crate::common::{Station, setting};
 
 /// The most memory that a station may use per link.
 const EACH_KIB: u64 = 40;

@@ -1,0 +1,13 @@
+//! The subcommands, one subject per module. They share one program, so that their waits overlap.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod config;
+mod conformance;
+mod groups;
+mod links;
+mod memory;
+mod pipes;
+mod resume;
+mod usage;
