@@ -112,7 +112,7 @@ impl Town {
 
 /// Every way in which a peer can leave must release its state.
 #[test]
-fn br_66_ten_thousand_strangers_leave_memory_where_it_was() {
+fn ten_thousand_strangers_leave_memory_where_it_was() {
     let mut town = Town::new();
     // Wait until lingering interests, publications and idle lanes have expired.
     let calm = secs(3600);
@@ -139,7 +139,7 @@ fn br_66_ten_thousand_strangers_leave_memory_where_it_was() {
 
 /// Peers that arrive together or leave during the handshake are released too.
 #[test]
-fn br_66_a_crowd_that_leaves_gives_its_room_back() {
+fn a_crowd_that_leaves_releases_its_memory() {
     let mut station = common::station(StationConfig::new(signer(100)));
     let before = station.memory();
     let mut links = Vec::new();

@@ -143,7 +143,7 @@ fn sleeps() -> [Now; 2] {
 
 /// After a suspension, a node must not trust its links until the next regular probe.
 #[test]
-fn br_52_a_node_that_slept_asks_at_once_and_leaves_who_does_not_answer() {
+fn a_node_that_slept_probes_at_once_and_leaves_a_silent_station() {
     for awake in sleeps() {
         let mut node = node(2, open());
         node.seq(at(1000), 0, 1);
@@ -170,7 +170,7 @@ fn br_52_a_node_that_slept_asks_at_once_and_leaves_who_does_not_answer() {
 }
 
 #[test]
-fn br_52_what_was_interrupted_in_the_sleep_began_before_it() {
+fn an_interruption_during_a_sleep_begins_before_the_sleep() {
     for awake in sleeps() {
         let mut node = node(1, open());
         node.seq(at(1000), 0, 1);
@@ -196,7 +196,7 @@ fn br_52_what_was_interrupted_in_the_sleep_began_before_it() {
 }
 
 #[test]
-fn br_52_a_station_that_slept_asks_every_node_at_once() {
+fn a_station_that_slept_probes_every_node_at_once() {
     for awake in sleeps() {
         let mut station = probing_station(StationConfig::new(signer(1)));
         let mut good = Far::dial(&mut station, at(1000), signer(2));

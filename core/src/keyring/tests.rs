@@ -171,7 +171,7 @@ fn requests_stay_spaced_when_the_distributor_clock_is_slow() {
 }
 
 #[test]
-fn br_60_failed_requests_back_off_and_nothing_is_sealed() {
+fn failed_requests_back_off_and_nothing_is_sealed() {
     let mut keyring = keyring(4, 4);
     keyring.join(at(0));
     let mut now = 0;

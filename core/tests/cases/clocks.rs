@@ -28,7 +28,7 @@ fn skews(wall: WallMs) -> [(u64, Option<ObjectFault>); 8] {
 
 /// Freshness was checked on one side only, and in unsigned arithmetic.
 #[test]
-fn br_54_a_client_reports_skew_in_both_directions() {
+fn a_client_reports_skew_in_both_directions() {
     let now = at(2_000_000);
     for (n, (published_at, fault)) in skews(now.wall).into_iter().enumerate() {
         let mut node = Node::new(1, open());
@@ -51,7 +51,7 @@ fn br_54_a_client_reports_skew_in_both_directions() {
 
 /// The freshness of a copy depended on whether it had been seen before.
 #[test]
-fn br_54_a_copy_is_checked_against_its_arrival_time() {
+fn a_copy_is_checked_against_its_arrival_time() {
     let made = at(2_000_000);
     let mut node = Node::new(1, open());
     node.time(made);
@@ -84,7 +84,7 @@ fn br_54_a_copy_is_checked_against_its_arrival_time() {
 
 /// A time beyond the wire's range wrapped around.
 #[test]
-fn br_54_a_time_beyond_the_wire_is_malformed() {
+fn a_time_beyond_the_wire_is_malformed() {
     for beyond in [TOP + 1, u64::MAX >> 1] {
         let mut node = Node::new(1, open());
         let fact = Fact {
@@ -99,7 +99,7 @@ fn br_54_a_time_beyond_the_wire_is_malformed() {
 
 /// The same rule at a station, which answers its publisher.
 #[test]
-fn br_54_a_station_refuses_skew_in_both_directions() {
+fn a_station_refuses_skew_in_both_directions() {
     let mut station = station(StationConfig::new(signer(1)));
     let now = at(2_000_000);
     move_to(&mut station, now);
@@ -129,7 +129,7 @@ fn work_off(machine: &mut dyn Machine, now: Now) {
 
 /// The deadline reported, the one stored and the one acted on were three different things.
 #[test]
-fn br_55_a_client_acts_at_exactly_the_deadline_it_reports() {
+fn a_client_acts_at_exactly_the_deadline_it_reports() {
     let mut node = Node::new(1, open());
     node.seq(at(0), 0, 1);
     node.seq(at(10), 0, 3);
@@ -157,7 +157,7 @@ fn br_55_a_client_acts_at_exactly_the_deadline_it_reports() {
 
 /// A new, earlier deadline was ignored while a later one was armed.
 #[test]
-fn br_55_an_earlier_deadline_replaces_a_later_one() {
+fn an_earlier_deadline_replaces_a_later_one() {
     let mut node = Node::new(1, open());
     node.seq(at(0), 0, 1);
     let resting = node.client.poll_timeout().expect("the memory's sweep");
@@ -174,7 +174,7 @@ fn br_55_an_earlier_deadline_replaces_a_later_one() {
 
 /// A station handles timer calls that are early, on time, in the past or late.
 #[test]
-fn br_55_a_station_acts_at_exactly_the_deadline_it_reports() {
+fn a_station_acts_at_exactly_the_deadline_it_reports() {
     let mut station = station(StationConfig::new(signer(1)));
     let silent = Far::new(&mut station, at(0), signer(2));
     let due = station.poll_timeout();
@@ -205,7 +205,7 @@ fn br_55_a_station_acts_at_exactly_the_deadline_it_reports() {
 
 /// Very distant deadlines overflowed.
 #[test]
-fn br_55_deadlines_near_the_end_of_time_saturate() {
+fn deadlines_near_the_end_of_time_saturate() {
     for left in [1, 1_000_000, 60_000_000] {
         let end = Now::new(Instant::from_micros(u64::MAX - left), WallMs::new(u64::MAX));
         let mut client = client(ClientConfig::new(signer(1)).station(None));

@@ -19,7 +19,7 @@ fn read(capacity: usize, more: usize, lost: &str, word: &str) -> Vec<String> {
 /// A stream lagged when it was exactly full, because its end marker used a slot. Another rounded
 /// its capacity up.
 #[test]
-fn br_15_a_stream_of_exactly_n_loses_nothing_and_one_more_is_counted() {
+fn a_stream_of_exactly_n_loses_nothing_and_one_more_is_counted() {
     for capacity in [1, 2, 3, 5, 8] {
         for more in [0, 1] {
             let mut node = Node::new(1, open().queue_capacity(capacity));
@@ -37,7 +37,7 @@ fn br_15_a_stream_of_exactly_n_loses_nothing_and_one_more_is_counted() {
 
 /// A reader that is exactly one ring behind loses nothing. One more publication gives a notice.
 #[test]
-fn br_15_a_ring_of_exactly_n_is_read_in_full_and_one_more_is_skipped() {
+fn a_ring_of_exactly_n_is_read_in_full_and_one_more_is_skipped() {
     for capacity in [1, 2, 3, 5, 8] {
         for more in [0, 1] {
             let mut limits = StationLimits::default();
@@ -60,7 +60,7 @@ fn br_15_a_ring_of_exactly_n_is_read_in_full_and_one_more_is_skipped() {
 /// Publications were remembered for a shorter time than copies were accepted, and the whole network
 /// replayed for hours.
 #[test]
-fn br_37_copies_for_six_hours_are_delivered_once() {
+fn copies_for_six_hours_are_delivered_once() {
     let mut node = Node::new(2, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
     node.object(at(0), 0, &object);
@@ -90,7 +90,7 @@ fn br_37_copies_for_six_hours_are_delivered_once() {
 
 /// The id was remembered before the signature was checked, so a forged copy kept the real one out.
 #[test]
-fn br_39_a_forged_copy_blocks_nothing_and_uses_no_memory() {
+fn a_forged_copy_blocks_nothing_and_uses_no_memory() {
     let mut node = Node::new(2, open());
     let forged = |seq: u64| {
         let mut object = Fact::numbered(seq).sign(&signer(7));
@@ -120,7 +120,7 @@ fn br_39_a_forged_copy_blocks_nothing_and_uses_no_memory() {
 
 /// The id was a hash of the text alone, and users were told to add a nonce.
 #[test]
-fn br_40_the_same_text_twice_is_two_facts() {
+fn the_same_text_twice_is_two_facts() {
     let mut node = Node::new(2, open());
     for seq in [1, 2] {
         let fact = Fact {

@@ -10,7 +10,7 @@ use super::{Node, open};
 /// One publisher came out scrambled, because the first copy to arrive on any link decided the
 /// order.
 #[test]
-fn br_25_copies_race_on_two_links_and_the_faster_one_does_not_order() {
+fn copies_race_on_two_links_and_the_faster_one_does_not_order() {
     let modes: [(Mode, &[&str], &[&str]); 3] = [
         (Mode::Ordered, &["1"], &["2", "3"]),
         (Mode::LatestOnly, &["1", "3"], &[]),
@@ -32,7 +32,7 @@ fn br_25_copies_race_on_two_links_and_the_faster_one_does_not_order() {
 
 /// A skipped fact counted as delivered, and was discarded when it arrived.
 #[test]
-fn br_26_a_fact_that_was_skipped_is_delivered_late_and_once() {
+fn a_fact_that_was_skipped_is_delivered_late_and_once() {
     let mut node = Node::new(2, open());
     node.seq(at(0), 0, 1);
     node.seq(at(1), 0, 3);
@@ -56,7 +56,7 @@ fn br_26_a_fact_that_was_skipped_is_delivered_late_and_once() {
 
 /// End to end: a slow station supplies the skipped facts, and each is delivered once, late.
 #[test]
-fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
+fn a_slow_station_brings_late_facts_the_whole_way() {
     let mut net = Net::new(26);
     let stations = [
         net.station(StationConfig::new(signer(100))),
@@ -107,7 +107,7 @@ fn br_26_a_slow_station_brings_late_facts_the_whole_way() {
 
 /// Two implementations numbered differently, so every fact waited for a gap that did not exist.
 #[test]
-fn br_27_numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() {
+fn numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() {
     let mut node = Node::new(1, open());
     for (time, seq) in [(0, 1), (5, 2), (20, 3)] {
         node.seq(at(time), 0, seq);
@@ -128,7 +128,7 @@ fn br_27_numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() 
 /// A publisher restarted at 1 and its readers heard nothing for hours, until it had passed its old
 /// number.
 #[test]
-fn br_28_a_restart_is_detected_at_once_in_every_mode() {
+fn a_restart_is_detected_at_once_in_every_mode() {
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         let mut node = Node::new(1, open().mode(mode));
         node.seq(at(0), 0, 5_000_000);
@@ -148,7 +148,7 @@ fn br_28_a_restart_is_detected_at_once_in_every_mode() {
 /// A restart lost the held facts of the old sequence. They must follow their gap, in order and
 /// marked late.
 #[test]
-fn br_28_held_facts_survive_a_restart() {
+fn held_facts_survive_a_restart() {
     let mut node = Node::new(1, open());
     node.seq(at(0), 0, 1);
     node.seq(at(10), 0, 3);
@@ -164,7 +164,7 @@ fn br_28_held_facts_survive_a_restart() {
 /// The gap between two numbers a peer chose was built as a list, until memory ran out; another
 /// subtraction went below zero.
 #[test]
-fn br_34_hostile_numbers_are_ranges_and_cost_nothing() {
+fn hostile_numbers_are_ranges_and_cost_nothing() {
     const TOP: u64 = (1 << 53) - 1;
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         for epoch in [None, Some(1), Some(EPOCH), Some(TOP)] {
@@ -203,7 +203,7 @@ fn br_34_hostile_numbers_are_ranges_and_cost_nothing() {
 
 /// Numbers outside the valid range are malformed and have no other effect.
 #[test]
-fn br_34_numbers_beyond_the_wire_are_malformed() {
+fn numbers_beyond_the_wire_are_malformed() {
     let mut node = Node::new(1, open());
     let beyond = 1 << 53;
     let numbers = [

@@ -9,7 +9,7 @@ use super::{NONE, World};
 
 /// A transparent reconnect hid a gap.
 #[test]
-fn br_02_an_outage_of_any_length_is_reported() {
+fn an_outage_of_any_length_is_reported() {
     for outage in [6, 21_600_000] {
         let mut world = World::new(1);
         let stream = world.subscribed();
@@ -37,7 +37,7 @@ fn br_02_an_outage_of_any_length_is_reported() {
 
 /// The same outage, with a replay.
 #[test]
-fn br_02_a_replay_leaves_no_gap() {
+fn a_replay_leaves_no_gap() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.event(0, 1);
@@ -52,7 +52,7 @@ fn br_02_a_replay_leaves_no_gap() {
 
 /// Only a listener with a registered hook was notified.
 #[test]
-fn br_03_every_affected_reader_is_notified() {
+fn every_affected_reader_is_notified() {
     let mut world = World::new(1);
     let s1 = world.subscribed();
     let s2 = world.subscribe();
@@ -74,7 +74,7 @@ fn br_03_every_affected_reader_is_notified() {
 
 /// A redundant link masked an outage, or failed to.
 #[test]
-fn br_04_carrying_is_a_property_of_all_links() {
+fn carrying_is_a_property_of_all_links() {
     // (a) Another link still serves the subscription.
     let mut world = World::new(2);
     let stream = world.subscribed();
@@ -111,7 +111,7 @@ fn br_04_carrying_is_a_property_of_all_links() {
 
 /// The second subscribe was swallowed because the first unsubscribe was under way.
 #[test]
-fn br_06_unsubscribe_and_subscribe_at_once_ends_subscribed() {
+fn unsubscribe_and_subscribe_at_once_ends_subscribed() {
     let mut world = World::new(1);
     let first = world.subscribed();
     assert_eq!(world.read(0), ["subscribe 1"]);
@@ -127,7 +127,7 @@ fn br_06_unsubscribe_and_subscribe_at_once_ends_subscribed() {
 
 /// A subscription that was ended offline returned after the reconnect.
 #[test]
-fn br_06_an_offline_unsubscribe_is_permanent() {
+fn an_offline_unsubscribe_is_permanent() {
     let mut world = World::new(1);
     let first = world.subscribed();
     assert_eq!(world.read(0), ["subscribe 1"]);
@@ -148,7 +148,7 @@ fn br_06_an_offline_unsubscribe_is_permanent() {
 
 /// Recovered messages were delivered again after the next reconnect.
 #[test]
-fn br_48_each_once_whatever_sessions_bring() {
+fn each_fact_is_delivered_once_across_reconnects() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     for seq in 1..=4 {
@@ -195,7 +195,7 @@ fn br_48_each_once_whatever_sessions_bring() {
 
 /// A laptop was suspended, and its monotonic clock either stopped or kept running.
 #[test]
-fn br_52_a_sleep_is_noticed_by_either_clock() {
+fn a_sleep_is_noticed_by_either_clock() {
     const SLEEP: u64 = 3 * 3600 * 1000;
     for mono_runs in [false, true] {
         let mut world = World::new(1);

@@ -76,7 +76,7 @@ impl Town {
 }
 
 #[test]
-fn br_02_a_cut_link_is_resumed_and_nothing_is_missing() {
+fn a_cut_link_is_resumed_and_nothing_is_missing() {
     let mut town = Town::new(1, 1000);
     town.publish(3);
     town.cut();
@@ -96,7 +96,7 @@ fn br_02_a_cut_link_is_resumed_and_nothing_is_missing() {
 }
 
 #[test]
-fn br_44_too_old_a_position_is_a_gap_once_and_the_next_resumes() {
+fn too_old_a_position_is_a_gap_once_and_the_next_resumes() {
     for (missed, replayed) in [(0, true), (2, true), (3, true), (4, false), (9, false)] {
         let mut town = Town::new(2, 3);
         town.publish(5);
@@ -123,7 +123,7 @@ fn br_44_too_old_a_position_is_a_gap_once_and_the_next_resumes() {
 }
 
 #[test]
-fn br_44_a_station_that_has_restarted_has_another_run() {
+fn an_interruption_begins_no_later_than_the_death_of_the_station() {
     let mut town = Town::new(3, 100);
     town.publish(5);
     let killed = town.net.now().wall;
@@ -140,7 +140,7 @@ fn br_44_a_station_that_has_restarted_has_another_run() {
 }
 
 #[test]
-fn br_46_a_quiet_topic_resumes_after_other_rings_have_wrapped() {
+fn a_quiet_topic_resumes_after_other_rings_have_wrapped() {
     let mut town = Town::new(4, 3);
     town.publish(1);
     for _ in 0..3 {
@@ -164,7 +164,7 @@ fn br_46_a_quiet_topic_resumes_after_other_rings_have_wrapped() {
 }
 
 #[test]
-fn br_48_a_replay_that_is_cut_again_and_again_delivers_each_once() {
+fn a_replay_that_is_cut_again_and_again_delivers_each_once() {
     let mut town = Town::new(5, 1000);
     town.publish(2);
     town.net.delay(town.reader, town.stations[0], ms(40));

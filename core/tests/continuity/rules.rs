@@ -8,7 +8,7 @@ use super::common::{at, open, signer};
 use super::{NONE, World};
 
 #[test]
-fn g_01_a_carrier_is_a_link_whose_station_accepted() {
+fn a_carrier_is_a_link_whose_station_accepted() {
     let mut world = World::new(3);
     let stream = world.subscribe();
     world.accept(0);
@@ -27,7 +27,7 @@ fn g_01_a_carrier_is_a_link_whose_station_accepted() {
 }
 
 #[test]
-fn g_02_carried_interrupted_carried() {
+fn a_subscription_is_carried_then_interrupted_then_carried_again() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     let since = |world: &World| world.client.subscription(stream).unwrap().interrupted_since;
@@ -61,7 +61,7 @@ fn a_position_does_not_go_back_and_an_anycast_has_none() {
 }
 
 #[test]
-fn g_03_every_stream_learns_of_the_loss_of_the_last_carrier() {
+fn every_stream_learns_of_the_loss_of_the_last_carrier() {
     let mut world = World::new(2);
     let first = world.subscribed();
     let second = world.subscribe();
@@ -74,7 +74,7 @@ fn g_03_every_stream_learns_of_the_loss_of_the_last_carrier() {
 }
 
 #[test]
-fn g_04_from_is_the_furthest_that_any_carrier_of_the_mesh_was_read() {
+fn an_interruption_begins_at_the_furthest_progress_of_any_carrier_in_the_mesh() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.time(10_000);
@@ -89,7 +89,7 @@ fn g_04_from_is_the_furthest_that_any_carrier_of_the_mesh_was_read() {
 }
 
 #[test]
-fn g_04_from_is_the_acceptance_before_any_progress() {
+fn an_interruption_without_progress_begins_at_the_acceptance() {
     let mut world = World::new(1);
     world.time(700);
     let stream = world.subscribe();
@@ -102,7 +102,7 @@ fn g_04_from_is_the_acceptance_before_any_progress() {
 }
 
 #[test]
-fn g_05_the_reason_is_why_the_last_link_ended() {
+fn an_interruption_has_the_close_reason_of_the_last_link() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.down(1, CloseReason::SlowReader);
@@ -111,7 +111,7 @@ fn g_05_the_reason_is_why_the_last_link_ended() {
 }
 
 #[test]
-fn g_06_recovery_is_reported_once() {
+fn recovery_is_reported_once() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.time(100);
@@ -127,7 +127,7 @@ fn g_06_recovery_is_reported_once() {
 }
 
 #[test]
-fn g_07_recovery_needs_acceptance_and_refusals_are_retried() {
+fn recovery_needs_acceptance_and_refusals_are_retried() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.down(0, CloseReason::Io);
@@ -178,7 +178,7 @@ impl World {
 }
 
 #[test]
-fn g_08_nothing_at_the_first_acceptance_nor_while_another_carries_nor_after_the_end() {
+fn no_notice_comes_at_the_first_acceptance_or_while_a_carrier_remains_or_after_the_end() {
     let mut world = World::new(2);
     let stream = world.subscribe();
     world.time(40_000 / 2);
@@ -196,7 +196,7 @@ fn g_08_nothing_at_the_first_acceptance_nor_while_another_carries_nor_after_the_
 }
 
 #[test]
-fn g_09_a_link_that_dies_before_its_station_answered_carried_nothing() {
+fn a_link_that_dies_before_its_station_answered_carried_nothing() {
     let mut world = World::new(2);
     let stream = world.subscribe();
     world.accept(0);
@@ -214,7 +214,7 @@ fn g_09_a_link_that_dies_before_its_station_answered_carried_nothing() {
 }
 
 #[test]
-fn g_10_a_reader_that_joins_during_an_outage_gets_the_whole_gap() {
+fn a_reader_that_joins_during_an_outage_gets_the_whole_gap() {
     let mut world = World::new(1);
     let first = world.subscribed();
     world.time(1000);
@@ -237,7 +237,7 @@ fn g_10_a_reader_that_joins_during_an_outage_gets_the_whole_gap() {
 }
 
 #[test]
-fn g_11_the_last_one_that_leaves_forgets_the_interruption() {
+fn the_last_one_that_leaves_forgets_the_interruption() {
     let mut world = World::new(1);
     let first = world.subscribed();
     let second = world.subscribe();
@@ -260,7 +260,7 @@ fn g_11_the_last_one_that_leaves_forgets_the_interruption() {
 }
 
 #[test]
-fn g_12_closing_reports_no_interruption() {
+fn closing_reports_no_interruption() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.down(0, CloseReason::Io);
@@ -274,7 +274,7 @@ fn g_12_closing_reports_no_interruption() {
 }
 
 #[test]
-fn g_13_a_station_that_withdraws_has_ended_its_part() {
+fn a_station_that_withdraws_has_ended_its_part() {
     let mut world = World::new(2);
     let stream = world.subscribed();
     world.refuse(1, SubscribeRefusal::Purged);
@@ -292,7 +292,7 @@ fn g_13_a_station_that_withdraws_has_ended_its_part() {
 }
 
 #[test]
-fn g_14_notices_precede_later_facts_and_may_precede_held_ones() {
+fn notices_precede_later_facts_and_may_precede_held_ones() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     world.event(0, 1);
@@ -312,7 +312,7 @@ fn g_14_notices_precede_later_facts_and_may_precede_held_ones() {
 }
 
 #[test]
-fn g_15_a_reader_that_ignores_notices_is_served_on() {
+fn a_reader_that_ignores_notices_still_receives_facts() {
     let mut world = World::new(1);
     let stream = world.subscribed();
     for seq in 1..20 {
@@ -328,7 +328,7 @@ fn g_15_a_reader_that_ignores_notices_is_served_on() {
 }
 
 #[test]
-fn g_16_a_wall_that_steps_makes_no_window_too_short() {
+fn a_step_of_the_wall_clock_shortens_no_window() {
     for step in [-3_600_000i64, 3_600_000] {
         let mut world = World::new(1);
         let stream = world.subscribed();
@@ -354,7 +354,7 @@ fn g_16_a_wall_that_steps_makes_no_window_too_short() {
 }
 
 #[test]
-fn g_17_the_end_of_a_link_ends_no_stream() {
+fn the_end_of_a_link_ends_no_stream() {
     let mut world = World::with(ClientConfig::new(signer(1)), &[super::MESH]);
     let stream = world.subscribed();
     for _ in 0..3 {

@@ -185,7 +185,7 @@ fn a_fact_is_skipped_if_its_waiting_lane_is_full() {
 
 /// The old key was discarded at rotation, so messages in transit were lost.
 #[test]
-fn br_56_the_previous_key_works_until_it_expires_and_is_then_wiped() {
+fn the_previous_key_works_until_it_expires_and_is_then_wiped() {
     let mut member = Member::new(SealPolicy::Preferred);
     // The publisher starts a new sequence after its silence.
     let published = |ms: u64, epoch: u64, seq| Fact {
@@ -210,7 +210,7 @@ fn br_56_the_previous_key_works_until_it_expires_and_is_then_wiped() {
 
 /// A replay guard took the second copy of a fact for an attack.
 #[test]
-fn br_58_a_second_copy_is_a_duplicate_and_a_ciphertext_moved_elsewhere_does_not_open() {
+fn a_second_copy_is_a_duplicate_and_a_ciphertext_moved_elsewhere_does_not_open() {
     use tidings::wire::{Body, Draft, Publication};
     let mut member = Member::new(SealPolicy::Preferred);
     let object = sealed(&*member.node.publisher, Fact::numbered(1), 0);

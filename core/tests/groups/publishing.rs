@@ -101,7 +101,7 @@ fn two_publications_never_share_a_nonce() {
 }
 
 #[test]
-fn br_60_a_missing_key_gives_a_refusal_and_uses_no_number() {
+fn a_missing_key_gives_a_refusal_and_uses_no_number() {
     let mut member = Member::joining(|group| open().group(group));
     let group = member.group;
     let under = || request(TOPIC).group(group);

@@ -240,7 +240,7 @@ fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() 
 
 /// Transient publishers and invented key ids leak no memory.
 #[test]
-fn br_66_ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
+fn ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
     let mut limits = ClientLimits::default();
     (limits.lanes, limits.group_publishers, limits.group_pulls) = (16_384, 64, 32);
     let config = ClientConfig::new(signer(1)).limits(limits);

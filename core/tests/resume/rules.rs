@@ -9,7 +9,7 @@ use super::common::{self, Fact, Far, TOPIC, at, realm, signer, station};
 use super::world::{Got, World, after, events, got};
 
 #[test]
-fn br_44_a_lag_of_exactly_the_ring_replays_in_full_and_one_more_expires() {
+fn a_lag_of_exactly_the_ring_replays_in_full_and_one_more_expires() {
     for ring in [1, 2, 3, 5, 8u64] {
         let mut world = World::new(ring as usize);
         let mut far = world.reader(2);
@@ -534,7 +534,7 @@ fn one_node_opens_a_quarter_of_the_realms_whatever_links_it_has_and_others_have_
 }
 
 #[test]
-fn br_46_a_quiet_topic_stays_covered_while_others_turn_the_rings_over() {
+fn a_quiet_topic_stays_covered_while_others_turn_the_rings_over() {
     let mut world = World::new(4);
     let mut far = world.reader(2);
     let (id, position, ..) = world.subscribe(&mut far, "weather/quiet", None);
@@ -567,7 +567,7 @@ fn br_46_a_quiet_topic_stays_covered_while_others_turn_the_rings_over() {
 }
 
 #[test]
-fn br_48_a_replay_of_a_link_that_ended_says_nothing_and_the_next_has_all_of_it() {
+fn a_replay_of_a_link_that_ended_says_nothing_and_the_next_has_all_of_it() {
     let mut world = World::new(8);
     let mut first = world.reader(2);
     let (id, position, ..) = world.subscribe(&mut first, TOPIC, None);

@@ -9,7 +9,7 @@ use crate::rig::{Rig, admitted, refused, until};
 /// A valid message arrived after a rotation and was lost. Like a key, a verdict expires and is
 /// requested again. The old verdict then has no effect.
 #[test]
-fn br_56_a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and_not_lost() {
+fn a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and_not_lost() {
     for (answer, words) in [(admitted(), ["1", "2"].as_slice()), (refused(), &["1"])] {
         let mut rig = Rig::new();
         rig.fact(0, 1);
@@ -28,7 +28,7 @@ fn br_56_a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and
 
 /// A second copy is a duplicate.
 #[test]
-fn br_58_a_copy_of_a_deferred_fact_is_a_duplicate() {
+fn a_copy_of_a_deferred_fact_is_a_duplicate() {
     let mut rig = Rig::with(2, |_| {});
     rig.node.seq(at(0), 0, 1);
     rig.node.seq(at(0), 1, 1);
@@ -41,7 +41,7 @@ fn br_58_a_copy_of_a_deferred_fact_is_a_duplicate() {
 
 /// Lookups are retried, and their number per publisher is bounded.
 #[test]
-fn br_60_a_lookup_that_failed_is_tried_again_by_the_next_fact() {
+fn a_lookup_that_failed_is_tried_again_by_the_next_fact() {
     let mut rig = Rig::new();
     for seq in 1..=5 {
         rig.fact(seq * 6000, seq);
@@ -58,7 +58,7 @@ fn br_60_a_lookup_that_failed_is_tried_again_by_the_next_fact() {
 
 /// A verdict is not kept alive by use.
 #[test]
-fn br_61_a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
+fn a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
     let mut rig = Rig::new();
     let mut delivered = 0;
     for tick in 0..60 {
@@ -104,7 +104,7 @@ fn br_61_a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
 
 /// The signature determines the publisher.
 #[test]
-fn br_63_a_claimed_publisher_is_asked_for_only_when_the_signature_is_its_own() {
+fn a_claimed_publisher_is_asked_for_only_when_the_signature_is_its_own() {
     let mut rig = Rig::new();
     rig.admit(0, 1);
     // In the name of 7, signed by 8.
@@ -124,7 +124,7 @@ fn br_63_a_claimed_publisher_is_asked_for_only_when_the_signature_is_its_own() {
 
 /// Transient unknown publishers leak no memory.
 #[test]
-fn br_66_ten_thousand_publishers_leave_nothing_behind() {
+fn ten_thousand_publishers_leave_nothing_behind() {
     let mut rig = Rig::with(1, |limits| limits.sources.lookups_per_window = 1 << 20);
     rig.admit(0, 1);
     rig.words();

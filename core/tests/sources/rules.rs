@@ -8,7 +8,7 @@ use crate::common::{Fact, TOPIC, at, client, id_of, realm, signer};
 use crate::rig::{Rig, admitted, members, org, refused, until};
 
 #[test]
-fn s_01_sources_are_required_and_name_somebody() {
+fn sources_are_required_and_name_somebody() {
     // `Subscribe::new` requires the sources, so they cannot be omitted.
     let mut client = client(ClientConfig::new(signer(1)));
     let mut refusal = |sources| {
@@ -31,7 +31,7 @@ fn s_01_sources_are_required_and_name_somebody() {
 }
 
 #[test]
-fn s_02_nodes_and_open_look_nobody_up_members_and_organisations_do() {
+fn nodes_and_open_look_nobody_up_members_and_organisations_do() {
     let mut rig = Rig::new();
     let publisher = rig.publisher(7);
     let nodes = Sources::Nodes(vec![publisher]);
@@ -63,7 +63,7 @@ fn s_02_nodes_and_open_look_nobody_up_members_and_organisations_do() {
 }
 
 #[test]
-fn s_03_the_verified_publisher_is_judged_before_order_and_delivery() {
+fn the_verified_publisher_is_judged_before_order_and_delivery() {
     let mut rig = Rig::new();
     let mut forged = Fact::numbered(1).sign(&*rig.node.publisher);
     *forged.last_mut().expect("a byte") ^= 1;
@@ -80,7 +80,7 @@ fn s_03_the_verified_publisher_is_judged_before_order_and_delivery() {
 }
 
 #[test]
-fn s_04_a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
+fn a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
     let mut rig = Rig::new();
     let more = rig.subscribe(members());
     let (acme, other) = (rig.subscribe(org("acme")), rig.subscribe(org("other")));
@@ -113,7 +113,7 @@ fn s_04_a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
 }
 
 #[test]
-fn s_05_facts_share_one_lookup_and_keep_their_order() {
+fn facts_share_one_lookup_and_keep_their_order() {
     let mut rig = Rig::new();
     for seq in [1, 2, 4, 3] {
         rig.fact(seq, seq);
@@ -138,7 +138,7 @@ fn s_05_facts_share_one_lookup_and_keep_their_order() {
 }
 
 #[test]
-fn s_06_a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
+fn a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
     // The record expires.
     let mut rig = Rig::new();
     rig.fact(0, 1);
@@ -168,7 +168,7 @@ fn s_06_a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
 }
 
 #[test]
-fn s_07_a_verdict_near_its_end_is_refreshed_behind_the_fact() {
+fn a_verdict_near_its_end_is_refreshed_behind_the_fact() {
     let mut rig = Rig::new();
     rig.admit(0, 1);
     rig.fact(269_999, 2);
@@ -208,7 +208,7 @@ fn s_07_a_verdict_near_its_end_is_refreshed_behind_the_fact() {
 }
 
 #[test]
-fn s_08_a_refusal_is_kept_for_its_time_and_each_fact_it_refuses_counts() {
+fn a_refusal_is_kept_for_its_time_and_each_fact_it_refuses_counts() {
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();
@@ -230,7 +230,7 @@ fn s_08_a_refusal_is_kept_for_its_time_and_each_fact_it_refuses_counts() {
 }
 
 #[test]
-fn s_09_a_drop_without_a_verdict_is_reported() {
+fn a_drop_without_a_verdict_is_reported() {
     // The lookup fails.
     let mut rig = Rig::new();
     rig.fact(0, 1);
@@ -279,7 +279,7 @@ fn s_09_a_drop_without_a_verdict_is_reported() {
 }
 
 #[test]
-fn s_10_lookups_are_bounded_for_each_realm_and_a_refresh_that_finds_none_costs_nothing() {
+fn lookups_are_bounded_for_each_realm_and_a_refresh_that_finds_none_costs_nothing() {
     let mut rig = Rig::with(1, |limits| limits.sources.lookups_per_window = 2);
     rig.admit(0, 1);
     rig.publisher(8);
@@ -301,7 +301,7 @@ fn s_10_lookups_are_bounded_for_each_realm_and_a_refresh_that_finds_none_costs_n
 }
 
 #[test]
-fn s_11_settings_that_make_no_sense_are_refused_at_construction() {
+fn invalid_lookup_settings_are_refused_at_construction() {
     let fault = |change: fn(&mut SourceLimits)| {
         let mut limits = ClientLimits::default();
         change(&mut limits.sources);
@@ -328,7 +328,7 @@ fn s_11_settings_that_make_no_sense_are_refused_at_construction() {
 }
 
 #[test]
-fn s_12_the_status_counts_refused_dropped_and_deferred_facts() {
+fn the_status_counts_refused_dropped_and_deferred_facts() {
     let mut rig = Rig::new();
     rig.admit(0, 1);
     rig.publisher(8);
@@ -349,7 +349,7 @@ fn s_12_the_status_counts_refused_dropped_and_deferred_facts() {
 }
 
 #[test]
-fn s_13_display_names_the_organisation_but_no_nodes() {
+fn display_names_the_organisation_but_no_nodes() {
     let node = id_of(&signer(7));
     let said = |sources: Sources| sources.to_string();
     assert_eq!(said(Sources::Members), "members");
@@ -359,7 +359,7 @@ fn s_13_display_names_the_organisation_but_no_nodes() {
 }
 
 #[test]
-fn s_14_each_reason_to_refuse_is_a_verdict_of_its_own() {
+fn each_reason_to_refuse_is_a_verdict_of_its_own() {
     let mut rig = Rig::with(1, |limits| limits.sources.lookups_per_window = 1000);
     for (reason, seed) in SourceRefusal::ALL.iter().zip(100..) {
         rig.publisher(seed);
@@ -379,7 +379,7 @@ fn s_14_each_reason_to_refuse_is_a_verdict_of_its_own() {
 }
 
 #[test]
-fn s_15_a_tombstone_that_is_withheld_helps_nobody_beyond_the_end_of_the_record() {
+fn a_tombstone_that_is_withheld_helps_nobody_beyond_the_end_of_the_record() {
     let mut rig = Rig::new();
     rig.fact(0, 1);
     let ask = rig.one();

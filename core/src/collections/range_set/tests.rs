@@ -53,7 +53,7 @@ fn removal_splits_and_may_overflow() {
 }
 
 #[test]
-fn br_34_the_whole_of_u64_is_one_range() {
+fn the_whole_of_u64_is_one_range() {
     let mut ranges = RangeSet::<3>::default();
     ranges.insert(0, u64::MAX);
     assert!(ranges.contains(0) && ranges.contains(u64::MAX));

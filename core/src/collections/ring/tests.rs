@@ -9,7 +9,7 @@ fn ring(capacity: usize) -> Ring<u64, Vec<RingSlot<u64>>> {
 }
 
 #[test]
-fn br_15_capacity_is_exact() {
+fn capacity_is_exact() {
     for n in [1, 2, 3, 5, 8u64] {
         for mut ring in [
             ring(n as usize),
@@ -44,7 +44,7 @@ fn br_15_capacity_is_exact() {
 }
 
 #[test]
-fn br_44_a_position_out_of_range_is_never_an_empty_success() {
+fn a_position_out_of_range_is_never_an_empty_success() {
     let mut ring = ring(3).starting_at(8);
     (8..=10).for_each(|item| {
         ring.push(item, 1);

@@ -99,7 +99,7 @@ fn the_capacity_is_exact() {
 }
 
 #[test]
-fn br_37_no_instant_at_which_a_copy_is_acceptable_and_unknown() {
+fn a_copy_is_recognised_for_as_long_as_it_is_acceptable() {
     const LIFE: u64 = 900_000;
     let mut dedup = fixed(4, 1);
     assert!(dedup.commit(now(0, 0), entry(&id(1), 1, LIFE, 0)).is_ok());
@@ -114,7 +114,7 @@ fn br_37_no_instant_at_which_a_copy_is_acceptable_and_unknown() {
 }
 
 #[test]
-fn br_37_entry_expires_when_both_clocks_agree() {
+fn an_entry_expires_when_both_clocks_agree() {
     let committed = || {
         let mut dedup = fixed(4, 1);
         assert!(
@@ -135,7 +135,7 @@ fn br_37_entry_expires_when_both_clocks_agree() {
 }
 
 #[test]
-fn br_39_a_forged_copy_is_never_recorded() {
+fn a_forged_copy_is_never_recorded() {
     let mut dedup = HeapDedup::with_capacity(1000, 16, &mut rng());
     assert!(dedup.commit(now(0, 0), entry(&id(9), 9, 100, 0)).is_ok());
     let memory = dedup.memory();
@@ -149,7 +149,7 @@ fn br_39_a_forged_copy_is_never_recorded() {
 }
 
 #[test]
-fn br_40_the_same_payload_under_another_seq_is_another_publication() {
+fn the_same_payload_under_another_seq_is_another_publication() {
     let mut dedup = fixed(4, 1);
     let one = PublicationHash::of_tbs(b"seq 1, payload ok");
     let two = PublicationHash::of_tbs(b"seq 2, payload ok");

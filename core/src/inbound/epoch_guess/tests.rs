@@ -44,7 +44,7 @@ fn synthetic_epochs_grow_and_stay_below_real_ones() {
 }
 
 #[test]
-fn br_27_a_sparse_source_never_restarts_by_distance() {
+fn a_sparse_source_never_restarts_by_distance() {
     let mut guess = EpochGuess::new(true);
     assert_eq!(guess.epoch_of(1_700_000_000_000_000, &[]), 1);
     guess.commit(1);

@@ -101,7 +101,7 @@ fn due(lane: &Growing) -> Option<u64> {
 }
 
 #[test]
-fn br_25_order_does_not_follow_the_faster_link() {
+fn order_does_not_follow_the_faster_link() {
     let mut ordered = lane(Mode::Ordered);
     assert_eq!(taken(&mut ordered, 0, E1, 1), "D(e1:1)");
     assert_eq!(taken(&mut ordered, 1, E1, 3), "");
@@ -124,7 +124,7 @@ fn br_25_order_does_not_follow_the_faster_link() {
 }
 
 #[test]
-fn br_26_a_skipped_fact_that_comes_is_late_once() {
+fn a_skipped_fact_that_comes_is_late_once() {
     let mut lane = lane(Mode::Ordered);
     assert_eq!(taken(&mut lane, 0, E1, 1), "D(e1:1)");
     assert_eq!(taken(&mut lane, 1, E1, 3), "");
@@ -143,7 +143,7 @@ fn br_26_a_skipped_fact_that_comes_is_late_once() {
 }
 
 #[test]
-fn br_28_restart_at_one_is_reported_in_every_mode() {
+fn restart_at_one_is_reported_in_every_mode() {
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         let mut lane = lane(mode);
         taken(&mut lane, 0, E1, 5_000_000);
@@ -382,7 +382,7 @@ fn publications_without_epoch_get_a_synthetic_one() {
 }
 
 #[test]
-fn br_34_hostile_numbers_without_epoch_are_bounded() {
+fn hostile_numbers_without_epoch_are_bounded() {
     let mut lane = lane(Mode::Ordered);
     let mut out = String::new();
     for (ms, seq) in [(0, 0), (1, u64::MAX), (2, u64::MAX - 1), (3, 1), (4, 0)] {
@@ -402,7 +402,7 @@ fn br_34_hostile_numbers_without_epoch_are_bounded() {
 }
 
 #[test]
-fn br_27_a_sparse_source_is_reordered_within_the_timeout_and_never_skipped() {
+fn a_sparse_source_is_reordered_within_the_timeout_and_never_skipped() {
     let mut lane = Lane::growing(LaneConfig {
         sparse: true,
         ..LaneConfig::default()

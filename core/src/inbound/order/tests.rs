@@ -312,7 +312,7 @@ fn as_arrives_leaves_at_once_and_reports_the_same_gaps() {
 }
 
 #[test]
-fn br_27_sparse_numbers_are_ordered_within_the_timeout_and_never_skipped() {
+fn sparse_numbers_are_ordered_within_the_timeout_and_never_skipped() {
     let mut order = with(|config| config.sparse = true);
     let mut out = offer(&mut order, 0, 1000);
     out.extend(offer(&mut order, 5, 21_000));
@@ -330,7 +330,7 @@ fn br_27_sparse_numbers_are_ordered_within_the_timeout_and_never_skipped() {
 }
 
 #[test]
-fn br_34_hostile_numbers_cost_nothing() {
+fn hostile_numbers_cost_nothing() {
     let mut order = order();
     assert_eq!(offer(&mut order, 0, 0), [(0, 0, "fact")]);
     assert_eq!(offer(&mut order, 1, u64::MAX), []);
@@ -361,7 +361,7 @@ fn br_34_hostile_numbers_cost_nothing() {
 }
 
 #[test]
-fn br_55_early_is_a_no_op_a_step_back_is_clamped_and_the_end_of_time_saturates() {
+fn timeouts_tolerate_early_calls_backward_steps_and_the_end_of_time() {
     let mut order = at_one();
     offer(&mut order, 100, 2);
     order.handle_timeout(ms(349));

@@ -81,7 +81,7 @@ fn facts(ids: core::ops::RangeInclusive<u64>) -> Vec<Queued<TestItem, u64>> {
 }
 
 #[test]
-fn br_14_loss_is_reported_at_its_position() {
+fn loss_is_reported_at_its_position() {
     let mut lag = stream(4, OnFull::Lag);
     let mut disconnect = stream(4, OnFull::Disconnect);
     for id in 1..=10 {
@@ -108,7 +108,7 @@ fn br_14_loss_is_reported_at_its_position() {
 }
 
 #[test]
-fn br_15_the_end_takes_no_slot() {
+fn the_end_takes_no_slot() {
     for n in [1, 2, 3, 5, 8] {
         for more in [0, 1] {
             let mut stream = stream(n as usize, OnFull::Lag);
@@ -130,7 +130,7 @@ fn br_15_the_end_takes_no_slot() {
 }
 
 #[test]
-fn br_17_one_lagged_per_overflow_names_the_first_loss() {
+fn one_lagged_per_overflow_names_the_first_loss() {
     let mut stream: HeapQueue<TestItem> = ReaderQueue::with_bounds(
         QueueBounds {
             items: 4,

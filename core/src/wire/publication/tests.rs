@@ -41,7 +41,7 @@ fn freshness(published_at: u64, ttl_ms: Option<u32>, now: u64) -> Result<(), (Ob
 }
 
 #[test]
-fn br_54_skew_is_two_sided() {
+fn skew_is_two_sided() {
     let ttl = u64::from(DEFAULT_TTL_MS);
     assert_eq!(freshness(NOW + SKEW_MS - 1, None, NOW), Ok(()));
     assert_eq!(freshness(NOW + SKEW_MS, None, NOW), Ok(()));
