@@ -7,6 +7,8 @@
     reason = "shared by several tests, each of which uses a part"
 )]
 
+pub mod pubsub;
+
 use bytes::BytesMut;
 use tidings::code::ObjectFault;
 use tidings::crypto::Signer;
@@ -25,6 +27,9 @@ use tidings::{
 pub const TOPIC: &str = "weather/acme/app/days/measured_v1";
 /// The epoch of test publishers, earlier than any subscription.
 pub const EPOCH: u64 = START.as_millis() * 1000 - 1_000_000;
+
+/// An empty summary of items or frames.
+pub const NOTHING: [&str; 0] = [];
 
 /// All permutations of three simultaneous inputs.
 pub const ORDERS: [[u8; 3]; 6] = [
@@ -560,6 +565,17 @@ pub fn numbers(bodies: &[Vec<u8>]) -> Vec<(NodeId, u64)> {
         _ => None,
     };
     bodies.iter().filter_map(number).collect()
+}
+
+/// The same publication with a different, invalid signature.
+pub fn other_signature(object: &[u8], with: u8) -> Vec<u8> {
+    let parsed = Publication::parse(object, signer(1).profile()).expect("well formed");
+    let place = object
+        .windows(64)
+        .position(|window| window == parsed.signature);
+    let mut twin = object.to_vec();
+    twin[place.expect("it is in there")] ^= with;
+    twin
 }
 
 /// Drains the actions and returns the closed links with their reasons.

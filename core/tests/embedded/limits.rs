@@ -4,36 +4,36 @@ use tidings::code::OutcomeCode;
 use tidings::embedded::{MAX_TOPIC, Refusal, Sources};
 use tidings::wire::{Draft, to_payload};
 
-use crate::rig::{NOTHING, REALM, Rig, START, TOPIC, config, draft, signed};
+use crate::device::{Device, NOTHING, REALM, START, TOPIC, config, draft, signed};
 
 #[test]
 fn a_publication_beyond_the_frame_size_is_a_gap() {
-    let mut rig = Rig::subscribed(0);
+    let mut device = Device::subscribed(0);
     for payload in ["a", &"b".repeat(600), "c"] {
-        rig.client_publishes(0, payload);
+        device.client_publishes(0, payload);
     }
     assert_eq!(
-        rig.run(1000),
+        device.run(1000),
         ["1", "gap station_skipped", "skipped 2-2", "3"]
     );
 }
 
 #[test]
 fn an_oversized_frame_interrupts_the_subscription() {
-    let mut rig = Rig::subscribed(0);
-    rig.downlink.extend(513_u32.to_be_bytes());
+    let mut device = Device::subscribed(0);
+    device.downlink.extend(513_u32.to_be_bytes());
     assert_eq!(
-        rig.run(1000),
+        device.run(1000),
         ["close frame_too_large", "interrupted", "resumed"]
     );
 }
 
 #[test]
 fn an_overlong_topic_is_reported() {
-    let mut rig = Rig::subscribed(0);
+    let mut device = Device::subscribed(0);
     for len in [MAX_TOPIC, MAX_TOPIC + 1] {
         let topic = &format!("{:x<len$}", "plant/");
-        rig.inject(&signed(
+        device.inject(&signed(
             0,
             Draft {
                 topic,
@@ -41,28 +41,28 @@ fn an_overlong_topic_is_reported() {
             },
         ));
     }
-    assert_eq!(rig.run(2000), ["1", "dropped 1 bytes_full"]);
+    assert_eq!(device.run(2000), ["1", "dropped 1 bytes_full"]);
 }
 
 #[test]
 fn a_fifth_publisher_is_dropped_until_a_lane_has_expired() {
-    let mut rig = Rig::subscribed(0);
-    rig.clients.clear();
-    (0..5).for_each(|key| rig.inject_numbers(key, &[1]));
+    let mut device = Device::subscribed(0);
+    device.clients.clear();
+    (0..5).for_each(|key| device.inject_numbers(key, &[1]));
     assert_eq!(
-        rig.run(14 * 60_000),
+        device.run(14 * 60_000),
         ["1", "1", "1", "1", "dropped 1 lanes_full"]
     );
     let mut send = |key, millis| {
-        let published_at = rig.now.wall;
-        rig.inject(&signed(
+        let published_at = device.now.wall;
+        device.inject(&signed(
             key,
             Draft {
                 published_at,
                 ..draft(key, 2)
             },
         ));
-        rig.run(millis)
+        device.run(millis)
     };
     assert_eq!(send(4, 61_000), ["dropped 1 lanes_full"]);
     assert_eq!(send(4, 500), ["2"]);
@@ -71,38 +71,38 @@ fn a_fifth_publisher_is_dropped_until_a_lane_has_expired() {
 
 #[test]
 fn full_buffers_pause_the_link() {
-    let mut rig = Rig::subscribed(0);
+    let mut device = Device::subscribed(0);
     // A lane holds its first publication for the order timeout, unless that is number 1.
-    (0..4).for_each(|key| rig.inject_numbers(key, &[7]));
-    assert_eq!(rig.run(100), NOTHING);
-    assert!(!rig.downlink.is_empty());
-    assert_eq!(rig.run(1000), ["7"; 4]);
+    (0..4).for_each(|key| device.inject_numbers(key, &[7]));
+    assert_eq!(device.run(100), NOTHING);
+    assert!(!device.downlink.is_empty());
+    assert_eq!(device.run(1000), ["7"; 4]);
 }
 
 #[test]
 fn a_refused_command_changes_nothing() {
-    let mut rig = Rig::subscribed(0);
-    assert_eq!(rig.publish("_a", &[0x01]), Err(Refusal::SystemTopic));
+    let mut device = Device::subscribed(0);
+    assert_eq!(device.publish("_a", &[0x01]), Err(Refusal::SystemTopic));
     assert!(matches!(
-        rig.publish("a/*", &[0x01]),
+        device.publish("a/*", &[0x01]),
         Err(Refusal::BadTopic(_))
     ));
     assert!(matches!(
-        rig.publish(TOPIC, &[0x18, 0x01]),
+        device.publish(TOPIC, &[0x18, 0x01]),
         Err(Refusal::BadPayload(_))
     ));
     let text = |len| to_payload(&"x".repeat(len)).unwrap();
-    let Err(Refusal::TooLarge { excess }) = rig.publish(TOPIC, &text(200)) else {
+    let Err(Refusal::TooLarge { excess }) = device.publish(TOPIC, &text(200)) else {
         panic!("200 bytes do not fit");
     };
-    rig.publish(TOPIC, &text(200 - excess)).unwrap();
-    assert_eq!(rig.publish(TOPIC, &[0x01]), Err(Refusal::WouldBlock));
-    assert_eq!(rig.run(100), ["1"]);
-    let ticket = rig.publish("b", &[0x01]).unwrap();
-    rig.subscribe("c", Sources::Open);
-    assert_eq!(rig.settled[1], (ticket, OutcomeCode::NoSubscriber));
-    assert_eq!(rig.publish("c", &[0x01]), Err(Refusal::TooManyTopics));
-    let mut subscribe = |sources| rig.node.subscribe(rig.now, REALM, "d", sources);
+    device.publish(TOPIC, &text(200 - excess)).unwrap();
+    assert_eq!(device.publish(TOPIC, &[0x01]), Err(Refusal::WouldBlock));
+    assert_eq!(device.run(100), ["1"]);
+    let ticket = device.publish("b", &[0x01]).unwrap();
+    device.subscribe("c", Sources::Open);
+    assert_eq!(device.settled[1], (ticket, OutcomeCode::NoSubscriber));
+    assert_eq!(device.publish("c", &[0x01]), Err(Refusal::TooManyTopics));
+    let mut subscribe = |sources| device.node.subscribe(device.now, REALM, "d", sources);
     assert_eq!(subscribe(Sources::Nodes(&[])), Err(Refusal::NoSources));
     assert_eq!(subscribe(Sources::Open), Err(Refusal::TooManySubscriptions));
 }
@@ -111,22 +111,25 @@ fn a_refused_command_changes_nothing() {
 fn an_epoch_is_stored_before_its_first_use() {
     let future = (START.as_millis() + 86_400_000) * 1000;
     for (stored, next) in [(0, (START.as_millis() + 500) * 1000), (future, future + 1)] {
-        let mut rig = Rig::new(0, config().stored_epoch(stored));
-        rig.subscribe(TOPIC, Sources::Open);
+        let mut device = Device::new(0, config().stored_epoch(stored));
+        device.subscribe(TOPIC, Sources::Open);
         assert_eq!(
-            rig.publish(TOPIC, &[0x01]),
+            device.publish(TOPIC, &[0x01]),
             Err(Refusal::EpochNotKept(next))
         );
-        rig.run(100);
-        rig.node.epochs_kept(next);
-        rig.publish(TOPIC, &[0x01]).unwrap();
-        assert_eq!(rig.run(100), ["1"]);
+        device.run(100);
+        device.node.epochs_kept(next);
+        device.publish(TOPIC, &[0x01]).unwrap();
+        assert_eq!(device.run(100), ["1"]);
         assert!(
-            matches!(rig.publish("b", &[0x01]), Err(Refusal::EpochNotKept(epoch)) if epoch > next)
+            matches!(device.publish("b", &[0x01]), Err(Refusal::EpochNotKept(epoch)) if epoch > next)
         );
     }
     // Erased flash reads as all ones.
-    let mut rig = Rig::new(0, config().stored_epoch(u64::MAX));
-    rig.run(100);
-    assert_eq!(rig.publish(TOPIC, &[0x01]), Err(Refusal::EpochsExhausted));
+    let mut device = Device::new(0, config().stored_epoch(u64::MAX));
+    device.run(100);
+    assert_eq!(
+        device.publish(TOPIC, &[0x01]),
+        Err(Refusal::EpochsExhausted)
+    );
 }

@@ -6,104 +6,107 @@ use tidings::sim::{FrameKind, Script};
 use tidings::wire::{Frame, Progress};
 use tidings::{Binding, LinkError, WallMs};
 
-use crate::rig::{NOTHING, Rig, config, id_of};
+use crate::device::{Device, NOTHING, config, id_of};
 
 const RECONNECTED: [&str; 3] = ["close liveness_lost", "interrupted", "resumed"];
 
 #[test]
 fn an_idle_link_stays_up_and_keeps_the_stations_time() {
-    let mut rig = Rig::subscribed(0);
-    assert_eq!(rig.run(200_000), NOTHING);
-    assert_eq!(rig.node.wall(), rig.now.wall);
+    let mut device = Device::subscribed(0);
+    assert_eq!(device.run(200_000), NOTHING);
+    assert_eq!(device.node.wall(), device.now.wall);
 }
 
 #[test]
 fn the_wrong_station_sets_no_clock() {
-    let mut rig = Rig::new(0, config().station(id_of(98)));
-    assert_eq!(rig.run(100), ["close wrong_station"]);
-    assert_eq!(rig.node.wall(), WallMs::new(0));
+    let mut device = Device::new(0, config().station(id_of(98)));
+    assert_eq!(device.run(100), ["close wrong_station"]);
+    assert_eq!(device.node.wall(), WallMs::new(0));
 }
 
 #[test]
 fn a_local_link_needs_permission() {
-    let mut rig = Rig::new(0, config().allow_local(false));
-    let connected = rig.node.handle_connected(rig.now, Binding::Local);
+    let mut device = Device::new(0, config().allow_local(false));
+    let connected = device.node.handle_connected(device.now, Binding::Local);
     assert_eq!(connected, Err(LinkError::LocalNotAllowed));
-    assert!(rig.node.output().is_empty());
+    assert!(device.node.output().is_empty());
 }
 
 #[test]
 fn a_silent_station_is_replaced() {
     for (kind, millis) in [(FrameKind::Pong, 89_000), (FrameKind::Progress, 29_000)] {
-        let mut rig = Rig::subscribed(0);
-        rig.clients.clear();
-        rig.station.set_script(Script::default().withhold(kind));
-        assert_eq!(rig.run(millis), NOTHING);
-        assert_eq!(rig.run(3000), RECONNECTED);
+        let mut device = Device::subscribed(0);
+        device.clients.clear();
+        device.station.set_script(Script::default().withhold(kind));
+        assert_eq!(device.run(millis), NOTHING);
+        assert_eq!(device.run(3000), RECONNECTED);
     }
 }
 
 #[test]
 fn unanswered_publications_settle_as_unknown() {
-    let mut rig = Rig::subscribed(0);
-    rig.station
+    let mut device = Device::subscribed(0);
+    device
+        .station
         .set_script(Script::default().withhold(FrameKind::Published));
     let expected = [(); 4].map(|()| {
-        let ticket = rig.publish("a", &[0x01]).unwrap();
-        rig.run(50);
+        let ticket = device.publish("a", &[0x01]).unwrap();
+        device.run(50);
         (ticket, OutcomeCode::Unknown)
     });
-    assert_eq!(rig.publish("a", &[0x01]), Err(Refusal::WouldBlock));
-    assert_eq!(rig.run(32_000), RECONNECTED);
-    assert_eq!(rig.settled, expected);
+    assert_eq!(device.publish("a", &[0x01]), Err(Refusal::WouldBlock));
+    assert_eq!(device.run(32_000), RECONNECTED);
+    assert_eq!(device.settled, expected);
 }
 
 #[test]
 fn a_slow_reader_does_not_blame_the_station() {
-    let mut rig = Rig::subscribed(0);
-    rig.polls = false;
-    rig.inject_numbers(0, &[1, 2]);
-    rig.run(45_000);
-    rig.polls = true;
-    assert_eq!(rig.run(1000), ["1", "2"]);
+    let mut device = Device::subscribed(0);
+    device.polls = false;
+    device.inject_numbers(0, &[1, 2]);
+    device.run(45_000);
+    device.polls = true;
+    assert_eq!(device.run(1000), ["1", "2"]);
 }
 
 #[test]
 fn a_refusal_is_reported_once_and_retried() {
-    let mut rig = Rig::subscribed(0);
-    rig.station
+    let mut device = Device::subscribed(0);
+    device
+        .station
         .set_script(Script::default().refuse_subscriptions(SubscribeRefusal::Draining));
-    rig.cut();
-    assert_eq!(rig.run(5000), ["interrupted", "subscription_refused"]);
-    rig.station.set_script(Script::default());
-    assert_eq!(rig.run(31_000), ["resumed"]);
+    device.cut();
+    assert_eq!(device.run(5000), ["interrupted", "subscription_refused"]);
+    device.station.set_script(Script::default());
+    assert_eq!(device.run(31_000), ["resumed"]);
 }
 
 #[test]
 fn a_restarted_station_causes_a_gap() {
-    let mut rig = Rig::subscribed(0);
-    rig.clients.clear();
-    rig.cut();
-    rig.station.restart(rig.now).unwrap();
-    assert_eq!(rig.run(1000), ["interrupted", "gap expired"]);
+    let mut device = Device::subscribed(0);
+    device.clients.clear();
+    device.cut();
+    device.station.restart(device.now).unwrap();
+    assert_eq!(device.run(1000), ["interrupted", "gap expired"]);
 }
 
 #[test]
 fn a_short_replay_causes_a_gap() {
-    let mut rig = Rig::subscribed(0);
-    rig.cut();
-    rig.client_publishes(0, "a");
-    rig.station
+    let mut device = Device::subscribed(0);
+    device.cut();
+    device.client_publishes(0, "a");
+    device
+        .station
         .set_script(Script::default().withhold(FrameKind::Event));
     assert_eq!(
-        rig.run(12_000),
+        device.run(12_000),
         ["interrupted", "resumed", "gap station_skipped"]
     );
 }
 
 #[test]
 fn a_protocol_error_is_explained_to_the_station() {
-    let mut rig = Rig::subscribed(0);
+    let mut device = Device::subscribed(0);
     let mut input = Vec::new();
     Frame::Progress(Progress {
         id: 2,
@@ -111,7 +114,10 @@ fn a_protocol_error_is_explained_to_the_station() {
         behind_ms: 0,
     })
     .encode_framed(&mut input);
-    assert_eq!(rig.node.handle_input(rig.now, &input), input.len());
-    let answer = Frame::decode(&rig.node.output()[4..], tidings::wire::Phase::Established);
+    assert_eq!(device.node.handle_input(device.now, &input), input.len());
+    let answer = Frame::decode(
+        &device.node.output()[4..],
+        tidings::wire::Phase::Established,
+    );
     assert!(matches!(answer, Ok(Frame::Goodbye(goodbye)) if goodbye.detail == "unknown_id"));
 }

@@ -1,8 +1,8 @@
 //! The node without an allocator, against a real station and real clients.
 
+mod device;
 mod limits;
 mod link;
 mod receiving;
-mod rig;
 mod sealed;
 mod seeded;

@@ -6,7 +6,7 @@ use tidings::embedded::Refusal;
 use tidings::keyring::{KeyPeriod, KeySelector, NoKey};
 use tidings::sim::fake_signer;
 
-use crate::rig::{NOTHING, REALM, Rig, START, TOPIC, draft, id_of};
+use crate::device::{Device, NOTHING, REALM, START, TOPIC, draft, id_of};
 
 const KEY_ID: [u8; 8] = *b"period 1";
 const SECRET: [u8; 32] = [3; 32];
@@ -27,16 +27,17 @@ fn sealed(seq: u64, key_id: [u8; 8], secret: [u8; 32]) -> Vec<u8> {
     object
 }
 
-fn joined() -> Rig {
-    let mut rig = Rig::subscribed(0);
-    rig.node
-        .join_group(rig.uptime(), REALM, "plant/hall")
+fn joined() -> Device {
+    let mut device = Device::subscribed(0);
+    device
+        .node
+        .join_group(device.uptime(), REALM, "plant/hall")
         .unwrap();
-    assert_eq!(rig.run(50), ["keys wanted"]);
-    rig
+    assert_eq!(device.run(50), ["keys wanted"]);
+    device
 }
 
-fn supply_keys(rig: &mut Rig) {
+fn supply_keys(device: &mut Device) {
     let periods = [KeyPeriod::new(
         KEY_ID,
         SECRET,
@@ -44,57 +45,58 @@ fn supply_keys(rig: &mut Rig) {
         START.saturating_add(900_000),
     )];
     let answer = Ok((SealPolicy::Required, &periods[..]));
-    rig.node
-        .handle_keys(rig.uptime(), KeySelector::Current, answer)
+    device
+        .node
+        .handle_keys(device.uptime(), KeySelector::Current, answer)
         .unwrap();
 }
 
 #[test]
 fn publications_wait_for_their_key() {
-    let mut rig = joined();
-    (1..=3).for_each(|seq| rig.inject(&sealed(seq, KEY_ID, SECRET)));
-    assert_eq!(rig.run(2000), NOTHING);
-    supply_keys(&mut rig);
-    assert_eq!(rig.run(50), ["1 sealed", "2 sealed", "3 sealed"]);
-    assert_eq!(rig.facts[0].2, [0x01]);
+    let mut device = joined();
+    (1..=3).for_each(|seq| device.inject(&sealed(seq, KEY_ID, SECRET)));
+    assert_eq!(device.run(2000), NOTHING);
+    supply_keys(&mut device);
+    assert_eq!(device.run(50), ["1 sealed", "2 sealed", "3 sealed"]);
+    assert_eq!(device.facts[0].2, [0x01]);
 }
 
 #[test]
 fn unreadable_and_unsealed_publications_are_not_delivered() {
-    let mut rig = joined();
-    supply_keys(&mut rig);
-    rig.inject(&sealed(1, KEY_ID, [9; 32]));
-    rig.inject_numbers(0, &[2]);
-    rig.inject(&sealed(3, *b"period 2", SECRET));
-    rig.inject(&sealed(4, KEY_ID, SECRET));
+    let mut device = joined();
+    supply_keys(&mut device);
+    device.inject(&sealed(1, KEY_ID, [9; 32]));
+    device.inject_numbers(0, &[2]);
+    device.inject(&sealed(3, *b"period 2", SECRET));
+    device.inject(&sealed(4, KEY_ID, SECRET));
     assert_eq!(
-        rig.run(14_000),
+        device.run(14_000),
         ["unopened 1 tag_invalid", "clear_refused", "keys wanted"]
     );
-    assert_eq!(rig.run(2000), ["unopened 3 no_distributor", "4 sealed"]);
+    assert_eq!(device.run(2000), ["unopened 3 no_distributor", "4 sealed"]);
 }
 
 #[test]
 fn a_node_outside_the_group_gets_a_notice() {
-    let mut rig = Rig::subscribed(0);
+    let mut device = Device::subscribed(0);
     assert_eq!(
-        rig.node.join_group(rig.now, REALM, "plant"),
+        device.node.join_group(device.now, REALM, "plant"),
         Err(Refusal::BadGroup)
     );
-    rig.inject(&sealed(1, KEY_ID, SECRET));
-    assert_eq!(rig.run(50), ["unopened 1 no_group"]);
+    device.inject(&sealed(1, KEY_ID, SECRET));
+    assert_eq!(device.run(50), ["unopened 1 no_group"]);
 }
 
 #[test]
 fn topics_under_the_prefix_are_never_published_unsealed() {
-    let mut rig = joined();
+    let mut device = joined();
     assert_eq!(
-        rig.publish(TOPIC, &[0x01]),
+        device.publish(TOPIC, &[0x01]),
         Err(Refusal::NoKey(NoKey::Pending))
     );
-    supply_keys(&mut rig);
-    rig.publish(TOPIC, &[0x01]).unwrap();
-    assert_eq!(rig.run(100), ["1 sealed"]);
-    rig.publish("plant/hallway", &[0x01]).unwrap();
-    assert_eq!(rig.run(100), ["1"]);
+    supply_keys(&mut device);
+    device.publish(TOPIC, &[0x01]).unwrap();
+    assert_eq!(device.run(100), ["1 sealed"]);
+    device.publish("plant/hallway", &[0x01]).unwrap();
+    assert_eq!(device.run(100), ["1"]);
 }

@@ -7,7 +7,7 @@ use tidings::embedded::Refusal;
 use tidings::wire::to_payload;
 use tidings::{Item, Sources, Subscribe};
 
-use crate::rig::{REALM, Rig, id_of};
+use crate::device::{Device, REALM, id_of};
 
 fn seeds() -> std::ops::Range<u64> {
     0..std::env::var("TIDINGS_EMBEDDED_SEEDS").map_or(25, |count| count.parse().unwrap())
@@ -17,31 +17,34 @@ fn seeds() -> std::ops::Range<u64> {
 fn cuts_and_a_slow_driver_lose_nothing() {
     let mut resumes = 0;
     for seed in seeds() {
-        let mut rig = Rig::subscribed(seed);
+        let mut device = Device::subscribed(seed);
         let request = Subscribe::new(REALM, "out/a", Sources::Open);
-        let stream = rig.clients[0].0.subscribe(rig.now, request).unwrap();
-        rig.run(500);
+        let stream = device.clients[0].0.subscribe(device.now, request).unwrap();
+        device.run(500);
         let (mut sent, mut tickets) = ([0; 4], Vec::new());
         for _ in 0..300 {
-            match rig.rng.below(60) as usize {
-                0 => rig.cut(),
+            match device.rng.below(60) as usize {
+                0 => device.cut(),
                 choice @ 1..=16 => {
                     sent[choice % 4] += 1;
-                    rig.client_publishes(choice % 4, &sent[choice % 4].to_string());
+                    device.client_publishes(choice % 4, &sent[choice % 4].to_string());
                 }
-                17..=24 => match rig.publish("out/a", &[0x01]) {
+                17..=24 => match device.publish("out/a", &[0x01]) {
                     Ok(ticket) => tickets.push(ticket),
                     Err(refusal) => {
                         assert!(matches!(refusal, Refusal::NoStation | Refusal::WouldBlock))
                     }
                 },
-                _ => (rig.polls, rig.writes) = (rig.rng.below(4) > 0, rig.rng.below(4) > 0),
+                _ => {
+                    (device.polls, device.writes) =
+                        (device.rng.below(4) > 0, device.rng.below(4) > 0)
+                }
             }
-            let turns = rig.rng.below(8) as usize;
-            rig.step(turns);
+            let turns = device.rng.below(8) as usize;
+            device.step(turns);
         }
-        (rig.polls, rig.writes) = (true, true);
-        let mut log = rig.run(32_000);
+        (device.polls, device.writes) = (true, true);
+        let mut log = device.run(32_000);
 
         log.retain(|line| line.parse::<u64>().is_err());
         assert!(
@@ -52,21 +55,21 @@ fn cuts_and_a_slow_driver_lose_nothing() {
         for (publisher, count) in (0..).map(id_of).zip(sent) {
             let expected =
                 (1..=count).map(|seq: u64| (publisher, seq, to_payload(&seq.to_string()).unwrap()));
-            let facts = rig.facts.iter().filter(|fact| fact.0 == publisher);
+            let facts = device.facts.iter().filter(|fact| fact.0 == publisher);
             assert!(facts.cloned().eq(expected), "seed {seed}");
         }
 
         assert!(
-            rig.settled.iter().map(|(ticket, _)| ticket).eq(&tickets),
+            device.settled.iter().map(|(ticket, _)| ticket).eq(&tickets),
             "seed {seed}"
         );
         let mut arrived = BTreeSet::new();
-        while let Some(item) = rig.clients[0].0.poll_item(stream) {
+        while let Some(item) = device.clients[0].0.poll_item(stream) {
             if let Item::Fact(fact) = item {
                 arrived.insert(fact.seq());
             }
         }
-        for (seq, (_, outcome)) in (1..).zip(&rig.settled) {
+        for (seq, (_, outcome)) in (1..).zip(&device.settled) {
             let routed = *outcome == OutcomeCode::Routed && arrived.contains(&seq);
             assert!(routed || *outcome == OutcomeCode::Unknown, "seed {seed}");
         }
@@ -77,12 +80,12 @@ fn cuts_and_a_slow_driver_lose_nothing() {
 #[test]
 fn shuffled_copies_arrive_once_and_every_hole_is_reported() {
     for seed in seeds() {
-        let mut rig = Rig::subscribed(seed);
+        let mut device = Device::subscribed(seed);
         let mut numbers = vec![1];
-        numbers.extend((0..40).map(|at| 1 + at / 2 + rig.rng.below(5)));
-        rig.inject_numbers(0, &numbers);
+        numbers.extend((0..40).map(|at| 1 + at / 2 + device.rng.below(5)));
+        device.inject_numbers(0, &numbers);
         let mut next = 1;
-        for line in rig.run(10_000) {
+        for line in device.run(10_000) {
             if let Some(last) = line.strip_prefix(&format!("skipped {next}-")) {
                 next = last.parse::<u64>().unwrap() + 1;
             } else if line != "duplicate" && !line.ends_with(" late") {
@@ -90,8 +93,8 @@ fn shuffled_copies_arrive_once_and_every_hole_is_reported() {
                 next += 1;
             }
         }
-        rig.facts.sort();
-        let delivered = rig.facts.iter().map(|fact| fact.1);
+        device.facts.sort();
+        let delivered = device.facts.iter().map(|fact| fact.1);
         assert!(delivered.eq(BTreeSet::from_iter(numbers)), "seed {seed}");
     }
 }
@@ -99,21 +102,26 @@ fn shuffled_copies_arrive_once_and_every_hole_is_reported() {
 #[test]
 fn line_noise_delivers_nothing_false_and_the_node_recovers() {
     for seed in seeds() {
-        let mut rig = Rig::subscribed(seed);
-        rig.inject_numbers(0, &[1, 2, 3]);
-        let at = rig.rng.below(rig.downlink.len() as u64) as usize;
-        match rig.rng.below(10) {
-            bit @ 0..8 => rig.downlink[at] ^= 1 << bit,
-            _ => drop(rig.downlink.drain(at..=at)),
+        let mut device = Device::subscribed(seed);
+        device.inject_numbers(0, &[1, 2, 3]);
+        let at = device.rng.below(device.downlink.len() as u64) as usize;
+        match device.rng.below(10) {
+            bit @ 0..8 => device.downlink[at] ^= 1 << bit,
+            _ => drop(device.downlink.drain(at..=at)),
         }
-        rig.run(35_000);
+        device.run(35_000);
         assert!(
-            rig.facts
+            device
+                .facts
                 .drain(..)
                 .all(|fact| fact.0 == id_of(0) && fact.1 <= 3 && fact.2 == [0x01])
         );
-        rig.client_publishes(1, "a");
-        rig.run(2000);
-        assert_eq!(rig.facts, [(id_of(1), 1, b"\x61a".to_vec())], "seed {seed}");
+        device.client_publishes(1, "a");
+        device.run(2000);
+        assert_eq!(
+            device.facts,
+            [(id_of(1), 1, b"\x61a".to_vec())],
+            "seed {seed}"
+        );
     }
 }

@@ -13,12 +13,12 @@ use crate::common::{Fact, Far, secs};
 const CALLER: u64 = 1;
 const TARGET: u64 = 2;
 
-struct Pair {
+struct CallerAndTarget {
     site: Deployment,
     service: ServiceId,
 }
 
-impl Pair {
+impl CallerAndTarget {
     fn new(stations: usize, caller: &[usize], target: &[usize]) -> Self {
         let mut site = Deployment::new(1, false);
         site.add_mesh(stations, |config| config);
@@ -100,7 +100,7 @@ fn a_procedure_runs_once_on_every_topology() {
         (3, &[0], all),
         (3, all, all),
     ] {
-        let mut pair = Pair::new(stations, caller, target);
+        let mut pair = CallerAndTarget::new(stations, caller, target);
         for suite in [Suite::XWing, Suite::X25519, Suite::XWing] {
             pair.succeeds(suite);
         }
@@ -110,7 +110,7 @@ fn a_procedure_runs_once_on_every_topology() {
 
 #[test]
 fn a_missing_responder_is_reported_at_once() {
-    let mut pair = Pair::new(2, &[0], &[1]);
+    let mut pair = CallerAndTarget::new(2, &[0], &[1]);
     pair.fails("other", CallError::NoResponder);
     let unread = pair.start(&pair.request("reverse", b"")).unwrap();
     pair.site.run_ms(100);
@@ -128,7 +128,7 @@ fn a_missing_responder_is_reported_at_once() {
 
 #[test]
 fn both_ends_give_up_at_the_deadline() {
-    let mut pair = Pair::new(1, &[0], &[0]);
+    let mut pair = CallerAndTarget::new(1, &[0], &[0]);
     let request = pair.request("reverse", b"").timeout(secs(2));
     let calls = [pair.start(&request).unwrap(), pair.start(&request).unwrap()];
     pair.site.run_ms(1999);
@@ -149,7 +149,7 @@ fn both_ends_give_up_at_the_deadline() {
 
 #[test]
 fn calls_survive_restarts_reconnects_and_clock_skew_and_leave_nothing_behind() {
-    let mut pair = Pair::new(1, &[0], &[0]);
+    let mut pair = CallerAndTarget::new(1, &[0], &[0]);
     pair.succeeds(Suite::XWing);
     pair.site.restart(TARGET, TARGET);
     pair.service = serve(&mut pair.site);
@@ -177,7 +177,7 @@ fn a_burst_up_to_the_limit_passes_small_station_queues() {
     let mut limits = tidings::StationLimits::default();
     limits.ones_per_link = 24;
     site.add_mesh(1, |config| config.limits(limits.clone()));
-    let mut pair = Pair::on(site, &[0], &[0]);
+    let mut pair = CallerAndTarget::on(site, &[0], &[0]);
     pair.succeeds(Suite::X25519);
     let mut start = |n: u16| {
         pair.start(
@@ -196,7 +196,7 @@ fn a_burst_up_to_the_limit_passes_small_station_queues() {
 
 #[test]
 fn invalid_calls_are_refused_and_closing_ends_open_ones() {
-    let mut pair = Pair::new(1, &[0], &[0]);
+    let mut pair = CallerAndTarget::new(1, &[0], &[0]);
     let largest = pair.request("reverse", &[7; MAX_BODY]);
     for (call, error) in [
         (pair.request("a/*", b""), CallError::BadProcedure),
@@ -228,7 +228,7 @@ fn one_station_cannot_swallow_a_call() {
     let mut site = Deployment::new(1, false);
     site.add_scripted();
     site.add_mesh(1, |config| config);
-    let mut pair = Pair::on(site, &[0, 1], &[0, 1]);
+    let mut pair = CallerAndTarget::on(site, &[0, 1], &[0, 1]);
     for kind in [
         FrameKind::Event,
         FrameKind::Published,
@@ -245,7 +245,7 @@ fn one_station_cannot_swallow_a_call() {
 
 #[test]
 fn no_node_can_receive_or_swallow_the_calls_of_another() {
-    let mut pair = Pair::new(2, &[0], &[1]);
+    let mut pair = CallerAndTarget::new(2, &[0], &[1]);
     let (caller, target, own) = (pair.site.id(CALLER), pair.site.id(TARGET), pair.site.id(9));
     let filters = [
         (format!("_call/{target}"), false),
@@ -295,7 +295,7 @@ fn no_node_can_receive_or_swallow_the_calls_of_another() {
 
 #[test]
 fn a_station_refuses_a_call_message_that_is_not_an_anycast() {
-    let mut site = Pair::new(1, &[0], &[0]).site;
+    let mut site = CallerAndTarget::new(1, &[0], &[0]).site;
     let topic = &format!("_call/{}", site.id(TARGET));
     let object = Fact {
         topic,
@@ -312,7 +312,7 @@ fn admission_applies_to_both_ends() {
     site.add_mesh(1, |config| {
         config.admit(Deployment::realm(), Admission::Members)
     });
-    let mut pair = Pair::on(site, &[0], &[0]);
+    let mut pair = CallerAndTarget::on(site, &[0], &[0]);
     let refused = CallError::SubscribeRefused(SubscribeRefusal::NotAllowed);
     let ready = pair
         .site

@@ -4,7 +4,8 @@ mod calls;
 #[path = "../common/mod.rs"]
 mod common;
 mod distributor;
+mod member;
 mod opening;
+mod published_vectors;
 mod publishing;
-mod rig;
 mod rules;

@@ -4,8 +4,8 @@ use tidings::code::{ObjectFault, SealPolicy, UnopenedReason};
 use tidings::keyring::KeySelector;
 use tidings::{ClientConfig, ClientLimits, Item, Misuse, Now};
 
-use super::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, signer};
-use super::rig::{Member, OPENS, PAST, R, join, key_id, keys, refusal, sealed, told};
+use super::member::{Member, OPENS, PAST, R, join, key_id, keys, refusal, sealed, told};
+use crate::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, signer};
 
 #[test]
 fn a_decrypted_fact_names_its_key() {
@@ -249,7 +249,7 @@ fn scheme_1_is_decrypted_if_the_build_supports_it() {
     let publisher = id_of(&*member.node.publisher);
     let fact = Fact::numbered(1);
     let place = SealContext {
-        realm: super::common::realm(),
+        realm: crate::common::realm(),
         topic: TOPIC,
         publisher,
         epoch: fact.epoch,

@@ -8,8 +8,8 @@ use tidings::{
     Action, Group, Publish, Question, RealmId, Refusal, Sources, Subscribe, SubscriptionId, Token,
 };
 
-use super::common::{TOPIC, at, open, realm};
-use super::rig::{Member, PREFIX, R, join, key_id, keys, refusal};
+use super::member::{Member, PREFIX, R, join, key_id, keys, refusal};
+use crate::common::{TOPIC, at, open, realm};
 
 fn publish(member: &mut Member, ms: u64, request: Publish) -> Result<(), Refusal> {
     let told = member.node.client.publish(at(ms), request);
@@ -301,8 +301,8 @@ fn the_key_status_is_reported_once_per_change() {
 fn as_many_groups_are_joined_as_the_limits_allow() {
     let mut limits = tidings::ClientLimits::default();
     limits.groups = 2;
-    let config = tidings::ClientConfig::new(super::common::signer(1)).limits(limits);
-    let mut client = super::common::client(config);
+    let config = tidings::ClientConfig::new(crate::common::signer(1)).limits(limits);
+    let mut client = crate::common::client(config);
     join(&mut client, at(0));
     assert!(client.join_group(at(0), Group::new(realm(), "a/b")).is_ok());
     let third = client.join_group(at(0), Group::new(realm(), "a/c"));

@@ -9,8 +9,8 @@ use tidings::{
     Subscribe, WallMs,
 };
 
-use super::common::{Fact, at, counter, items, open, realm, signer};
-use super::rig::{Member, R, key_id, keys, sealed, told};
+use super::member::{Member, R, key_id, keys, sealed, told};
+use crate::common::{Fact, at, counter, items, open, realm, signer};
 
 #[test]
 fn an_unsealed_fact_is_refused_everywhere_and_leaves_no_gap() {
@@ -360,7 +360,7 @@ fn every_unopened_reason_reaches_the_reader() {
     ] {
         let mut member = Member::new(SealPolicy::Preferred);
         member.seq(at(1), 1, 9);
-        let refused = super::rig::refusal(reason);
+        let refused = super::member::refusal(reason);
         assert_eq!(
             member.answer(at(2), KeySelector::One(key_id(9)), refused),
             Ok(())

@@ -3,9 +3,9 @@
 use tidings::sim::Net;
 use tidings::{Action, ClientConfig, Intake, OnFull, Outcome, Ready};
 
+use crate::common::pubsub::{facts, notices, publish, subscribe};
 use crate::common::{Fact, TOPIC, ms, open, secs, signer};
-use crate::rig::{Rig, Tune, config, on};
-use crate::{facts, notices, publish, subscribe};
+use crate::scripted_nodes::{ScriptedNodes, Tune, config, on};
 
 /// Publishes in one burst, while a subscriber reads at most 64 facts every `read_every_ms`.
 fn burst_arrives_complete(tune: Tune, publishers: u64, each: u64, read_every_ms: u64) {
@@ -64,71 +64,72 @@ fn publishers_do_not_overrun_the_byte_budget() {
 }
 
 /// A full ring with subscriber 9, and the deferred publishers 2 and 3.
-fn congested() -> Rig {
-    let mut rig = Rig::new(|limits| limits.ring_items = 256);
-    rig.subscribe(9, TOPIC);
+fn congested() -> ScriptedNodes {
+    let mut nodes = ScriptedNodes::new(|limits| limits.ring_items = 256);
+    nodes.subscribe(9, TOPIC);
     for seq in 1..=256 {
-        let delayed = rig.publish(1, Fact::numbered(seq)).is_empty();
+        let delayed = nodes.publish(1, Fact::numbered(seq)).is_empty();
         assert_eq!(delayed, seq > 128);
     }
     for node in [2, 3] {
-        assert_eq!(rig.send_publish(node, Fact::numbered(1)), Intake::Later);
+        assert_eq!(nodes.send_publish(node, Fact::numbered(1)), Intake::Later);
     }
-    rig
+    nodes
 }
 
 #[test]
 fn a_stalled_subscriber_delays_answers_by_one_second_and_input_by_three() {
-    let mut rig = congested();
-    rig.subscribe(8, "other");
-    assert_eq!(rig.publish(4, on("other")), "routed 1");
-    rig.wait(999);
-    assert!(rig.read(1).is_empty());
-    rig.wait(1);
-    assert_eq!(rig.read(1), ["routed 1"; 128]);
-    rig.wait(1999);
-    assert_eq!(rig.send(2, None), Intake::Later);
-    rig.wait(1);
+    let mut nodes = congested();
+    nodes.subscribe(8, "other");
+    assert_eq!(nodes.publish(4, on("other")), "routed 1");
+    nodes.wait(999);
+    assert!(nodes.read(1).is_empty());
+    nodes.wait(1);
+    assert_eq!(nodes.read(1), ["routed 1"; 128]);
+    nodes.wait(1999);
+    assert_eq!(nodes.send(2, None), Intake::Later);
+    nodes.wait(1);
     for node in [2, 3] {
-        assert_eq!(rig.send(node, None), Intake::Open);
-        assert_eq!(rig.read(node), ["routed 1"]);
+        assert_eq!(nodes.send(node, None), Intake::Open);
+        assert_eq!(nodes.read(node), ["routed 1"]);
     }
-    assert_eq!(rig.read(9)[0], "skipped 2 overrun");
+    assert_eq!(nodes.read(9)[0], "skipped 2 overrun");
 }
 
 #[test]
 fn a_deferred_link_is_woken_when_the_subscriber_reads_or_leaves() {
-    let remedies: [fn(&mut Rig); 2] = [|rig| drop(rig.read(9)), |rig| rig.unsubscribe(9, 1)];
+    let remedies: [fn(&mut ScriptedNodes); 2] =
+        [|nodes| drop(nodes.read(9)), |nodes| nodes.unsubscribe(9, 1)];
     for remedy in remedies {
-        let mut rig = congested();
-        while rig.station.poll_action().is_some() {}
-        remedy(&mut rig);
-        let link = Ready::Link(rig.nodes[&2].id);
-        let mut actions = std::iter::from_fn(|| rig.station.poll_action());
+        let mut nodes = congested();
+        while nodes.station.poll_action().is_some() {}
+        remedy(&mut nodes);
+        let link = Ready::Link(nodes.links[&2].id);
+        let mut actions = std::iter::from_fn(|| nodes.station.poll_action());
         assert!(actions.any(|action| matches!(action, Action::Ready(ready) if ready == link)));
-        assert_eq!(rig.send(2, None), Intake::Open);
+        assert_eq!(nodes.send(2, None), Intake::Open);
     }
 }
 
 #[test]
 fn no_publisher_starves_when_the_driver_always_retries_in_the_same_order() {
-    let mut rig = congested();
+    let mut nodes = congested();
     for node in [1, 2, 3] {
         for seq in 257..9000 {
-            assert_eq!(rig.send_publish(node, Fact::numbered(seq)), Intake::Later);
+            assert_eq!(nodes.send_publish(node, Fact::numbered(seq)), Intake::Later);
         }
     }
     let mut answered_at = [0; 3];
     for _ in 0..33 {
-        rig.wait(100);
-        let frames = rig.read(9);
+        nodes.wait(100);
+        let frames = nodes.read(9);
         assert!(frames.iter().all(|frame| frame.starts_with("event")));
         for (node, at) in (1..).zip(&mut answered_at) {
-            assert_eq!(rig.send(node, None), Intake::Later);
-            if !rig.read(node).is_empty() {
-                *at = rig.now_ms;
+            assert_eq!(nodes.send(node, None), Intake::Later);
+            if !nodes.read(node).is_empty() {
+                *at = nodes.now_ms;
             }
-            assert!(rig.now_ms - *at <= 1000, "publisher {node} starves");
+            assert!(nodes.now_ms - *at <= 1000, "publisher {node} starves");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! At every limit, the publisher gets a refusal or the subscriber gets a notice.
 //!
-//! `main.rs` covers the per-link and realm limits, and `tests/reads.rs` covers `read_bytes`.
+//! `subscribers.rs` covers the per-link and realm limits. `link/read_budget.rs` covers
+//! `read_bytes`.
 
 use tidings::code::PublishRefusal;
 use tidings::sim::Net;
@@ -9,8 +10,9 @@ use tidings::{
     Binding, ClientConfig, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe,
 };
 
+use crate::common::pubsub::subscribe;
 use crate::common::{Fact, Far, TOPIC, at, id_of, realm, secs, signer};
-use crate::rig::{Rig, Tune, config, on};
+use crate::scripted_nodes::{ScriptedNodes, Tune, config, on};
 
 fn anycast(seq: u64) -> Fact<'static> {
     Fact {
@@ -26,7 +28,7 @@ fn a_client_receives_the_precise_refusal() {
         (limits.topics, limits.ones_per_link) = (2, 0)
     }));
     let client = net.client(ClientConfig::new(signer(1)), &[station]);
-    crate::subscribe(
+    subscribe(
         &mut net,
         client,
         Subscribe::new(realm(), "**", Sources::Open),
@@ -54,40 +56,41 @@ fn a_client_receives_the_precise_refusal() {
 
 #[test]
 fn a_publication_refused_at_the_topic_limit_can_be_retried() {
-    let mut rig = Rig::new(|limits| limits.topics = 1);
-    let first = rig.subscribe(2, "a");
-    rig.subscribe(2, "b");
-    assert_eq!(rig.publish(1, on("a")), "routed 1");
+    let mut nodes = ScriptedNodes::new(|limits| limits.topics = 1);
+    let first = nodes.subscribe(2, "a");
+    nodes.subscribe(2, "b");
+    assert_eq!(nodes.publish(1, on("a")), "routed 1");
     // A node without `flow_control` receives the fallback code. The operator sees the real one.
-    assert_eq!(rig.publish(1, on("b")), "dedup_full Some(1)");
-    assert_eq!(rig.reports(), ["facts_dropped topics_full 1"]);
-    assert_eq!(rig.publish(1, on("c")), "no_subscriber 0");
-    assert_eq!(rig.read(2), ["event 1"]);
-    rig.unsubscribe(2, first.id);
-    assert_eq!(rig.publish(1, on("b")), "routed 1");
-    assert_eq!(rig.read(2), ["event 2"]);
+    assert_eq!(nodes.publish(1, on("b")), "dedup_full Some(1)");
+    assert_eq!(nodes.reports(), ["facts_dropped topics_full 1"]);
+    assert_eq!(nodes.publish(1, on("c")), "no_subscriber 0");
+    assert_eq!(nodes.read(2), ["event 1"]);
+    nodes.unsubscribe(2, first.id);
+    assert_eq!(nodes.publish(1, on("b")), "routed 1");
+    assert_eq!(nodes.read(2), ["event 2"]);
 }
 
 #[test]
 fn a_publication_that_cannot_be_recorded_for_a_resume_is_refused() {
-    let mut rig = Rig::new(|limits| limits.topics = 1);
-    let position = rig.visit(2, "**");
-    assert_eq!(rig.publish(1, on("a")), "no_subscriber 0");
-    assert_eq!(rig.publish(1, on("b")), "dedup_full Some(1)");
+    let mut nodes = ScriptedNodes::new(|limits| limits.topics = 1);
+    let position = nodes.visit(2, "**");
+    assert_eq!(nodes.publish(1, on("a")), "no_subscriber 0");
+    assert_eq!(nodes.publish(1, on("b")), "dedup_full Some(1)");
     assert_eq!(
-        rig.resume(2, "**", position),
+        nodes.resume(2, "**", position),
         ResumeOutcome::Resumed { count: 1 }
     );
 }
 
 #[test]
 fn an_own_publication_without_a_ring_is_refused() {
-    let mut rig = Rig::new(|limits| limits.topics = 1);
-    rig.subscribe(2, "**");
-    assert_eq!(rig.publish(1, on("a")), "routed 1");
+    let mut nodes = ScriptedNodes::new(|limits| limits.topics = 1);
+    nodes.subscribe(2, "**");
+    assert_eq!(nodes.publish(1, on("a")), "routed 1");
     let results = ["b", "a"].map(|topic| {
         let request = Publish::new(realm(), topic, &0).expect("a number");
-        rig.station
+        nodes
+            .station
             .publish(at(0), request)
             .map_err(|error| error.reason)
     });
@@ -97,23 +100,23 @@ fn an_own_publication_without_a_ring_is_refused() {
 #[test]
 fn a_copy_gets_the_outcome_of_the_original() {
     for fact in [Fact::numbered, anycast] {
-        let mut rig = Rig::new(|_| {});
-        assert_eq!(rig.publish(1, fact(1)), "no_subscriber 0");
-        rig.subscribe(2, TOPIC);
-        assert_eq!(rig.publish(1, fact(2)), "routed 1");
-        rig.subscribe(3, TOPIC);
-        assert_eq!(rig.publish(1, fact(1)), "no_subscriber 0");
-        assert_eq!(rig.publish(1, fact(2)), "routed 1");
-        assert_eq!((rig.read(2).len(), rig.read(3).len()), (1, 0));
+        let mut nodes = ScriptedNodes::new(|_| {});
+        assert_eq!(nodes.publish(1, fact(1)), "no_subscriber 0");
+        nodes.subscribe(2, TOPIC);
+        assert_eq!(nodes.publish(1, fact(2)), "routed 1");
+        nodes.subscribe(3, TOPIC);
+        assert_eq!(nodes.publish(1, fact(1)), "no_subscriber 0");
+        assert_eq!(nodes.publish(1, fact(2)), "routed 1");
+        assert_eq!((nodes.read(2).len(), nodes.read(3).len()), (1, 0));
     }
 }
 
 #[test]
 fn a_sequence_number_whose_entry_was_evicted_is_refused() {
-    let mut rig = Rig::new(|limits| limits.dedup_entries = 1);
-    rig.subscribe(2, TOPIC);
+    let mut nodes = ScriptedNodes::new(|limits| limits.dedup_entries = 1);
+    nodes.subscribe(2, TOPIC);
     for seq in [1, 2, 2] {
-        assert_eq!(rig.publish(1, Fact::numbered(seq)), "routed 1");
+        assert_eq!(nodes.publish(1, Fact::numbered(seq)), "routed 1");
     }
     // The station cannot tell a copy from a clone's different publication.
     for value in [1, 99] {
@@ -121,17 +124,17 @@ fn a_sequence_number_whose_entry_was_evicted_is_refused() {
             value,
             ..Fact::numbered(1)
         };
-        assert_eq!(rig.publish(1, fact), "dedup_full Some(1)");
+        assert_eq!(nodes.publish(1, fact), "dedup_full Some(1)");
     }
-    assert_eq!(rig.read(2), ["event 1", "event 2"]);
+    assert_eq!(nodes.read(2), ["event 1", "event 2"]);
 }
 
 #[test]
 fn a_full_dedup_table_refuses_and_opens_no_ring() {
-    let mut rig = Rig::new(|limits| limits.dedup_entries = 1);
-    rig.subscribe(2, "**");
+    let mut nodes = ScriptedNodes::new(|limits| limits.dedup_entries = 1);
+    nodes.subscribe(2, "**");
     assert_eq!(
-        rig.publish(
+        nodes.publish(
             1,
             Fact {
                 epoch: None,
@@ -140,8 +143,8 @@ fn a_full_dedup_table_refuses_and_opens_no_ring() {
         ),
         "routed 1"
     );
-    assert_eq!(rig.publish(1, on("b")), "dedup_full Some(1)");
-    assert_eq!(rig.station.status().topics, 1);
+    assert_eq!(nodes.publish(1, on("b")), "dedup_full Some(1)");
+    assert_eq!(nodes.station.status().topics, 1);
 }
 
 #[test]
@@ -154,13 +157,13 @@ fn an_anycast_without_room_is_refused_and_can_be_retried() {
         ),
     ];
     for (tune, refusal) in cases {
-        let mut rig = Rig::new(tune);
-        rig.subscribe(2, TOPIC);
-        assert_eq!(rig.publish(1, anycast(1)), "routed 1");
-        assert_eq!(rig.publish(1, anycast(2)), refusal);
-        assert_eq!(rig.read(2), ["event 0"]);
-        assert_eq!(rig.publish(1, anycast(2)), "routed 1");
-        assert_eq!(rig.read(2), ["event 0"]);
+        let mut nodes = ScriptedNodes::new(tune);
+        nodes.subscribe(2, TOPIC);
+        assert_eq!(nodes.publish(1, anycast(1)), "routed 1");
+        assert_eq!(nodes.publish(1, anycast(2)), refusal);
+        assert_eq!(nodes.read(2), ["event 0"]);
+        assert_eq!(nodes.publish(1, anycast(2)), "routed 1");
+        assert_eq!(nodes.read(2), ["event 0"]);
     }
 }
 
@@ -176,11 +179,11 @@ fn an_oversized_publication_is_refused_with_the_limit_that_applies() {
     ];
     let topic = &"x".repeat(200);
     for (tune, limit) in cases {
-        let mut rig = Rig::new(tune);
-        let narrow = Far::reading(&mut rig.station, at(0), signer(2), 512);
-        rig.nodes.insert(2, narrow);
-        rig.subscribe(2, "**");
-        let answer = rig.publish(
+        let mut nodes = ScriptedNodes::new(tune);
+        let narrow = Far::reading(&mut nodes.station, at(0), signer(2), 512);
+        nodes.links.insert(2, narrow);
+        nodes.subscribe(2, "**");
+        let answer = nodes.publish(
             1,
             Fact {
                 topic,
@@ -193,106 +196,108 @@ fn an_oversized_publication_is_refused_with_the_limit_that_applies() {
 
 #[test]
 fn the_byte_budget_reports_what_it_evicts() {
-    let mut rig = Rig::new(|limits| (limits.ring_bytes, limits.publication_bytes) = (400, 400));
-    rig.subscribe(2, "**");
+    let mut nodes =
+        ScriptedNodes::new(|limits| (limits.ring_bytes, limits.publication_bytes) = (400, 400));
+    nodes.subscribe(2, "**");
     for topic in ["longer", "b"] {
-        assert_eq!(rig.publish(1, on(topic)), "routed 1");
+        assert_eq!(nodes.publish(1, on(topic)), "routed 1");
     }
-    assert_eq!(rig.read(2), ["skipped 1 budget", "event 2"]);
+    assert_eq!(nodes.read(2), ["skipped 1 budget", "event 2"]);
 }
 
 #[test]
 fn a_full_window_refuses_and_a_purge_keeps_the_delayed_answer() {
-    let mut rig = Rig::new(|limits| (limits.publish_window, limits.ring_items) = (1, 2));
-    rig.subscribe(2, TOPIC);
-    let answers = [1, 2, 3].map(|seq| rig.publish(1, Fact::numbered(seq)));
+    let mut nodes =
+        ScriptedNodes::new(|limits| (limits.publish_window, limits.ring_items) = (1, 2));
+    nodes.subscribe(2, TOPIC);
+    let answers = [1, 2, 3].map(|seq| nodes.publish(1, Fact::numbered(seq)));
     assert_eq!(answers, ["routed 1", "", "window_full Some(1)"]);
-    rig.station.purge(at(0), id_of(&signer(1)));
-    assert_eq!(rig.read(2), ["event 1", "event 2"]);
-    assert_eq!(rig.read(1), ["routed 1"]);
-    assert_eq!(rig.publish(1, Fact::numbered(3)), "routed 1");
+    nodes.station.purge(at(0), id_of(&signer(1)));
+    assert_eq!(nodes.read(2), ["event 1", "event 2"]);
+    assert_eq!(nodes.read(1), ["routed 1"]);
+    assert_eq!(nodes.publish(1, Fact::numbered(3)), "routed 1");
 }
 
 #[test]
 fn the_key_cache_and_the_answer_limit_lose_nothing() {
-    let mut rig = Rig::new(|limits| (limits.publishers, limits.answers) = (1, 2));
-    rig.subscribe(2, TOPIC);
+    let mut nodes = ScriptedNodes::new(|limits| (limits.publishers, limits.answers) = (1, 2));
+    nodes.subscribe(2, TOPIC);
     for (seq, intake) in [(1, Intake::Open), (2, Intake::Paused), (3, Intake::Paused)] {
-        assert_eq!(rig.send_publish(1, Fact::numbered(seq)), intake);
-        assert_eq!(rig.publish(3, Fact::numbered(seq)), "routed 1");
+        assert_eq!(nodes.send_publish(1, Fact::numbered(seq)), intake);
+        assert_eq!(nodes.publish(3, Fact::numbered(seq)), "routed 1");
     }
-    assert_eq!(rig.read(1), ["routed 1"; 2]);
-    assert_eq!(rig.send(1, None), Intake::Open);
-    assert_eq!(rig.read(1), ["routed 1"]);
-    assert_eq!(rig.read(2).len(), 6);
+    assert_eq!(nodes.read(1), ["routed 1"; 2]);
+    assert_eq!(nodes.send(1, None), Intake::Open);
+    assert_eq!(nodes.read(1), ["routed 1"]);
+    assert_eq!(nodes.read(2).len(), 6);
 }
 
 #[test]
 fn refused_subscriptions_are_reported_at_once_and_then_in_batches() {
-    let mut rig = Rig::new(|limits| limits.subscribers_per_topic = 1);
-    rig.subscribe(2, TOPIC);
+    let mut nodes = ScriptedNodes::new(|limits| limits.subscribers_per_topic = 1);
+    nodes.subscribe(2, TOPIC);
     for _ in 0..3 {
-        rig.send_subscribe(3, TOPIC, None);
-        assert_eq!(rig.read(3), ["too_many_subscriptions Some(1)"]);
+        nodes.send_subscribe(3, TOPIC, None);
+        assert_eq!(nodes.read(3), ["too_many_subscriptions Some(1)"]);
     }
     assert_eq!(
-        rig.reports(),
+        nodes.reports(),
         ["registration_refused too_many_subscriptions 1"]
     );
-    rig.wait(10_000);
+    nodes.wait(10_000);
     assert_eq!(
-        rig.reports(),
+        nodes.reports(),
         ["registration_refused too_many_subscriptions 2"]
     );
 }
 
 #[test]
 fn refused_connections_and_handshakes_are_reported() {
-    let mut rig = Rig::new(|limits| limits.links = 1);
-    let mut far = Far::new(&mut rig.station, at(0), signer(2));
+    let mut nodes = ScriptedNodes::new(|limits| limits.links = 1);
+    let mut far = Far::new(&mut nodes.station, at(0), signer(2));
     let up = LinkEvent::Up {
         dialled: None,
         binding: Binding::Local,
     };
     assert_eq!(
-        rig.station.handle_link(at(0), up),
+        nodes.station.handle_link(at(0), up),
         Err(Misuse::TooManyLinks)
     );
-    assert_eq!(rig.reports(), ["handshake_failed full 1"]);
+    assert_eq!(nodes.reports(), ["handshake_failed full 1"]);
     let early = Frame::Unsubscribe(1);
-    assert!(far.frame(&mut rig.station, at(10_000), &early).is_err());
-    assert_eq!(rig.reports(), ["handshake_failed unexpected_frame 1"]);
+    assert!(far.frame(&mut nodes.station, at(10_000), &early).is_err());
+    assert_eq!(nodes.reports(), ["handshake_failed unexpected_frame 1"]);
 }
 
 #[test]
 fn the_operator_is_warned_at_nine_tenths_of_the_topics() {
-    let mut rig = Rig::new(|limits| limits.topics = 10);
-    rig.subscribe(1, "**");
+    let mut nodes = ScriptedNodes::new(|limits| limits.topics = 10);
+    nodes.subscribe(1, "**");
     for n in 1..=9 {
-        assert!(rig.reports().is_empty());
-        assert_eq!(rig.publish(2, on(&format!("t{n}"))), "routed 1");
+        assert!(nodes.reports().is_empty());
+        assert_eq!(nodes.publish(2, on(&format!("t{n}"))), "routed 1");
     }
-    assert_eq!(rig.reports(), ["near_limit topics 1"]);
+    assert_eq!(nodes.reports(), ["near_limit topics 1"]);
 }
 
 #[test]
 fn the_operator_is_warned_of_a_ring_only_when_its_reader_stalls() {
-    let mut rig = Rig::new(|limits| limits.ring_items = 4);
-    rig.subscribe(1, "**");
+    let mut nodes = ScriptedNodes::new(|limits| limits.ring_items = 4);
+    nodes.subscribe(1, "**");
     for seq in 1..=3 {
-        rig.publish(2, Fact::numbered(seq));
+        nodes.publish(2, Fact::numbered(seq));
     }
-    assert!(rig.reports().is_empty());
-    rig.wait(1000);
-    assert_eq!(rig.reports(), ["near_limit ring_items 1"]);
-    let topic = rig.station.topics(crate::realm()).pop().expect("a ring");
+    assert!(nodes.reports().is_empty());
+    nodes.wait(1000);
+    assert_eq!(nodes.reports(), ["near_limit ring_items 1"]);
+    let topic = nodes.station.topics(realm()).pop().expect("a ring");
     assert_eq!((topic.published, topic.retained, topic.lag), (3, 3, 3));
 }
 
 #[test]
 fn a_refusal_without_a_limit_is_reported_too() {
-    let mut rig = Rig::new(|_| {});
-    rig.wait(1_000_000);
-    assert_eq!(rig.publish(1, Fact::default()), "expired None");
-    assert_eq!(rig.reports(), ["facts_dropped expired 1"]);
+    let mut nodes = ScriptedNodes::new(|_| {});
+    nodes.wait(1_000_000);
+    assert_eq!(nodes.publish(1, Fact::default()), "expired None");
+    assert_eq!(nodes.reports(), ["facts_dropped expired 1"]);
 }

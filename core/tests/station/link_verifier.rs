@@ -5,7 +5,7 @@ use tidings::Intake;
 use tidings::wire::{Frame, Publish, Route};
 
 use crate::common::{Fact, at, signer};
-use crate::rig::Rig;
+use crate::scripted_nodes::ScriptedNodes;
 
 const VALID: &str = "no_subscriber 0";
 const INVALID: &str = "signature_invalid None";
@@ -29,22 +29,22 @@ fn frames(damaged: Option<u64>) -> BytesMut {
 
 /// Returns the answers, and whether the station verified a valid signature itself.
 fn run(verified: &[u8], mut input: BytesMut) -> (Vec<String>, bool) {
-    let mut rig = Rig::new(|_| {});
-    assert_eq!(rig.send(1, None), Intake::Open);
-    let link = rig.nodes[&1].id;
-    let mut verifier = rig.station.link_verifier(link).expect("a node's link");
+    let mut nodes = ScriptedNodes::new(|_| {});
+    assert_eq!(nodes.send(1, None), Intake::Open);
+    let link = nodes.links[&1].id;
+    let mut verifier = nodes.station.link_verifier(link).expect("a node's link");
     verifier.verify(verified);
-    let intake = rig
+    let intake = nodes
         .station
         .handle_verified_input(at(0), link, &mut input, &mut verifier);
     assert_eq!(intake, Ok(Intake::Open));
-    let keys = rig
+    let keys = nodes
         .station
         .memory()
         .line("publishers")
         .expect("a line")
         .used;
-    (rig.read(1), keys > 0)
+    (nodes.read(1), keys > 0)
 }
 
 #[test]

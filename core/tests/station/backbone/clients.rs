@@ -5,12 +5,12 @@ use tidings::{ClientConfig, Item, Notice, Outcome, Subscribe, SubscriptionId};
 
 use super::config;
 use super::log::{Driver, Log};
+use crate::common::pubsub::{facts, notices, publish};
 use crate::common::{ms, open, signer, words};
-use crate::{facts, notices, publish};
 
 const PUBLISHER: usize = 0;
 
-struct World {
+struct BackboneCluster {
     net: Net,
     log: Log,
     /// The driver of each running station.
@@ -18,7 +18,7 @@ struct World {
     published: u64,
 }
 
-impl World {
+impl BackboneCluster {
     fn new(seed: u8, publish_at: &[usize]) -> Self {
         let mut net = Net::new(seed);
         let drivers = [100, 101, 102].map(|key| {
@@ -82,24 +82,24 @@ impl World {
 fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
     let seeds = std::env::var("TIDINGS_BACKBONE_SEEDS").map_or(8, |text| text.parse().unwrap());
     for seed in 0..seeds {
-        let mut world = World::new(seed, &[0, 1]);
-        let readers = [&[2][..], &[1, 2], &[0, 1, 2]].map(|at| world.reader(at, open()));
-        world.log.faults = 10;
+        let mut cluster = BackboneCluster::new(seed, &[0, 1]);
+        let readers = [&[2][..], &[1, 2], &[0, 1, 2]].map(|at| cluster.reader(at, open()));
+        cluster.log.faults = 10;
         for round in 0..10 {
-            world.publish(20);
-            let (client, _) = readers[world.log.rng.below(3) as usize];
-            for station in world.log.rng.below(3)..3 {
-                world.net.cut(client, station as usize);
+            cluster.publish(20);
+            let (client, _) = readers[cluster.log.rng.below(3) as usize];
+            for station in cluster.log.rng.below(3)..3 {
+                cluster.net.cut(client, station as usize);
             }
             if round == seed % 10 {
-                world.net.kill(1);
-                world.drivers[1] = None;
+                cluster.net.kill(1);
+                cluster.drivers[1] = None;
             }
         }
-        world.log.faults = 0;
-        world.run(30_000);
+        cluster.log.faults = 0;
+        cluster.run(30_000);
         for reader in readers {
-            let items = world.items(reader);
+            let items = cluster.items(reader);
             let context = format!("seed {seed}, client {}: {:?}", reader.0, words(&items));
             assert!(facts(&items).into_iter().eq(1..=200), "{context}");
             let is_harmless = |notice: &Notice| {
@@ -107,12 +107,12 @@ fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
             };
             assert!(notices(&items).iter().all(is_harmless), "{context}");
         }
-        let outcomes = world.net.settled(PUBLISHER);
+        let outcomes = cluster.net.settled(PUBLISHER);
         let routed = outcomes
             .iter()
             .filter(|(_, outcome)| matches!(outcome, Outcome::Routed { .. }));
         assert_eq!(
-            (routed.count(), world.net.faults()),
+            (routed.count(), cluster.net.faults()),
             (200, 0),
             "seed {seed}"
         );
@@ -121,18 +121,18 @@ fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
 
 #[test]
 fn a_committed_position_resumes_at_another_station() {
-    let mut world = World::new(1, &[0]);
-    let (_, resume) = world.read_and_commit();
-    world.publish(70);
-    let reader = world.reader(&[2], resume);
-    let items = world.items(reader);
+    let mut cluster = BackboneCluster::new(1, &[0]);
+    let (_, resume) = cluster.read_and_commit();
+    cluster.publish(70);
+    let reader = cluster.reader(&[2], resume);
+    let items = cluster.items(reader);
     assert!(
         matches!(notices(&items)[..], [Notice::Resumed { recovered: 70, .. }]),
         "{:?}",
         notices(&items)
     );
     assert!(facts(&items).into_iter().eq(31..=100));
-    assert!(world.log.reads > 0);
+    assert!(cluster.log.reads > 0);
 }
 
 #[test]
@@ -143,59 +143,59 @@ fn a_purged_recreated_or_regrown_log_is_a_gap() {
         |log| log.roll_back(log.last - 10),
     ];
     for change in changes {
-        let mut world = World::new(1, &[0]);
+        let mut cluster = BackboneCluster::new(1, &[0]);
         // Station 2 never sees the original log, so only the position's hash can warn it.
-        let late_driver = world.drivers[2].take();
-        let (connected, resume) = world.read_and_commit();
-        change(&mut world.log);
-        world
+        let late_driver = cluster.drivers[2].take();
+        let (connected, resume) = cluster.read_and_commit();
+        change(&mut cluster.log);
+        cluster
             .drivers
             .iter_mut()
             .flatten()
             .for_each(|driver| driver.next = None);
-        world.publish(100);
-        world.drivers[2] = late_driver;
-        for reader in [world.reader(&[2], resume), connected] {
-            let words = words(&world.items(reader));
+        cluster.publish(100);
+        cluster.drivers[2] = late_driver;
+        for reader in [cluster.reader(&[2], resume), connected] {
+            let words = words(&cluster.items(reader));
             assert_eq!(
                 words.iter().filter(|word| *word == "gap").count(),
                 1,
                 "{words:?}"
             );
             assert!(!words.contains(&"resumed".into()), "{words:?}");
-            world.publish(1);
-            assert_eq!(facts(&world.items(reader)), [world.published]);
+            cluster.publish(1);
+            assert_eq!(facts(&cluster.items(reader)), [cluster.published]);
         }
     }
 }
 
 #[test]
 fn a_rollback_is_a_gap_when_two_stations_notice_it_one_after_the_other() {
-    let mut world = World::new(1, &[2]);
-    let reader = world.reader(&[0, 1], open());
-    world.publish(30);
-    assert_eq!(world.items(reader).len(), 30);
-    world.log.roll_back(0);
+    let mut cluster = BackboneCluster::new(1, &[2]);
+    let reader = cluster.reader(&[0, 1], open());
+    cluster.publish(30);
+    assert_eq!(cluster.items(reader).len(), 30);
+    cluster.log.roll_back(0);
     for station in 0..2 {
-        world.drivers[station].as_mut().unwrap().next = None;
-        world.run(1500);
+        cluster.drivers[station].as_mut().unwrap().next = None;
+        cluster.run(1500);
     }
-    let words = words(&world.items(reader));
+    let words = words(&cluster.items(reader));
     assert!(words.contains(&"gap".into()), "{words:?}");
 }
 
 #[test]
 fn no_station_overtakes_the_delayed_appends_of_the_others() {
     for fast in 0..3 {
-        let mut world = World::new(1, &[0, 1, 2]);
-        let reader = world.reader(&[fast], open());
-        let mut delayed = std::mem::take(&mut world.drivers);
-        world.drivers[fast] = delayed[fast].take();
-        world.publish(30);
-        world.run(3000);
-        delayed[fast] = world.drivers[fast].take();
-        world.drivers = delayed;
-        let items = world.items(reader);
+        let mut cluster = BackboneCluster::new(1, &[0, 1, 2]);
+        let reader = cluster.reader(&[fast], open());
+        let mut delayed = std::mem::take(&mut cluster.drivers);
+        cluster.drivers[fast] = delayed[fast].take();
+        cluster.publish(30);
+        cluster.run(3000);
+        delayed[fast] = cluster.drivers[fast].take();
+        cluster.drivers = delayed;
+        let items = cluster.items(reader);
         assert!(facts(&items).into_iter().eq(1..=30), "{:?}", words(&items));
     }
 }

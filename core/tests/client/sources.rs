@@ -1,0 +1,10 @@
+//! Publisher admission by lookup.
+
+mod accounting;
+mod flood;
+mod holds;
+mod known_failures;
+mod lookup_node;
+mod races;
+mod rules;
+mod strangers;

@@ -1,0 +1,11 @@
+//! Links at both ends: handshakes, deadlines, invalid input, reads and writes.
+
+mod attacks;
+mod bad_input;
+#[path = "../common/mod.rs"]
+mod common;
+mod constants;
+mod deadlines;
+mod lifecycle;
+mod output;
+mod read_budget;
