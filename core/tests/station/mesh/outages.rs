@@ -33,6 +33,23 @@ fn a_short_partition_is_replayed() {
 }
 
 #[test]
+fn publications_in_flight_at_a_cut_are_sent_again() {
+    let mut mesh = MeshNet::new(2);
+    let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+    mesh.publish(publisher, 1);
+    // Station 0 writes two more, and the network loses them.
+    mesh.rewrites.insert(0, Box::new(|_| Vec::new()));
+    mesh.publish(publisher, 2);
+    mesh.rewrites.clear();
+    mesh.cut(0, 1);
+    assert_eq!(mesh.words(reader), ["1"]);
+    mesh.run(1000);
+    mesh.stalled.clear();
+    mesh.run(20_000);
+    assert_eq!(mesh.words(reader), ["2", "3"]);
+}
+
+#[test]
 fn an_overflowed_feed_gives_a_gap_and_the_rest() {
     let (mut mesh, reader) = partitioned(MeshNet::limited(2, |l| l.peer_ring_items = 3));
     publish_and_wait(&mut mesh, 4);
