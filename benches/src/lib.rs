@@ -1,14 +1,8 @@
-//! The workloads and harness behind the benchmark table.
+//! In-memory nodes, stations and inputs for the benchmarks and the checks on cost.
 
-pub mod budget;
-pub mod counts;
+pub mod attack;
+pub mod dedup;
+pub mod fan_out;
 pub mod fixtures;
-pub mod goals;
-pub mod harness;
-pub mod line;
-mod lookups;
-mod maps;
-pub mod peers;
-mod random;
+pub mod node;
 pub mod reader;
-pub mod valgrind;

@@ -1,0 +1,203 @@
+//! Workloads whose instructions valgrind counts.
+//!
+//! Each workload does its set-up first and returns the closure to count. Closures leak their data,
+//! so that drops are not counted. Warm-up uses unsigned publications, because signing under
+//! valgrind takes minutes.
+
+use std::hint::black_box;
+
+use tidings::crypto::{Profile, PublicKey, SecretKey, SignError, Signer};
+use tidings::{PublicationHash, Verification};
+use tidings_benches::attack::{Victim, strangers};
+use tidings_benches::fixtures::{Facts, Key, TOPIC, after, draft, key, payload, resigned, view};
+use tidings_benches::reader::{Reader, Setup};
+
+/// Events per workload, with and without Ed25519.
+const FEW: usize = 32;
+const MANY: usize = 256;
+/// Seconds between reads. A longer interval reaches the steady state in fewer reads.
+const PACE: u64 = 4;
+
+/// The closure to count.
+pub(crate) type Work = Box<dyn FnOnce()>;
+
+/// A name, the number of events, and the set-up.
+pub(crate) type Workload = (&'static str, usize, fn() -> Work);
+
+pub(crate) const WORKLOADS: [Workload; 11] = [
+    ("new", FEW, || new_events(Verification::Here)),
+    ("verified-elsewhere", MANY, || {
+        new_events(Verification::Asked)
+    }),
+    ("decode-and-hash", MANY, decodes_and_hashes),
+    ("copy", MANY, copies),
+    ("hash", MANY, hashes),
+    ("decode", MANY, decodes),
+    ("sign", FEW, signs),
+    ("forged", FEW, forged),
+    ("verify", FEW, forged_verifications),
+    ("unlisted", FEW, || {
+        unwanted(Victim::with_list(Verification::Here))
+    }),
+    ("no-lookups", FEW, || {
+        unwanted(Victim::without_lookups(Verification::Here))
+    }),
+];
+
+/// A signer that produces cheap, invalid signatures.
+struct Unsigned([u8; 32]);
+
+impl Signer for Unsigned {
+    fn profile(&self) -> Profile {
+        Profile::ED25519
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        self.0
+    }
+
+    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
+        let mut signature = [0u8; 64];
+        for part in parts {
+            // Mix in every byte, so that different publications get different signatures.
+            for (at, byte) in part.iter().enumerate() {
+                let mixed = signature[at % 61].rotate_left(3) ^ byte;
+                signature[at % 61] = mixed.wrapping_add(at as u8);
+            }
+        }
+        Ok(signature)
+    }
+}
+
+fn unsigned() -> Facts {
+    let keys = (100..116u8).map(|n| SecretKey::from_seed([n; 32]).public_key());
+    Facts::from(keys.map(|key| Key::new(Unsigned(key))).collect())
+}
+
+/// Returns a warmed-up node, its next publications and their arrival second.
+fn settled(verification: Verification, count: usize) -> (Reader, Vec<Vec<u8>>, u64) {
+    let mut reader = Reader::new(Setup {
+        verification,
+        ..Setup::default()
+    });
+    let mut facts = match verification {
+        Verification::Asked => unsigned(),
+        _ => Facts::default(),
+    };
+    let second = match verification {
+        Verification::Asked => reader.settle(PACE, &mut facts),
+        _ => {
+            // Cache every key and open every lane.
+            reader.receive(after(0), &facts.many(after(0), 32));
+            1
+        }
+    };
+    let objects = facts.many(after(second), count);
+    (reader, objects, second)
+}
+
+fn reading(mut reader: Reader, objects: &[Vec<u8>], second: u64, pace: u64) -> Work {
+    let mut reads = reader.reads(objects);
+    let facts = reader.taken.facts;
+    let all = if pace > 0 { objects.len() } else { 0 };
+    Box::new(move || {
+        for (at, read) in reads.iter_mut().enumerate() {
+            reader.read(after(second + at as u64 * pace), read);
+        }
+        assert_eq!(reader.taken.facts, facts + all);
+        std::mem::forget((reader, reads));
+    })
+}
+
+fn new_events(verification: Verification) -> Work {
+    let count = match verification {
+        Verification::Asked => MANY,
+        _ => FEW,
+    };
+    let (reader, objects, second) = settled(verification, count);
+    reading(reader, &objects, second, PACE)
+}
+
+fn copies() -> Work {
+    let (mut reader, objects, mut second) = settled(Verification::Asked, MANY);
+    for mut read in reader.reads(&objects) {
+        // Keep expiries in step with insertions.
+        second += PACE;
+        reader.read(after(second), &mut read);
+    }
+    let copies: Vec<_> = objects.iter().map(|object| resigned(object)).collect();
+    reading(reader, &copies, second, 0)
+}
+
+fn forged() -> Work {
+    let mut victim = Victim::open(Verification::Here);
+    let objects = victim.forgeries(FEW);
+    reading(victim.reader, &objects, 0, 0)
+}
+
+fn forged_verifications() -> Work {
+    let objects = Victim::open(Verification::Here).forgeries(FEW).leak();
+    let views: Vec<_> = objects.iter().map(|object| view(object)).collect();
+    let keys: Vec<_> = views
+        .iter()
+        .map(|view| PublicKey::decode(Profile::ED25519, view.key).expect("a valid key"))
+        .collect();
+    Box::new(move || {
+        for (view, key) in views.iter().zip(&keys) {
+            assert!(!view.verify(key));
+        }
+        std::mem::forget((views, keys));
+    })
+}
+
+fn unwanted(victim: Victim) -> Work {
+    reading(victim.reader, &strangers(TOPIC, FEW), 0, 0)
+}
+
+fn decodes_and_hashes() -> Work {
+    let objects = unsigned().many(after(0), MANY);
+    Box::new(move || {
+        for object in &objects {
+            let view = view(black_box(object));
+            black_box(PublicationHash::of_tbs(view.tbs));
+        }
+        std::mem::forget(objects);
+    })
+}
+
+fn hashes() -> Work {
+    let objects = unsigned().many(after(0), MANY);
+    let all: Vec<Vec<u8>> = objects
+        .iter()
+        .map(|object| view(object).tbs.to_vec())
+        .collect();
+    Box::new(move || {
+        for tbs in &all {
+            black_box(PublicationHash::of_tbs(black_box(tbs)));
+        }
+        std::mem::forget(all);
+    })
+}
+
+fn decodes() -> Work {
+    let objects = unsigned().many(after(0), MANY);
+    Box::new(move || {
+        for object in &objects {
+            black_box(view(black_box(object)));
+        }
+        std::mem::forget(objects);
+    })
+}
+
+fn signs() -> Work {
+    let (signer, payload) = (key(4), payload(9).to_vec().leak());
+    let mut draft = draft(&signer, after(0), payload);
+    let mut object = Vec::with_capacity(1024);
+    Box::new(move || {
+        for _ in 0..FEW {
+            draft.seq += 1;
+            object.clear();
+            assert!(black_box(&draft).sign(&signer, &mut object).is_ok());
+        }
+    })
+}
