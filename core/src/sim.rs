@@ -17,8 +17,10 @@ mod batches;
 mod check;
 mod clock;
 mod clock_skew;
+mod commit;
 mod connection;
 mod extra_faults;
+mod findings;
 mod frame_log;
 mod generate;
 mod group_keys;
@@ -35,6 +37,7 @@ mod persisted;
 mod plan;
 mod report;
 mod run;
+mod run_trace;
 mod sabotage;
 mod scripted;
 mod shrink;
@@ -55,7 +58,7 @@ pub use self::report::{Broken, Outcomes, Tally};
 pub use self::sabotage::Sabotage;
 pub use self::scripted::{FrameKind, Script, ScriptedStation};
 pub use self::shrink::{Shrunk, shrink};
-use crate::crypto::{Profile, SignError, Signer};
+use crate::crypto::{Profile, PublicKey, SignError, Signer};
 
 /// Settings of one simulated run.
 #[derive(Clone, Debug, Default)]
@@ -111,7 +114,7 @@ pub fn run(seed: u64, options: &Options) -> Outcomes {
     if options.mesh {
         return mesh::run(seed, options);
     }
-    let plan = plan::Plan::draw(seed);
+    let plan = generate::plan(seed);
     let mut run = run::Run::new(plan, options.clone());
     let acts = run.plan.acts.len();
     run.run();
@@ -132,7 +135,7 @@ pub fn run(seed: u64, options: &Options) -> Outcomes {
 /// A regression test stores it to detect that its seed now generates a different scenario.
 pub fn drawn(seed: u64) -> u64 {
     let mut hash = hash::Hash::default();
-    let plan = plan::Plan::draw(seed);
+    let plan = generate::plan(seed);
     let extra = extra_faults::ExtraFaults::draw(&plan);
     hash.bytes(stable_text(&plan).as_bytes());
     if extra.is_any() {
@@ -194,19 +197,6 @@ impl Signer for FakeSigner {
     }
 
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
-        Ok(fake_signature(&self.key, parts))
+        Ok(PublicKey::fake_signature(&self.key, parts))
     }
-}
-
-pub(crate) fn fake_signature(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
-    let mut hash = Sha256::new_with_prefix(key);
-    for part in parts {
-        hash.update(part);
-    }
-    let digest: [u8; 32] = hash.finalize().into();
-    let mut signature = [0; 64];
-    let (first, second) = signature.split_at_mut(32);
-    first.copy_from_slice(&digest);
-    second.copy_from_slice(key);
-    signature
 }

@@ -18,10 +18,11 @@ use tidings::{
     Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
     Refusal, Seed, Sources, Subscribe,
 };
-use tidings_fuzz::accounts::Reader;
 use tidings_fuzz::asks::{Bounds, ORG};
 use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, LINKS, Options, Subject, compare};
+use tidings_fuzz::hostile::{DriverStyle, Harness, Options, Subject, compare};
+use tidings_fuzz::peer::LINKS;
+use tidings_fuzz::reader::Reader;
 use tidings_fuzz::{keys, steps};
 
 fuzz_target!(|data: &[u8]| compare(data, harness));

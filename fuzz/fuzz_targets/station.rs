@@ -5,7 +5,7 @@
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh.rs`).
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`).
 
 #![no_main]
 
@@ -14,9 +14,10 @@ use tidings::sim::{START, entropy, fake_signer};
 use tidings::{Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
 use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, LINKS, Options, Subject, compare};
-use tidings_fuzz::mesh::{self, PEERS, Peers};
-use tidings_fuzz::peer::key_of;
+use tidings_fuzz::hostile::{DriverStyle, Harness, Options, Subject, compare};
+use tidings_fuzz::mesh::{PEERS, Peers};
+use tidings_fuzz::mesh_steps;
+use tidings_fuzz::peer::{LINKS, key_of};
 use tidings_fuzz::steps;
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
@@ -71,7 +72,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. => own(&mut harness, bytes),
-                _ if mesh::step(&mut harness, kind, bytes) => {}
+                _ if mesh_steps::step(&mut harness, kind, bytes) => {}
                 // Also send frames that only a station may send.
                 _ => steps::station(&mut harness, kind, bytes),
             }

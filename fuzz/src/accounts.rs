@@ -15,102 +15,11 @@ use tidings::topic;
 use tidings::wire::{Body, Frame, Publication, Route};
 use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, WallMs};
 
-use crate::draft::Seal;
-use crate::hostile::LINKS;
+use crate::draft::Sent;
 use crate::keys;
+use crate::peer::LINKS;
+use crate::reader::Reader;
 use crate::trust::Trust;
-
-/// A genuine publication.
-#[derive(Clone, Copy, Debug)]
-pub struct Sent {
-    pub hash: PublicationHash,
-    pub publisher: NodeId,
-    pub topic: &'static str,
-    pub epoch: Option<u64>,
-    pub seq: u64,
-    pub one: bool,
-    /// Its payload is this number.
-    pub payload: u8,
-    pub seal: Option<Seal>,
-    /// The validity period, inclusive.
-    pub from: WallMs,
-    pub until: WallMs,
-}
-
-impl Sent {
-    /// The fields that identify this publication in an `Unopened` notice.
-    fn name(&self) -> Option<Name> {
-        let key_id = keys::id_of(self.seal?.period);
-        Some((self.publisher, self.topic.to_owned(), self.seq, key_id))
-    }
-}
-
-/// Publisher, topic, number, and the id of the key.
-type Name = (NodeId, String, u64, [u8; 8]);
-
-/// A local subscription, with its expected and delivered publications.
-#[derive(Debug)]
-pub struct Reader {
-    pub filter: &'static str,
-    /// The only admitted publisher, if the subscription has a list.
-    pub from: Option<NodeId>,
-    /// The organisation to look up. An empty name means the realm's members.
-    pub source: Option<String>,
-    /// One of [`keys::PREFIXES`].
-    pub group: Option<usize>,
-    pub mode: Mode,
-    /// Each publication with its first arrival time in µs.
-    pub expected: Vec<(Sent, u64)>,
-    pub seen: BTreeSet<PublicationHash>,
-    /// (publisher, topic, epoch, first, last)
-    pub skipped: Vec<(NodeId, String, u64, u64, u64)>,
-    unopened: BTreeMap<Name, usize>,
-    /// Publications that notices count without naming them.
-    pub counted: u64,
-    pub ended: bool,
-    /// The application unsubscribed. Queued items may still follow.
-    pub left: bool,
-}
-
-impl Reader {
-    pub fn new(filter: &'static str, from: Option<NodeId>, mode: Mode) -> Self {
-        Self {
-            filter,
-            from,
-            source: None,
-            group: None,
-            mode,
-            expected: Vec::new(),
-            seen: BTreeSet::new(),
-            skipped: Vec::new(),
-            unopened: BTreeMap::new(),
-            counted: 0,
-            ended: false,
-            left: false,
-        }
-    }
-
-    fn is_there(&self) -> bool {
-        !self.ended && !self.left
-    }
-
-    fn wants(&self, sent: &Sent) -> bool {
-        self.is_there()
-            && topic::matches(self.filter, sent.topic)
-            && self.from.is_none_or(|from| from == sent.publisher)
-    }
-
-    fn was_skipped(&self, sent: &Sent) -> bool {
-        self.skipped
-            .iter()
-            .any(|(publisher, topic, epoch, first, last)| {
-                *publisher == sent.publisher
-                    && topic == sent.topic
-                    && sent.epoch.is_none_or(|sent| sent == *epoch)
-                    && (*first..=*last).contains(&sent.seq)
-            })
-    }
-}
 
 /// A subscription on a link.
 #[derive(Debug, Default)]

@@ -5,8 +5,35 @@ use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, Sealed};
 use tidings::{NodeId, PublicationHash, RealmId, WallMs};
 
-use crate::accounts::Sent;
 use crate::keys;
+
+/// A genuine publication.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    pub hash: PublicationHash,
+    pub publisher: NodeId,
+    pub topic: &'static str,
+    pub epoch: Option<u64>,
+    pub seq: u64,
+    pub one: bool,
+    /// Its payload is this number.
+    pub payload: u8,
+    pub seal: Option<Seal>,
+    /// The validity period, inclusive.
+    pub from: WallMs,
+    pub until: WallMs,
+}
+
+impl Sent {
+    /// The fields that identify this publication in an `Unopened` notice.
+    pub fn name(&self) -> Option<Name> {
+        let key_id = keys::id_of(self.seal?.period);
+        Some((self.publisher, self.topic.to_owned(), self.seq, key_id))
+    }
+}
+
+/// Publisher, topic, number, and the id of the key.
+pub type Name = (NodeId, String, u64, [u8; 8]);
 
 /// The description of an authentic or forged publication.
 #[derive(Clone, Copy, Debug)]

@@ -17,15 +17,13 @@ use tidings::{
     PublicationHash, Question, Station, StationRef, SubscriptionId, Turn, WallMs,
 };
 
-use crate::accounts::{Books, Reader};
+use crate::accounts::Books;
 use crate::asks::{Asks, Bounds};
 use crate::cuts;
 use crate::draft::PublicationSpec;
 use crate::mesh::{PEERS, Peers};
-use crate::peer::{ONES, PeerLink, honest, stream_of};
-
-/// The maximum number of links. The last peer is honest.
-pub const LINKS: usize = 3;
+use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
+use crate::reader::Reader;
 
 /// The machine under test.
 #[derive(Debug)]

@@ -12,6 +12,9 @@ use tidings::wire::{
 };
 use tidings::{Binding, Intake, LinkId, Now};
 
+/// The maximum number of links. The last peer is honest.
+pub const LINKS: usize = 3;
+
 /// Tag bits that give anycast events and publish answers their own stream ids.
 pub const ONES: u64 = 1 << 61;
 const ANSWERS: u64 = 1 << 60;

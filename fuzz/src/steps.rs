@@ -9,9 +9,9 @@ use tidings::wire::{
 use tidings::{NodeId, RunId};
 
 use crate::draft::{How, PublicationSpec, Seal, realm};
-use crate::hostile::{Harness, LINKS};
+use crate::hostile::Harness;
 use crate::keys;
-use crate::peer::key_of;
+use crate::peer::{LINKS, key_of};
 
 pub const TOPICS: [&str; 4] = ["a/b", "a/c", "_system/x", "d"];
 /// Topics for scripts with groups. `a/b/x` lies under two nested groups.

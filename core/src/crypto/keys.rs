@@ -190,8 +190,23 @@ impl PublicKey {
         match &self.form {
             Form::Ed25519(key) => verify::verify(key, parts, signature),
             #[cfg(feature = "sim")]
-            Form::Fake(key) => crate::sim::fake_signature(key, parts) == *signature,
+            Form::Fake(key) => Self::fake_signature(key, parts) == *signature,
         }
+    }
+
+    /// Computes the keyed hash that the fake profile uses as a signature.
+    #[cfg(feature = "sim")]
+    pub(crate) fn fake_signature(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
+        let mut hash = sha2::Sha256::new_with_prefix(key);
+        for part in parts {
+            hash.update(part);
+        }
+        let digest: [u8; 32] = hash.finalize().into();
+        let mut signature = [0; 64];
+        let (first, second) = signature.split_at_mut(32);
+        first.copy_from_slice(&digest);
+        second.copy_from_slice(key);
+        signature
     }
 }
 

@@ -3,13 +3,16 @@
 use alloc::vec::Vec;
 
 use super::frame_log::payload_of;
+use super::group_keys::GroupKeys;
 use super::keys::Keys;
 use super::net::Kind;
 use super::oracle::PublicationRecord;
 use super::plan::{Burst, Fault, Op};
-use super::run::{End, Job, Run};
+use super::run::{End, Job, Run, Sub};
 use super::trace::Name;
 use crate::code::CloseReason;
+use crate::keyring::ACCEPT_MS;
+use crate::wire::SKEW_MS;
 use crate::{Duration, Publish};
 
 /// A station that is suspended for this long loses its links to the keepalive timeout.
@@ -540,5 +543,31 @@ impl Run {
             let report = self.net.saboteur.report(report);
             self.check_memory(index, &report, at_rest);
         }
+    }
+
+    /// Counts the absence of a node that reads sealed facts.
+    fn count_absence(&mut self, node: usize, lasts: Duration) {
+        let client_run = self.nodes[node].client_run;
+        let reads = |sub: &Sub| {
+            let filter = self.plan.topics.filter(sub.wanted.filter);
+            sub.client_run == client_run && sub.ended.is_none() && GroupKeys::covers(filter)
+        };
+        if !self.net.group_keys.on || !self.subs.iter().any(reads) {
+            return;
+        }
+        let rotation = Duration::from_millis(self.net.group_keys.rotation);
+        let opens = rotation + Duration::from_millis(ACCEPT_MS + SKEW_MS);
+        if lasts > opens {
+            self.count(Fault::AwayAcceptance);
+        } else if lasts > rotation {
+            self.count(Fault::AwayPeriod);
+        }
+    }
+
+    /// Whether a node is partitioned from all its stations.
+    fn is_cut_off(&self, node: usize) -> bool {
+        let state = &self.nodes[node];
+        let mut stations = self.plan.nodes[state.plan].stations.iter();
+        stations.all(|station| self.net.model(state.client, *station).partitioned)
     }
 }

@@ -11,20 +11,19 @@ mod order;
 mod resources;
 mod unopened;
 mod unsubscribe_race;
+mod verdicts;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 pub(super) use self::resources::{check_wakeups, memory_violations};
-use super::hash::Hash;
+use super::findings::Findings;
 use super::report::Broken;
 use super::run::{Run, StreamItem};
+use super::timing_bounds::ANSWER_TIMEOUT;
+use crate::Instant;
 use crate::notice::Notice;
-use crate::{Duration, Instant};
-
-/// The timeout of an external signature check.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Identifies a sequence: the publisher's key, the topic and the epoch.
 pub(super) type Sequence = (u8, u8, u64);
@@ -113,8 +112,8 @@ impl Run {
             .fault(super::Fault::Reordered, self.oracle.reordered);
         self.tally
             .fault(super::Fault::QuotaMet, self.oracle.quota_met());
-        self.tally_group_keys();
-        self.tally_lookups();
+        self.net.group_keys.add_to(&mut self.tally);
+        self.net.lookups.add_to(&mut self.tally);
         self.tally
             .fault(super::Fault::RefusedAtLimit, self.oracle.refused_at_limit);
         if !broken.is_empty() {
@@ -147,6 +146,23 @@ impl Run {
         check_wakeups(&self.net, &mut found);
         self.tally.add(&tally);
         found.into_broken()
+    }
+
+    /// Returns each client run and publication that was out of date once its signature was
+    /// verified.
+    fn all_stale(&self) -> BTreeSet<(usize, u32)> {
+        let holds = self.oracle.holds.iter();
+        let stale = holds.flat_map(|hold| {
+            let client_run = self.oracle.upstreams[hold.upstream].client_run;
+            let host = self.oracle.client_runs[client_run].host;
+            let verified = self.net.hosts[host].answers_after;
+            let arrived = hold.arrived.iter();
+            let late = arrived.filter(move |(number, at)| {
+                !self.is_live_at(host, *number, at.saturating_add(verified))
+            });
+            late.map(move |(number, _)| (client_run, *number))
+        });
+        stale.collect()
     }
 
     fn summarize_stream(&self, sub: usize) -> StreamSummary<'_> {
@@ -202,73 +218,6 @@ impl Run {
         let made = self.oracle.publications.get(number as usize)?;
         let fact = made.fact?;
         Some(((made.key, made.topic, fact.epoch), fact.seq))
-    }
-
-    pub(super) fn hash_item(&mut self, sub: usize, told: &StreamItem) {
-        let mut hash = self.subs[sub].hash;
-        match told {
-            StreamItem::Fact { number, late } => {
-                hash.word(u64::from(*number));
-                hash.word(u64::from(*late));
-            }
-            StreamItem::Notice(notice) => {
-                hash.word(1 << 40 | u64::from(notice.code().number()));
-                let (from, to) = notice.window();
-                hash.word(from.as_millis());
-                hash.word(to.as_millis());
-                if let Some(of) = notice.numbering() {
-                    hash.word(self.key_of(&of.publisher).map_or(99, u64::from));
-                    hash.word(of.epoch);
-                }
-                let extra = match notice {
-                    Notice::Skipped { first, last, .. } => (*first, *last),
-                    Notice::Lagged {
-                        missed, notices, ..
-                    } => (*missed, *notices),
-                    Notice::Conflict { first, count, .. } => (*first, *count),
-                    Notice::Dropped {
-                        count, publishers, ..
-                    } => (*count, u64::from(*publishers)),
-                    Notice::Gap { count, .. } => (count.unwrap_or(0), 0),
-                    Notice::Unopened { seq, reason, .. } => (*seq, u64::from(reason.number())),
-                    _ => (0, 0),
-                };
-                hash.word(extra.0);
-                hash.word(extra.1);
-            }
-        }
-        self.subs[sub].hash = hash;
-    }
-
-    pub(super) fn stream_hashes(&self) -> Vec<u128> {
-        self.subs.iter().map(|sub| sub.hash.value()).collect()
-    }
-
-    /// Returns the hash of the whole run, including its streams.
-    pub(super) fn whole_hash(&self) -> u128 {
-        let mut hash: Hash = self.hash;
-        for stream in self.stream_hashes() {
-            hash.word(stream as u64);
-            hash.word((stream >> 64) as u64);
-        }
-        hash.value()
-    }
-}
-
-/// The violations found so far.
-#[derive(Debug, Default)]
-pub(super) struct Findings(Vec<Broken>);
-
-impl Findings {
-    pub(super) fn into_broken(self) -> Vec<Broken> {
-        self.0
-    }
-
-    /// Records a violation. At most four are kept for each rule.
-    pub(super) fn add(&mut self, rule: &'static str, how: impl FnOnce() -> String) {
-        if self.0.iter().filter(|broken| broken.rule == rule).count() < 4 {
-            self.0.push(Broken { rule, how: how() });
-        }
     }
 }
 

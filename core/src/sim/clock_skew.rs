@@ -1,13 +1,11 @@
 //! Adds the largest tolerated clock skew, or an absence longer than a key period, to some runs with
 //! groups or lookups. A separate random stream leaves the base plan unchanged.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::generate::rng;
 use super::group_keys::{GroupKeys, ROTATION_MS};
-use super::plan::{Act, Burst, Fault, Op, Plan, SubscriptionPlan};
-use super::run::{Run, Sub};
+use super::plan::{Act, Burst, Op, Plan, SubscriptionPlan};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 use crate::{Duration, Instant, Rng};
@@ -163,50 +161,5 @@ fn burst(plan: &Plan, (node, filter): (usize, u8), ttl: Option<Duration>, draw: 
         size: 8,
         one: false,
         ttl,
-    }
-}
-
-impl Run {
-    /// Counts the absence of a node that reads sealed facts.
-    pub(super) fn count_absence(&mut self, node: usize, lasts: Duration) {
-        let client_run = self.nodes[node].client_run;
-        let reads = |sub: &Sub| {
-            let filter = self.plan.topics.filter(sub.wanted.filter);
-            sub.client_run == client_run && sub.ended.is_none() && GroupKeys::covers(filter)
-        };
-        if !self.net.group_keys.on || !self.subs.iter().any(reads) {
-            return;
-        }
-        let rotation = Duration::from_millis(self.net.group_keys.rotation);
-        let opens = rotation + Duration::from_millis(ACCEPT_MS + SKEW_MS);
-        if lasts > opens {
-            self.count(Fault::AwayAcceptance);
-        } else if lasts > rotation {
-            self.count(Fault::AwayPeriod);
-        }
-    }
-
-    /// Whether a node is partitioned from all its stations.
-    pub(super) fn is_cut_off(&self, node: usize) -> bool {
-        let state = &self.nodes[node];
-        let mut stations = self.plan.nodes[state.plan].stations.iter();
-        stations.all(|station| self.net.model(state.client, *station).partitioned)
-    }
-
-    /// Returns each client run and publication that was out of date once its signature was
-    /// verified.
-    pub(super) fn all_stale(&self) -> BTreeSet<(usize, u32)> {
-        let holds = self.oracle.holds.iter();
-        let stale = holds.flat_map(|hold| {
-            let client_run = self.oracle.upstreams[hold.upstream].client_run;
-            let host = self.oracle.client_runs[client_run].host;
-            let verified = self.net.hosts[host].answers_after;
-            let arrived = hold.arrived.iter();
-            let late = arrived.filter(move |(number, at)| {
-                !self.is_live_at(host, *number, at.saturating_add(verified))
-            });
-            late.map(move |(number, _)| (client_run, *number))
-        });
-        stale.collect()
     }
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::START;
 use super::generate::rng;
 use super::plan::{Fault, Plan};
-use super::run::Run;
+use super::report::Tally;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey};
 use crate::keyring::{KeyPeriod, KeySelector};
@@ -63,23 +63,6 @@ pub(super) struct Done {
     pub(super) past: u64,
 }
 
-impl Run {
-    /// Adds the key request counts to the tally.
-    pub(super) fn tally_group_keys(&mut self) {
-        let done = self.net.group_keys.done;
-        for (fault, times) in [
-            (Fault::KeysById, done.by_id),
-            (Fault::KeysContradicted, done.contradicted),
-            (Fault::KeysLost, done.lost),
-            (Fault::KeysPast, done.past),
-            (Fault::KeysRefused, done.refused),
-            (Fault::KeysRotated, done.rotated),
-        ] {
-            self.tally.fault(fault, times);
-        }
-    }
-}
-
 fn id_of(n: u64) -> [u8; 8] {
     (n + 1).to_be_bytes()
 }
@@ -127,6 +110,21 @@ impl GroupKeys {
         group_keys.outsider = (outsider < plan.nodes.len() as u64).then_some(outsider as u8);
         group_keys.draws = Some(draw);
         group_keys
+    }
+
+    /// Adds the key request counts to a tally.
+    pub(super) fn add_to(&self, tally: &mut Tally) {
+        let done = self.done;
+        for (fault, times) in [
+            (Fault::KeysById, done.by_id),
+            (Fault::KeysContradicted, done.contradicted),
+            (Fault::KeysLost, done.lost),
+            (Fault::KeysPast, done.past),
+            (Fault::KeysRefused, done.refused),
+            (Fault::KeysRotated, done.rotated),
+        ] {
+            tally.fault(fault, times);
+        }
     }
 
     /// Lengthens the periods for maximum skew. The first period still ends at the same time.

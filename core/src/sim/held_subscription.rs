@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 
-use super::oracle::Oracle;
 use super::timing_bounds::TimeBounds;
 use crate::Instant;
 
@@ -48,25 +47,12 @@ impl HeldSubscription {
         self.accepted.is_some() && self.left.is_none()
     }
 
-    /// Returns the publications that the station admitted while it held the subscription.
-    pub(super) fn admitted<'a>(&self, oracle: &'a Oracle) -> &'a [(u32, Instant)] {
-        let all = &oracle.runs[self.run].admitted;
+    /// Returns those of the station's admissions that happened while it held the subscription.
+    pub(super) fn admitted<'a>(&self, all: &'a [(u32, Instant)]) -> &'a [(u32, Instant)] {
         let Some((_, from)) = self.from.filter(|_| self.accepted.is_some()) else {
             return &[];
         };
         let to = self.to.map_or(all.len(), |(_, to)| to);
         all.get(from..to).unwrap_or_default()
-    }
-}
-
-impl Oracle {
-    /// Returns the accepted subscriptions of the client runs that this one resumes from.
-    pub(super) fn earlier_holds(&self, upstream: usize) -> impl Iterator<Item = &HeldSubscription> {
-        let after = |upstream: &usize| self.upstreams[*upstream].after;
-        let upstreams = core::iter::successors(after(&upstream), after);
-        upstreams.flat_map(|upstream| {
-            let holds = self.holds.iter();
-            holds.filter(move |hold| hold.upstream == upstream && hold.accepted.is_some())
-        })
     }
 }

@@ -1,4 +1,4 @@
-//! Simulates publisher lookups in one run of ten, and checks deliveries against the verdicts.
+//! Simulates publisher lookups in one run of ten.
 //!
 //! One publisher may be a stranger that no source admits. Another may be revoked while it
 //! publishes. A quarter of these runs also commit positions. A separate random stream leaves the
@@ -8,15 +8,14 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::START;
-use super::check::{ANSWER_TIMEOUT, Sequence};
 use super::clock::Clock;
 use super::generate::rng;
 use super::keys::Keys;
 use super::plan::{Fault, Plan, SubscriptionPlan};
-use super::run::{End, Run};
-use super::trace::{Name, since_start};
+use super::report::Tally;
+use super::timing_bounds::ANSWER_TIMEOUT;
+use super::trace::{Name, Trace, since_start};
 use crate::code::SourceRefusal;
-use crate::inbound::drop_report::LONGEST;
 use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
 use crate::{AskId, Duration, Instant, NodeId, Rng, Source, Sources, WallMs};
 
@@ -228,7 +227,13 @@ impl Lookups {
 
     /// Whether a refusal applied to a fact on arrival or while it waited, no later than `by`. A
     /// suspended host receives its answers when it wakes.
-    fn refuses(&self, about: &LookupSubject, came: Instant, by: Instant, clock: &Clock) -> bool {
+    pub(super) fn refuses(
+        &self,
+        about: &LookupSubject,
+        came: Instant,
+        by: Instant,
+        clock: &Clock,
+    ) -> bool {
         // The fact may wait for a signature check and then for a lookup.
         let patience = ANSWER_TIMEOUT + Duration::from_millis(self.limits.lookup_timeout_ms);
         let upto = came.saturating_add(patience + clock.slept_since(came));
@@ -238,12 +243,9 @@ impl Lookups {
             at <= upto.min(by) && at.saturating_add(lasts + clock.slept_since(at)) >= came
         })
     }
-}
 
-impl Run {
-    /// Adds the lookup counts to the tally.
-    pub(super) fn tally_lookups(&mut self) {
-        let done = self.net.lookups.done;
+    /// Adds the lookup counts to a tally.
+    pub(super) fn add_to(&self, tally: &mut Tally) {
         let faults = [
             Fault::LookupsLost,
             Fault::LookupsUnknown,
@@ -251,109 +253,37 @@ impl Run {
             Fault::Stranger,
             Fault::Revoked,
         ];
-        for (fault, times) in faults.into_iter().zip(done) {
-            self.tally.fault(fault, times);
+        for (fault, times) in faults.into_iter().zip(self.done) {
+            tally.fault(fault, times);
         }
     }
 
     /// Writes new answers to the trace.
-    pub(super) fn trace_answers(&mut self) {
-        let stations = self.stations.len();
-        for (at, about, until) in &self.net.lookups.said[self.net.lookups.traced..] {
-            let key = self.keys.key_of(&about.publisher).unwrap_or_default();
+    pub(super) fn trace_answers(&mut self, trace: &mut Trace, keys: &Keys, stations: usize) {
+        for (at, about, until) in &self.said[self.traced..] {
+            let key = keys.key_of(&about.publisher).unwrap_or_default();
             let until = until.map_or_else(|| "never".into(), since_start);
             let source = &about.source;
-            self.trace.line(
+            trace.line(
                 *at,
                 Name::host(about.host, stations),
                 format_args!("lookup result for key {key} ({source:?}): until {until}"),
             );
         }
-        self.net.lookups.traced = self.net.lookups.said.len();
+        self.traced = self.said.len();
     }
 
     /// Returns the source policy of a planned subscription.
-    pub(super) fn sources_of(&self, slot: usize, wanted: &SubscriptionPlan) -> Sources {
-        match self.net.lookups.source(slot, wanted) {
+    pub(super) fn sources_of(
+        &self,
+        keys: &Keys,
+        slot: usize,
+        wanted: &SubscriptionPlan,
+    ) -> Sources {
+        match self.source(slot, wanted) {
             Some(Source::Org(name)) => Sources::Org(name),
             Some(_) => Sources::Members,
-            None => self.keys.sources(wanted.sources),
-        }
-    }
-
-    /// Returns the lookup that a subscription needs for a publication, if any.
-    pub(super) fn about(&self, sub: usize, number: u32) -> Option<LookupSubject> {
-        let this = &self.subs[sub];
-        let made = self.oracle.publications.get(number as usize)?;
-        Some(LookupSubject {
-            host: self.oracle.client_runs[this.client_run].host,
-            source: this.looked_up.clone()?,
-            publisher: self.keys.node_id(usize::from(made.key)),
-        })
-    }
-
-    /// Whether the source policy had refused a publication by `by`. Such refusals cause no notice.
-    pub(super) fn was_refused_by(&self, sub: usize, number: u32, by: Instant) -> bool {
-        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
-        let Some(came) = client_run.arrivals.get(&number).filter(|came| **came <= by) else {
-            return false;
-        };
-        let clock = &self.net.hosts[client_run.host].clock;
-        let about = self.about(sub, number);
-        about.is_some_and(|about| self.net.lookups.refuses(&about, *came, by, clock))
-    }
-
-    /// Whether the source policy ever refused a publication.
-    pub(super) fn is_refused(&self, sub: usize, number: u32) -> bool {
-        self.was_refused_by(sub, number, Instant::from_micros(u64::MAX))
-    }
-
-    /// Whether the source policy had refused any publication with this sequence and seq.
-    pub(super) fn was_refused(&self, sub: usize, of: Sequence, seq: u64, by: Instant) -> bool {
-        if self.subs[sub].looked_up.is_none() {
-            return false;
-        }
-        let mut all = self.numbered(of, seq);
-        all.any(|number| self.was_refused_by(sub, number, by))
-    }
-
-    /// Whether this seq may be in a drop report that was still open when the reader was killed.
-    pub(super) fn may_be_unreported(&self, sub: usize, of: Sequence, seq: u64) -> bool {
-        let this = &self.subs[sub];
-        let Some((end, End::Crash)) = this.ended.filter(|_| this.looked_up.is_some()) else {
-            return false;
-        };
-        let patience = Duration::from_millis(self.net.lookups.limits.lookup_timeout_ms);
-        let arrivals = &self.oracle.client_runs[this.client_run].arrivals;
-        let mut came = self
-            .numbered(of, seq)
-            .filter_map(|number| arrivals.get(&number));
-        came.any(|came| came.saturating_add(patience + LONGEST) > end)
-    }
-
-    /// Returns the publications with this sequence and seq.
-    pub(super) fn numbered(&self, of: Sequence, seq: u64) -> impl Iterator<Item = u32> + '_ {
-        let all = 0..self.oracle.publications.len() as u32;
-        all.filter(move |number| self.place_of(*number) == Some((of, seq)))
-    }
-
-    /// Checks that a delivered fact's publisher had a valid admission.
-    pub(super) fn check_verdict(&mut self, now: Instant, sub: usize, number: u32) {
-        // After a clock step, the expiry time of a verdict is ambiguous.
-        if !self.net.lookups.on || self.clocks_may_differ() {
-            return;
-        }
-        let Some(about) = self.about(sub, number) else {
-            return;
-        };
-        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
-        let came = client_run.arrivals.get(&number).copied().unwrap_or(now);
-        let wall = self.net.hosts[about.host].clock.wall(came);
-        if !self.net.lookups.admits(&about, came, wall, now) {
-            self.violation(
-                "verdict",
-                alloc::format!("#{number} was delivered to q{sub} without a valid admission"),
-            );
+            None => keys.sources(wanted.sources),
         }
     }
 }

@@ -9,7 +9,7 @@ mod history;
 mod scenario;
 mod world;
 
-use super::check::Findings;
+use super::findings::Findings;
 use super::{Options, Outcomes};
 
 /// Runs one seed.

@@ -6,6 +6,7 @@
 mod conditions;
 mod host;
 mod io;
+mod suspend;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BinaryHeap};

@@ -22,7 +22,9 @@ impl Run {
     pub(super) fn observe(&mut self) {
         let seen = core::mem::take(&mut self.net.seen);
         let now = self.net.true_time();
-        self.trace_answers();
+        self.net
+            .lookups
+            .trace_answers(&mut self.trace, &self.keys, self.stations.len());
         for seen in &seen {
             self.trace_observation(now, seen);
             match *seen {
@@ -219,7 +221,7 @@ impl Run {
         if self.net.hosts[host].clock.is_asleep() {
             return;
         }
-        let sources = self.sources_of(slot, &wanted);
+        let sources = self.net.lookups.sources_of(&self.keys, slot, &wanted);
         let looked_up = self.net.lookups.source(slot, &wanted);
         let filter = self.plan.topics.filter(wanted.filter);
         let request = Subscribe::new(Keys::realm(), filter, sources)

@@ -145,6 +145,21 @@ pub(super) struct Oracle {
 }
 
 impl Oracle {
+    /// Returns the accepted subscriptions of the client runs that this one resumes from.
+    pub(super) fn earlier_holds(&self, upstream: usize) -> impl Iterator<Item = &HeldSubscription> {
+        let after = |upstream: &usize| self.upstreams[*upstream].after;
+        let upstreams = core::iter::successors(after(&upstream), after);
+        upstreams.flat_map(|upstream| {
+            let holds = self.holds.iter();
+            holds.filter(move |hold| hold.upstream == upstream && hold.accepted.is_some())
+        })
+    }
+
+    /// Returns the publications that a station admitted while it held a subscription.
+    pub(super) fn admitted(&self, hold: &HeldSubscription) -> &[(u32, Instant)] {
+        hold.admitted(&self.runs[hold.run].admitted)
+    }
+
     /// Returns a client's upstream subscription for a filter, creating it if needed.
     pub(super) fn upstream_for(&mut self, client_run: usize, filter: u8) -> usize {
         let wanted = |upstream: &Upstream| {

@@ -2,9 +2,10 @@
 
 use alloc::vec::Vec;
 
+use super::commit::Commit;
 use super::net::Kind;
 use super::plan::Fault;
-use super::run::{Commit, Run, StreamItem};
+use super::run::{Run, StreamItem};
 use crate::error::{Refusal, Refused};
 use crate::notice::Notice;
 use crate::{Now, Publish, PublisherId, Subscribe, Ticket};

@@ -6,7 +6,6 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::generate;
 use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::{Duration, Instant, topic};
@@ -231,12 +230,6 @@ pub(super) struct Plan {
     pub(super) calm: Instant,
     /// Whether every node publishes again after the faults end, which exposes earlier losses.
     pub(super) last_words: bool,
-}
-
-impl Plan {
-    pub(super) fn draw(seed: u64) -> Self {
-        generate::plan(seed)
-    }
 }
 
 /// Defines [`Fault`] with a label for each variant.

@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 
 use super::Options;
 use super::clock_skew::ClockSkew;
+use super::commit::Commit;
 use super::extra_faults::ExtraFaults;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;
@@ -52,15 +53,6 @@ pub(super) struct Sub {
     pub(super) last: Option<Delivery>,
     /// The commit that the subscription resumes from.
     pub(super) after: Option<Commit>,
-}
-
-/// A commit made by a subscription.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Commit {
-    pub(super) sub: usize,
-    /// The number of stream items that the commit covers.
-    pub(super) place: usize,
-    pub(super) at: Instant,
 }
 
 /// How a subscription ended.

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::sync::atomic::{AtomicU64, Ordering};
 
-use super::run::Commit;
+use super::commit::Commit;
 use crate::code::SourceRefusal;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::keyring::ACCEPT_MS;

@@ -9,6 +9,9 @@
 use crate::link::connection::SILENT;
 use crate::{Duration, Instant, Now};
 
+/// The timeout of an external signature check.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The range of acceptable estimates for a send time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TimeBounds {

@@ -1,14 +1,12 @@
-//! Hashes the events of a run, and formats them as text on request.
+//! Hashes frames, and formats frames and notices as the lines of a trace.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use super::frame_log::FrameSummary;
-use super::net::Observation;
-use super::run::{Run, StreamItem};
+use crate::Instant;
 use crate::notice::Notice;
-use crate::{Instant, Outcome};
 
 /// The actor of a trace line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,124 +124,8 @@ pub(super) fn describe_notice(notice: &Notice) -> String {
 
 /// Formats a wall time as seconds since the start of the run.
 pub(super) fn since_start(wall: crate::WallMs) -> String {
-    let millis = wall.since(super::net::START);
+    let millis = wall.since(super::clock::START);
     alloc::format!("{}.{:03}", millis / 1000, millis.abs() % 1000)
-}
-
-impl Run {
-    pub(super) fn trace_observation(&mut self, now: Instant, seen: &Observation) {
-        self.hash_observation(now, seen);
-        if !self.options.trace {
-            return;
-        }
-        let name = |run: &Self, conn: usize| {
-            let [client, station] = run.net.connections[conn].hosts;
-            Name::Link(client - run.stations.len(), station)
-        };
-        let arrow = |side| if side == 0 { "<" } else { ">" };
-        match *seen {
-            Observation::Received {
-                note: FrameSummary::Handshake | FrameSummary::Ping(_) | FrameSummary::Pong(_),
-                ..
-            }
-            | Observation::Suspended { .. }
-            | Observation::ReadResumed { .. }
-            | Observation::Wrote { .. } => {}
-            Observation::Received {
-                conn, side, note, ..
-            } => {
-                let who = name(self, conn);
-                self.trace.line(
-                    now,
-                    who,
-                    format_args!("{} {}", arrow(side), describe_frame(&note)),
-                );
-            }
-            Observation::Up { conn } => {
-                let who = name(self, conn);
-                self.trace
-                    .line(now, who, format_args!("connected ({conn})"));
-            }
-            Observation::Ended { conn, side, reason } => {
-                let who = name(self, conn);
-                let end = ["node's", "station's"][side];
-                self.trace
-                    .line(now, who, format_args!("{end} end is down: {reason}"));
-            }
-            Observation::Settled { host, outcome, .. } => {
-                let who = Name::host(host, self.stations.len());
-                self.trace
-                    .line(now, who, format_args!("settled {outcome:?}"));
-            }
-            Observation::Fault { conn, side, error } => {
-                let who = name(self, conn);
-                self.trace
-                    .line(now, who, format_args!("{} fault: {error}", arrow(side)));
-            }
-            Observation::Readable { .. } => {}
-        }
-    }
-
-    pub(super) fn trace_item(&mut self, now: Instant, sub: usize, told: &StreamItem) {
-        if !self.options.trace {
-            return;
-        }
-        match told {
-            StreamItem::Fact { number, late } => {
-                let seq = self
-                    .oracle
-                    .publications
-                    .get(*number as usize)
-                    .and_then(|made| made.fact);
-                let seq = seq.map_or(0, |fact| fact.seq);
-                let late = if *late { " late" } else { "" };
-                self.trace.line(
-                    now,
-                    Name::Sub(sub),
-                    format_args!("#{number} (seq {seq}){late}"),
-                );
-            }
-            StreamItem::Notice(notice) => {
-                self.trace.line(
-                    now,
-                    Name::Sub(sub),
-                    format_args!("{}", describe_notice(notice)),
-                );
-            }
-        }
-    }
-
-    fn hash_observation(&mut self, now: Instant, seen: &Observation) {
-        let hash = &mut self.hash;
-        match *seen {
-            Observation::Received {
-                conn, side, note, ..
-            } => {
-                hash.word(now.as_micros());
-                hash.word((conn * 2 + side) as u64);
-                hash_frame(hash, &note);
-            }
-            Observation::Settled { host, outcome, .. } => {
-                hash.word(now.as_micros());
-                hash.word(host as u64);
-                hash.word(u64::from(outcome.code().number()));
-                if let Outcome::Routed { subscribers } = outcome {
-                    hash.word(subscribers);
-                }
-            }
-            Observation::Ended { conn, side, reason } => {
-                hash.word(now.as_micros());
-                hash.word((conn * 2 + side) as u64);
-                hash.word(u64::from(reason.number()));
-            }
-            Observation::Suspended { .. }
-            | Observation::ReadResumed { .. }
-            | Observation::Up { .. }
-            | Observation::Wrote { .. }
-            | Observation::Readable { .. }
-            | Observation::Fault { .. } => {}
-        }
-    }
 }
 
 pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {

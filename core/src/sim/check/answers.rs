@@ -34,7 +34,7 @@ impl Run {
             let filter = self.oracle.upstreams[hold.upstream].filter;
             hold.run == answer.run
                 && self.plan.topics.matches(filter, topic)
-                && hold.admitted(&self.oracle).iter().any(|(number, at)| {
+                && self.oracle.admitted(hold).iter().any(|(number, at)| {
                     // A resumed subscription also lists the admissions that preceded it.
                     *number == answer.number && hold.from.is_some_and(|(from, _)| from < *at)
                 })

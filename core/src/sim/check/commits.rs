@@ -9,7 +9,8 @@ use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::Instant;
 use crate::code::GapReason;
 use crate::notice::Notice;
-use crate::sim::run::{Commit, Run, StreamItem};
+use crate::sim::commit::Commit;
+use crate::sim::run::{Run, StreamItem};
 use crate::sim::timing_bounds::TimeBounds;
 
 /// The publications that earlier client runs account for.
@@ -238,7 +239,7 @@ impl Run {
                 continue;
             }
             let since = if resumes { of.at } else { earlier.created };
-            let admitted = hold.admitted(&self.oracle).iter();
+            let admitted = self.oracle.admitted(hold).iter();
             for (number, at) in admitted.filter(|(_, at)| *at > since) {
                 let copy = arrivals
                     .get(number)

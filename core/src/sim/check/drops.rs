@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use super::{ANSWER_TIMEOUT, StreamSummary};
 use crate::code::DropReason;
 use crate::notice::Notice;
-use crate::sim::run::{Commit, Run};
+use crate::sim::commit::Commit;
+use crate::sim::run::Run;
 use crate::{Duration, Instant, WallMs};
 
 /// The time window of one `Dropped` or `Lagged` notice.

@@ -230,7 +230,7 @@ impl Run {
         let holds = self.oracle.holds.iter().enumerate();
         let holds = holds.filter(|(_, hold)| hold.upstream == this.upstream);
         let own = holds.flat_map(|(index, hold)| {
-            let admitted = hold.admitted(&self.oracle).iter();
+            let admitted = self.oracle.admitted(hold).iter();
             admitted.map(move |(number, at)| (index, *number, *at))
         });
         let own = own.filter(|(_, _, at)| *at > this.created);
@@ -358,8 +358,9 @@ impl Run {
                 let made = &self.oracle.publications[number as usize];
                 !made.one && self.plan.topics.matches(upstream.filter, made.topic)
             };
-            let owed: BTreeSet<u32> = hold
-                .admitted(&self.oracle)
+            let owed: BTreeSet<u32> = self
+                .oracle
+                .admitted(hold)
                 .iter()
                 .map(|(number, _)| *number)
                 .filter(|number| wanted(*number))

@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Findings;
-use crate::sim::Net;
+use crate::sim::findings::Findings;
+use crate::sim::net::Net;
 use crate::sim::plan::Op;
 use crate::sim::run::Run;
 use crate::{Duration, Instant, MemoryReport, Outcome};

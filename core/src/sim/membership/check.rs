@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::{ROTATION_MS, SEALED, STRANGER};
-use crate::sim::check::Findings;
+use crate::sim::findings::Findings;
 use crate::sim::hash::Hash;
 use crate::sim::{Broken, Tally};
 use crate::{Item, NodeId, Notice, Refusal};

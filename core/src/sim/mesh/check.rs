@@ -18,7 +18,7 @@ use super::history::{History, Publication, Sub};
 use super::scenario::Scenario;
 use crate::code::{GapReason, HandshakeRefusal};
 use crate::sim::START;
-use crate::sim::check::Findings;
+use crate::sim::findings::Findings;
 use crate::sim::frame_log::number_of;
 use crate::{Duration, Instant, Item, LinkError, Notice, Outcome};
 

@@ -33,6 +33,17 @@ impl Net {
         conn.ends[side].as_ref().map(LinkIo::link)
     }
 
+    /// Whether a host has a dead connection that it has not noticed yet.
+    pub(in crate::sim) fn has_dead_connection(&self, host: usize) -> bool {
+        let of_it = self.hosts[host]
+            .connections
+            .iter()
+            .map(|conn| &self.connections[*conn]);
+        of_it
+            .into_iter()
+            .any(|conn| conn.lost || conn.gone != [false; 2])
+    }
+
     /// Routes a question to the service that answers it.
     pub(super) fn asked(&mut self, index: usize, ask: AskId, question: Question) {
         match question {

@@ -1,0 +1,71 @@
+//! What one subscription of the client under test is owed, and what it has received.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidings::{Mode, NodeId, PublicationHash, topic};
+
+use crate::draft::{Name, Sent};
+
+/// A local subscription, with its expected and delivered publications.
+#[derive(Debug)]
+pub struct Reader {
+    pub filter: &'static str,
+    /// The only admitted publisher, if the subscription has a list.
+    pub from: Option<NodeId>,
+    /// The organisation to look up. An empty name means the realm's members.
+    pub source: Option<String>,
+    /// One of [`crate::keys::PREFIXES`].
+    pub group: Option<usize>,
+    pub mode: Mode,
+    /// Each publication with its first arrival time in µs.
+    pub expected: Vec<(Sent, u64)>,
+    pub seen: BTreeSet<PublicationHash>,
+    /// (publisher, topic, epoch, first, last)
+    pub skipped: Vec<(NodeId, String, u64, u64, u64)>,
+    pub unopened: BTreeMap<Name, usize>,
+    /// Publications that notices count without naming them.
+    pub counted: u64,
+    pub ended: bool,
+    /// The application unsubscribed. Queued items may still follow.
+    pub left: bool,
+}
+
+impl Reader {
+    pub fn new(filter: &'static str, from: Option<NodeId>, mode: Mode) -> Self {
+        Self {
+            filter,
+            from,
+            source: None,
+            group: None,
+            mode,
+            expected: Vec::new(),
+            seen: BTreeSet::new(),
+            skipped: Vec::new(),
+            unopened: BTreeMap::new(),
+            counted: 0,
+            ended: false,
+            left: false,
+        }
+    }
+
+    pub fn is_there(&self) -> bool {
+        !self.ended && !self.left
+    }
+
+    pub fn wants(&self, sent: &Sent) -> bool {
+        self.is_there()
+            && topic::matches(self.filter, sent.topic)
+            && self.from.is_none_or(|from| from == sent.publisher)
+    }
+
+    pub fn was_skipped(&self, sent: &Sent) -> bool {
+        self.skipped
+            .iter()
+            .any(|(publisher, topic, epoch, first, last)| {
+                *publisher == sent.publisher
+                    && topic == sent.topic
+                    && sent.epoch.is_none_or(|sent| sent == *epoch)
+                    && (*first..=*last).contains(&sent.seq)
+            })
+    }
+}
