@@ -8,6 +8,7 @@
 //! | Option | Effect |
 //! |---|---|
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
+//! | `--backbone` | Simulate stations on an external log that stalls, fails and rolls back. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
@@ -33,6 +34,7 @@ struct Args {
     step: u64,
     single: bool,
     mesh: bool,
+    backbone: bool,
     membership: bool,
     batches: bool,
     trace: bool,
@@ -49,6 +51,7 @@ impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
         options.mesh = self.mesh;
+        options.backbone = self.backbone;
         options.membership = self.membership;
         options.batches = self.batches;
         options
@@ -62,6 +65,7 @@ fn parse() -> Result<Args, String> {
         step: 1,
         single: false,
         mesh: false,
+        backbone: false,
         membership: false,
         batches: false,
         trace: false,
@@ -95,6 +99,7 @@ fn parse() -> Result<Args, String> {
             "--step" => args.step = number(&value()?)?.max(1),
             "--count" => args.seeds = 0..number(&value()?)?,
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
+            "--backbone" => args.backbone = true,
             "--batches" => args.batches = true,
             "--mesh" => args.mesh = true,
             "--membership" => (args.membership, args.allow_absent) = (true, true),
@@ -179,7 +184,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
-    if !args.json && !args.mesh && !args.membership {
+    if !args.json && !args.mesh && !args.backbone && !args.membership {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

@@ -1,13 +1,26 @@
 //! Prints the trace hash of each of the first N simulator seeds (2,000 by default).
 //!
+//! Usage: `traces [--mesh | --backbone] [--batches] [N]`. The flags are those of the `sim` example.
+//!
 //! A refactoring must not change the output. Run this before and after, and compare with `diff`.
 
 use tidings::sim::{Options, run};
 
-fn main() -> Result<(), std::num::ParseIntError> {
-    let count = std::env::args().nth(1).map_or(Ok(2000), |n| n.parse())?;
+fn main() -> Result<(), String> {
+    let (mut options, mut count) = (Options::default(), 2000);
+    for word in std::env::args().skip(1) {
+        match word.as_str() {
+            "--backbone" => options.backbone = true,
+            "--batches" => options.batches = true,
+            "--mesh" => options.mesh = true,
+            _ => {
+                let wrong = |_| format!("{word} is not --backbone, --batches, --mesh or a count");
+                count = word.parse().map_err(wrong)?;
+            }
+        }
+    }
     for seed in 0..count {
-        println!("{seed} {:?}", run(seed, &Options::default()).trace);
+        println!("{seed} {:?}", run(seed, &options).trace);
     }
     Ok(())
 }

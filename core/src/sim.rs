@@ -19,6 +19,7 @@ mod clock;
 mod clock_skew;
 mod commit;
 mod connection;
+mod external_log;
 mod extra_faults;
 mod findings;
 mod frame_log;
@@ -51,6 +52,8 @@ use alloc::vec::Vec;
 use sha2::{Digest, Sha256};
 
 #[doc(hidden)]
+pub use self::external_log::{ExternalLog, LogDriver};
+#[doc(hidden)]
 pub use self::membership::Deployment;
 pub use self::net::{Net, START, entropy};
 pub use self::plan::Fault;
@@ -80,8 +83,12 @@ pub struct Options {
     /// capability.
     pub batches: bool,
     /// Whether the seed generates revocations, lying stations and restarts of a key distributor.
-    /// Such a run ignores `sabotage`, `mesh` and `batches`, and [`drawn`] does not describe it.
+    /// Such a run ignores `sabotage`, `mesh`, `backbone` and `batches`, and [`drawn`] does not
+    /// describe it.
     pub membership: bool,
+    /// Whether the seed generates stations on an external log that stalls, fails and rolls back.
+    /// Such a run ignores `mesh`, and [`drawn`] does not describe it.
+    pub backbone: bool,
 }
 
 impl Options {
@@ -111,7 +118,7 @@ pub fn run(seed: u64, options: &Options) -> Outcomes {
     if options.membership {
         return membership::run(seed, options);
     }
-    if options.mesh {
+    if options.mesh || options.backbone {
         return mesh::run(seed, options);
     }
     let plan = generate::plan(seed);

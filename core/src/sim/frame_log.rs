@@ -185,7 +185,7 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
     }
 }
 
-fn fact_of(object: &[u8], profile: Profile) -> Option<Fact> {
+pub(super) fn fact_of(object: &[u8], profile: Profile) -> Option<Fact> {
     let publication = Publication::parse(object, profile).ok()?;
     // Publisher announcements use other topics and are not tracked.
     if !publication.topic.starts_with("sim/") {

@@ -1,8 +1,9 @@
-//! Runs with stations that peer.
+//! Runs with stations that peer, or that share an external log.
 //!
-//! In a mesh, a subscription is owed what *any* station admits. These runs therefore have their own
+//! In both, a subscription is owed what *any* station admits. These runs therefore have their own
 //! scenarios and rules. They share the network, the saboteur and the shrinker with the other runs.
 
+mod backbone;
 mod check;
 mod disruptions;
 mod history;
@@ -14,7 +15,10 @@ use super::{Options, Outcomes};
 
 /// Runs one seed.
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
-    let mut scenario = scenario::Scenario::draw(seed);
+    let mut scenario = match options.backbone {
+        true => scenario::Scenario::draw_backbone(seed),
+        false => scenario::Scenario::draw(seed),
+    };
     if options.batches {
         scenario.add_batches();
     }

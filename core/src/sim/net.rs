@@ -181,7 +181,7 @@ impl Net {
     ) -> Self {
         let mut net = Self::seeded(seed.to_be_bytes());
         net.watch = Some((topics.clone(), profile));
-        net.forges = options.batches && !options.mesh;
+        net.forges = options.batches && !options.mesh && !options.backbone;
         net.saboteur.plant(options.sabotage);
         if let Habit::Small { cut, .. } = options.habit {
             net.cut_reads(cut);
@@ -504,7 +504,7 @@ impl Net {
         self.flush(index);
     }
 
-    fn flush_all(&mut self) {
+    pub(super) fn flush_all(&mut self) {
         for host in 0..self.hosts.len() {
             if self.hosts[host].dirty {
                 self.flush(host);

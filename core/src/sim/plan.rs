@@ -314,4 +314,10 @@ faults! {
     PeerRemoved = "peer removed and added again",
     ForgedPath = "copy with a corrupted path",
     TurnedBack = "single signature demanded",
+    LogAgedOut = "entries aged out of the log",
+    LogFlaky = "appends and followers failed at random",
+    LogFollowerLost = "follower of the log lost",
+    LogRead = "earlier entries read from the log",
+    LogRolledBack = "log rolled back",
+    LogStalled = "log stalled",
 }

@@ -26,6 +26,8 @@ pub struct Tally {
     pub excused_copy: u64,
     /// How many of the runs had a mesh.
     mesh_runs: u64,
+    /// How many of the runs had an external log.
+    backbone_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -44,10 +46,11 @@ impl Default for Faults {
 }
 
 impl Tally {
-    pub(super) fn of_mesh_run() -> Self {
+    pub(super) fn of_mesh_run(on_backbone: bool) -> Self {
         Self {
             runs: 1,
-            mesh_runs: 1,
+            mesh_runs: (!on_backbone).into(),
+            backbone_runs: on_backbone.into(),
             ..Self::default()
         }
     }
@@ -73,6 +76,7 @@ impl Tally {
     pub fn add(&mut self, other: &Self) {
         self.runs += other.runs;
         self.mesh_runs += other.mesh_runs;
+        self.backbone_runs += other.backbone_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -134,11 +138,14 @@ impl Tally {
     }
 
     fn expects(&self, event: (&str, &str)) -> bool {
-        let only_meshes = self.mesh_runs > 0 && self.mesh_runs == self.runs;
-        match MESH.contains(&event) {
-            true => self.mesh_runs > 0,
-            false => !only_meshes && !OPTIONAL.contains(&event),
+        if MESH.contains(&event) {
+            return self.mesh_runs > 0;
         }
+        if BACKBONE.contains(&event) {
+            return self.backbone_runs > 0;
+        }
+        let others = self.mesh_runs + self.backbone_runs;
+        (others == 0 || others < self.runs) && !OPTIONAL.contains(&event)
     }
 }
 
@@ -148,6 +155,16 @@ const MESH: &[(&str, &str)] = &[
     ("fault", Fault::PeerPartitionOneWay.text()),
     ("fault", Fault::PeerRemoved.text()),
     ("gap", "peer_interrupted"),
+];
+
+/// Events that only runs with an external log produce.
+const BACKBONE: &[(&str, &str)] = &[
+    ("fault", Fault::LogAgedOut.text()),
+    ("fault", Fault::LogFlaky.text()),
+    ("fault", Fault::LogFollowerLost.text()),
+    ("fault", Fault::LogRead.text()),
+    ("fault", Fault::LogRolledBack.text()),
+    ("fault", Fault::LogStalled.text()),
 ];
 
 /// Events that a range of seeds is not required to produce.

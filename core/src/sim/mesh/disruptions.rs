@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::scenario::{Op, Pair};
+use super::scenario::{LogOp, Op, Pair};
 use crate::{Duration, Instant};
 
 /// The longest outage that must lose nothing. With [`RECOVERY`], it stays below two minutes.
@@ -43,6 +43,12 @@ pub(super) struct Disruptions {
     removals: Vec<Outage>,
     /// Each station that stopped or was suspended, with the time.
     stops: Vec<(usize, Instant)>,
+    /// Each station that restarted, with the time.
+    restarts: Vec<(usize, Instant)>,
+    /// The stations whose path to the external log has stalled.
+    stalled: Vec<usize>,
+    /// When the external log first lost entries.
+    log_changed: Option<Instant>,
 }
 
 impl Disruptions {
@@ -72,6 +78,13 @@ impl Disruptions {
                 for removal in self.removals.iter_mut().filter(|r| r.hosts == hosts) {
                     removal.to.get_or_insert(now);
                 }
+            }
+            Op::Restart(station) => self.restarts.push((station, now)),
+            Op::Log(LogOp::Stall(station) | LogOp::StallFollower(station)) => {
+                self.stalled.push(station);
+            }
+            Op::Log(LogOp::AgeOut(_) | LogOp::RollBack(_)) => {
+                self.log_changed.get_or_insert(now);
             }
             _ => {}
         }
@@ -107,7 +120,18 @@ impl Disruptions {
         at < STARTUP || all.any(|o| o.is_between(hosts) && o.affects(at))
     }
 
-    /// Whether no fault ever touched a node's links or stations.
+    /// Whether the external log had lost entries by `at`.
+    pub(super) fn has_log_changed(&self, at: Instant) -> bool {
+        self.log_changed.is_some_and(|since| since <= at)
+    }
+
+    pub(super) fn has_restarted(&self, station: usize, since: Instant) -> bool {
+        let mut all = self.restarts.iter();
+        all.any(|(restarted, at)| *restarted == station && *at >= since)
+    }
+
+    /// Whether no fault ever touched a node's links or stations. Failed appends and lost followers
+    /// do not count, because a station must hide them.
     pub(super) fn spared(&self, host: usize, stations: &[usize]) -> bool {
         !self
             .outages
@@ -117,5 +141,10 @@ impl Disruptions {
                 .stops
                 .iter()
                 .any(|(station, _)| stations.contains(station))
+            && !self
+                .stalled
+                .iter()
+                .any(|station| stations.contains(station))
+            && self.log_changed.is_none()
     }
 }

@@ -3,12 +3,18 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::sim::frame_log::{FrameSummary, number_of};
+use super::backbone::Rollback;
+use super::scenario::Scenario;
+use crate::backbone::Entry;
+use crate::crypto::Profile;
+use crate::sim::external_log::ExternalLog;
+use crate::sim::frame_log::{FrameSummary, fact_of, number_of};
 use crate::sim::hash::Hash;
 use crate::sim::net::{Net, Observation};
 use crate::sim::trace::{Name, Trace, describe_frame, describe_notice, hash_frame};
 use crate::sim::{Fault, Tally};
-use crate::{Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
+use crate::wire::ResumeOutcome;
+use crate::{Duration, Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
 
 #[derive(Debug)]
 pub(super) struct Publication {
@@ -16,11 +22,22 @@ pub(super) struct Publication {
     pub(super) topic: u8,
     pub(super) one: bool,
     pub(super) ticket: Ticket,
-    /// Each station that accepted it from its publisher, in order of time.
+    /// Each station that accepted it from its publisher, in order of time. On a backbone, a station
+    /// admits a publication when the log stores it, unless it is an anycast.
     pub(super) admitted: Vec<(usize, Instant)>,
+    /// The log entries that hold it and that no rollback has removed.
+    pub(super) entries: Vec<u64>,
+    /// Each station that had read it when a rollback removed it, with the time.
+    pub(super) witnesses: Vec<(usize, Instant)>,
     /// The connection and the sender of each copy between stations.
     pub(super) forwarded: Vec<(usize, usize)>,
     pub(super) outcomes: Vec<Outcome>,
+}
+
+impl Publication {
+    pub(super) fn is_routed(&self) -> bool {
+        matches!(self.outcomes[..], [Outcome::Routed { .. }])
+    }
 }
 
 #[derive(Debug)]
@@ -31,6 +48,10 @@ pub(super) struct Sub {
     /// When a station wrote the first `subscribed` that arrived.
     pub(super) accepted: Option<Instant>,
     pub(super) ended: Option<Instant>,
+    /// When each answer to a failed resume was written, and when it arrived.
+    pub(super) expired: Vec<(Instant, Instant)>,
+    /// When each `progress` and `skipped` arrived, and how long it had been in transit.
+    pub(super) transits: Vec<(Instant, Duration)>,
     pub(super) items: Vec<(Instant, Item)>,
     pub(super) hash: Hash,
 }
@@ -38,6 +59,7 @@ pub(super) struct Sub {
 #[derive(Debug, Default)]
 pub(super) struct History {
     stations: usize,
+    backbone: bool,
     pub(super) publications: Vec<Publication>,
     pub(super) subs: Vec<Sub>,
     /// The subscription behind each connection and wire id.
@@ -53,10 +75,11 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn new(stations: usize, trace: bool) -> Self {
+    pub(super) fn new(scenario: &Scenario, trace: bool) -> Self {
         Self {
-            stations,
-            tally: Tally::of_mesh_run(),
+            stations: scenario.stations.len(),
+            backbone: scenario.backbone,
+            tally: Tally::of_mesh_run(scenario.backbone),
             trace: Trace::new(trace),
             ..Self::default()
         }
@@ -151,17 +174,63 @@ impl History {
     ) {
         match (by, frame) {
             (Name::Station(station), FrameSummary::Publish { fact, refused, .. }) if !refused => {
-                self.publications[fact.number as usize]
-                    .admitted
-                    .push((station, now));
+                let made = &mut self.publications[fact.number as usize];
+                if made.one || !self.backbone {
+                    made.admitted.push((station, now));
+                }
             }
             (_, FrameSummary::SignSingly { .. }) => self.tally.fault(Fault::TurnedBack, 1),
-            (Name::Node(_), FrameSummary::Subscribed { id, .. }) => {
+            (Name::Node(_), FrameSummary::Subscribed { id, resume, .. }) => {
                 if let Some(sub) = self.wire_ids.get(&(conn, id)) {
-                    self.subs[*sub].accepted.get_or_insert(written);
+                    let sub = &mut self.subs[*sub];
+                    sub.accepted.get_or_insert(written);
+                    if matches!(resume, ResumeOutcome::Expired { .. }) {
+                        sub.expired.push((written, now));
+                    }
+                }
+            }
+            // A station whose log has changed may still send `subscribed` after `refused`. The node
+            // ignores that answer, so it promises nothing.
+            (Name::Node(_), FrameSummary::Refused { id, .. }) if self.backbone => {
+                self.wire_ids.remove(&(conn, id));
+            }
+            (
+                Name::Node(_),
+                FrameSummary::Progress { id, .. } | FrameSummary::Skipped { id, .. },
+            ) => {
+                if let Some(sub) = self.wire_ids.get(&(conn, id)) {
+                    let transit = now.saturating_since(written);
+                    self.subs[*sub].transits.push((now, transit));
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Records an entry that a station has appended to the external log.
+    pub(super) fn stored(&mut self, now: Instant, station: usize, entry: &Entry, profile: Profile) {
+        let facts = ExternalLog::publications(entry).filter_map(|object| fact_of(object, profile));
+        let numbers: Vec<_> = facts.map(|fact| fact.number).collect();
+        let sequence = entry.sequence;
+        self.hash.word(now.as_micros());
+        self.hash.word(sequence);
+        for number in &numbers {
+            self.hash.word(u64::from(*number));
+            let made = &mut self.publications[*number as usize];
+            made.admitted.push((station, now));
+            made.entries.push(sequence);
+        }
+        let line = format_args!("stored entry {sequence} with {numbers:?}");
+        self.trace.line(now, Name::Station(station), line);
+    }
+
+    pub(super) fn rolled_back(&mut self, now: Instant, rollback: &Rollback) {
+        for made in &mut self.publications {
+            for lost in made.entries.extract_if(.., |entry| *entry > rollback.last) {
+                let stations = 0..self.stations;
+                let readers = stations.filter(|station| rollback.read[*station] > lost);
+                made.witnesses.extend(readers.map(|station| (station, now)));
+            }
         }
     }
 

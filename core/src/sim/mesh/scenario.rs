@@ -1,4 +1,4 @@
-//! Generates a mesh, its nodes, and timed operations and faults from a seed.
+//! Generates a mesh or a backbone, its nodes, and timed operations and faults from a seed.
 
 use alloc::vec::Vec;
 
@@ -39,6 +39,24 @@ pub(super) enum Op {
     /// The first station removes the second from its peers.
     Remove(Pair),
     Add(Pair),
+    Log(LogOp),
+}
+
+/// A fault of the external log, or its end.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum LogOp {
+    /// The log neither answers a station nor sends it entries.
+    Stall(usize),
+    /// The log answers a station's requests, but sends it no entries.
+    StallFollower(usize),
+    Continue(usize),
+    /// Sets the chance of random faults, in percent.
+    Flaky(u64),
+    LoseFollower(usize),
+    /// Discards all but this many entries.
+    AgeOut(u64),
+    /// Loses this many of the latest entries, and reuses their numbers.
+    RollBack(u64),
 }
 
 /// A bad state of the network between two hosts.
@@ -73,6 +91,8 @@ pub(super) struct StationPlan {
     /// The offset of the wall clock, in milliseconds.
     pub(super) skew: i64,
     pub(super) batches: bool,
+    /// On a backbone, a small value makes the station read earlier entries from the log.
+    pub(super) ring_bytes: usize,
 }
 
 impl StationPlan {
@@ -81,7 +101,7 @@ impl StationPlan {
             links: 32,
             topics: 8,
             ring_items: 1024,
-            ring_bytes: 4 << 20,
+            ring_bytes: self.ring_bytes,
             dedup_entries: 1 << 14,
             publishers: 16,
             publication_bytes: 900,
@@ -106,6 +126,8 @@ pub(super) struct Scenario {
     pub(super) topics: Topics,
     /// Whether the stations share a mesh name.
     pub(super) named: bool,
+    /// Whether the stations share an external log in place of peering.
+    pub(super) backbone: bool,
     pub(super) stations: Vec<StationPlan>,
     pub(super) nodes: Vec<NodePlan>,
     /// Each host's part of the one-way delay.
@@ -128,6 +150,7 @@ impl Scenario {
             seed,
             topics: Topics::new(1 + draw.below(3)),
             named: !draw.once_in(4),
+            backbone: false,
             stations: (0..stations).map(|_| station(draw, small)).collect(),
             nodes: (0..nodes)
                 .map(|index| node(draw, index, stations, focus))
@@ -139,14 +162,51 @@ impl Scenario {
         scenario
     }
 
-    /// Gives most hosts the capability `batch`, and starts each subscription amid batches.
+    pub(super) fn draw_backbone(seed: u64) -> Self {
+        let draw = &mut Draw(rng(seed, "backbone"));
+        let (stations, nodes) = (draw.of(&[1, 2, 2, 3]), 2 + draw.below(3));
+        let focus = match stations {
+            1 => Focus::Mixed,
+            _ => draw.of(&[Focus::Failover, Focus::Mixed, Focus::Mixed]),
+        };
+        let station = |draw: &mut Draw| StationPlan {
+            // A backbone requires clocks within a second of the log's.
+            skew: draw.of(&[0, 0, -900, 900]),
+            ring_bytes: draw.of(&[8000, 40_000, 4 << 20]),
+            ..station(draw, false)
+        };
+        let mut scenario = Self {
+            seed,
+            topics: Topics::new(1 + draw.below(3)),
+            named: true,
+            backbone: true,
+            stations: (0..stations).map(|_| station(draw)).collect(),
+            nodes: (0..nodes)
+                .map(|index| node(draw, index, stations, focus))
+                .collect(),
+            delays: (0..stations + nodes).map(|_| draw.time(1, 20)).collect(),
+            acts: Vec::new(),
+        };
+        scenario.draw_acts(draw, focus);
+        scenario
+    }
+
+    /// Gives most hosts the capability `batch`, and starts each subscription amid batches. On a
+    /// backbone, all hosts need the capability.
     pub(super) fn add_batches(&mut self) {
         let draw = &mut Draw(rng(self.seed, "mesh batches"));
         for plan in &mut self.stations {
-            plan.batches = !draw.once_in(8);
+            plan.batches = self.backbone || !draw.once_in(8);
+            // An eighth of this must hold one anycast of each node, and batches lengthen them.
+            plan.ring_bytes = plan.ring_bytes.max(16_000);
         }
         for plan in &mut self.nodes {
-            plan.batches = draw.of(&[Batches::Off, Batches::Sign]);
+            let least = if self.backbone {
+                Batches::Accept
+            } else {
+                Batches::Off
+            };
+            plan.batches = draw.of(&[least, Batches::Sign]);
         }
         let node = draw.below(self.nodes.len());
         self.nodes[node].batches = Batches::Sign;
@@ -182,7 +242,10 @@ impl Scenario {
             } else {
                 near(draw, &moments)
             };
-            let fault = self.fault(draw, at, focus);
+            let fault = match self.backbone {
+                true => self.backbone_fault(draw, at, focus),
+                false => self.fault(draw, at, focus),
+            };
             moments.extend(fault.iter().map(|(at, _)| *at));
             self.acts.push(fault);
         }
@@ -232,13 +295,7 @@ impl Scenario {
         let peers = [station, (station + 1 + draw.below(stations - 1)) % stations];
         let node = self.subscriber(draw, focus);
         let access = [draw.of(&self.nodes[node].stations), stations + node];
-        let condition = draw.of(&[
-            Condition::Partitioned,
-            Condition::OneWay,
-            Condition::Unreachable,
-            Condition::Unreachable,
-            Condition::Slow,
-        ]);
+        let condition = condition(draw);
         let kind = match focus {
             Focus::PeerLinks => draw.between(0, 4),
             Focus::Failover => draw.between(3, 9),
@@ -256,6 +313,63 @@ impl Scenario {
         };
         alloc::vec![(at, start), (at.saturating_add(duration(draw)), end)]
     }
+
+    fn backbone_fault(&self, draw: &mut Draw, at: Instant, focus: Focus) -> Act {
+        let stations = self.stations.len();
+        let node = self.subscriber(draw, focus);
+        let station = draw.of(&self.nodes[node].stations);
+        let access = [station, stations + node];
+        let lasts = duration(draw);
+        let until = at.saturating_add(lasts);
+        let log = |start, end| (Op::Log(start), Op::Log(end));
+        let (start, end) = match draw.below(16) {
+            0 => return alloc::vec![(at, Op::Cut(access, draw.time(0, 5000)))],
+            1 => return alloc::vec![(at, Op::Log(LogOp::LoseFollower(station)))],
+            2 | 3 => return alloc::vec![(at, log_change(draw))],
+            4 => {
+                let ops = |each| [(at, LogOp::Stall(each)), (until, LogOp::Continue(each))];
+                let ops = (0..stations).flat_map(ops);
+                return ops.map(|(at, op)| (at, Op::Log(op))).collect();
+            }
+            5 => log(LogOp::Stall(station), LogOp::Continue(station)),
+            6 => log(LogOp::StallFollower(station), LogOp::Continue(station)),
+            7 | 8 => log(LogOp::Flaky(draw.of(&[5, 20, 40])), LogOp::Flaky(0)),
+            9..=11 => (Op::Degrade(access, condition(draw)), Op::Heal(access)),
+            12 | 13 => (Op::Crash(station), Op::Restart(station)),
+            14 => (Op::Drain(station), Op::Restart(station)),
+            _ => (Op::Suspend(station, draw.once_in(2)), Op::Wake(station)),
+        };
+        let mut act = alloc::vec![(at, start), (until, end)];
+        // A resume is hardest if the log changes and grows again while a reader is away.
+        if draw.once_in(3) {
+            act.push((at.saturating_add(lasts / 4), log_change(draw)));
+            let publish = Op::Publish {
+                node: draw.below(self.nodes.len()),
+                topic: draw.below(self.topics.count().into()) as u8,
+                one: false,
+            };
+            act.extend((1..8).map(|n| (at.saturating_add(lasts * n / 8), publish)));
+        }
+        act
+    }
+}
+
+fn condition(draw: &mut Draw) -> Condition {
+    draw.of(&[
+        Condition::Partitioned,
+        Condition::OneWay,
+        Condition::Unreachable,
+        Condition::Unreachable,
+        Condition::Slow,
+    ])
+}
+
+/// Returns a fault that removes entries from the log.
+fn log_change(draw: &mut Draw) -> Op {
+    Op::Log(match draw.once_in(3) {
+        true => LogOp::AgeOut(draw.of(&[0, 1, 3, 10])),
+        false => LogOp::RollBack(draw.of(&[1, 2, 4, 8, 1000])),
+    })
 }
 
 fn station(draw: &mut Draw, small: bool) -> StationPlan {
@@ -264,6 +378,7 @@ fn station(draw: &mut Draw, small: bool) -> StationPlan {
         interest_interval: ms(draw.of(&[0, 50, 50, 500])),
         skew: draw.of(&[0, 0, -20_000, 20_000]),
         batches: false,
+        ring_bytes: 4 << 20,
     }
 }
 

@@ -1,11 +1,12 @@
-//! Executes a mesh scenario on a network.
+//! Executes a mesh or backbone scenario on a network.
 
 use alloc::format;
 use alloc::vec::Vec;
 
+use super::backbone::Backbone;
 use super::disruptions::Disruptions;
 use super::history::{History, Publication, Sub};
-use super::scenario::{Condition, Op, Pair, Scenario};
+use super::scenario::{Condition, LogOp, Op, Pair, Scenario};
 use crate::sim::check::{check_wakeups, memory_violations};
 use crate::sim::connection::LinkModel;
 use crate::sim::findings::Findings;
@@ -24,12 +25,15 @@ use crate::{
 const RECOVERY_SECS: u64 = 150;
 /// The seconds in which a connected mesh reports a loss: one `feed_sync` and one repeated claim.
 const SETTLE_SECS: u64 = 16;
+/// The longest entry of the external log. It holds about five publications.
+const MAX_ENTRY: usize = 1500;
 
 pub(super) struct World<'a> {
     scenario: &'a Scenario,
     options: &'a Options,
     keys: Keys,
     net: Net,
+    backbone: Option<Backbone>,
     restarts: u8,
     history: History,
     disruptions: Disruptions,
@@ -44,8 +48,9 @@ impl<'a> World<'a> {
             options,
             net: Net::observed(scenario.seed, &scenario.topics, keys.profile(), options),
             keys,
+            backbone: scenario.backbone.then(|| Backbone::new(scenario)),
             restarts: 0,
-            history: History::new(stations, options.trace),
+            history: History::new(scenario, options.trace),
             disruptions: Disruptions::default(),
         };
         world.populate();
@@ -89,7 +94,11 @@ impl<'a> World<'a> {
 
     fn station_config(&self, station: usize) -> StationConfig {
         let plan = &self.scenario.stations[station];
-        let mut config = self.keys.station_config(station).limits(plan.limits());
+        let config = self.keys.station_config(station).limits(plan.limits());
+        let mut config = config.batch_signatures(plan.batches);
+        if self.scenario.backbone {
+            return config.backbone("sim", [Keys::realm()], MAX_ENTRY);
+        }
         // A peer that was added at this very instant is listed.
         let soon = self
             .net
@@ -103,9 +112,7 @@ impl<'a> World<'a> {
         if self.scenario.named {
             config = config.mesh_name("sim");
         }
-        config
-            .interest_interval(plan.interest_interval)
-            .batch_signatures(plan.batches)
+        config.interest_interval(plan.interest_interval)
     }
 
     /// Executes the acts, waits for recovery, and lets every node publish once more.
@@ -140,6 +147,8 @@ impl<'a> World<'a> {
         if let Some((host, how)) = self.net.stuck {
             found.add("deadlines", || format!("host {host}: {how}"));
         }
+        let reads = self.backbone.as_ref().map_or(0, Backbone::reads);
+        self.history.tally.fault(Fault::LogRead, reads);
         (self.history, self.disruptions)
     }
 
@@ -165,7 +174,7 @@ impl<'a> World<'a> {
     fn recover(&mut self) {
         let mut connected_secs = 0;
         for _ in (0..RECOVERY_SECS).step_by(4) {
-            connected_secs = if self.is_connected() {
+            connected_secs = if self.is_connected() && self.is_served() {
                 connected_secs + 4
             } else {
                 0
@@ -195,6 +204,17 @@ impl<'a> World<'a> {
         })
     }
 
+    /// Whether the nodes have renewed the subscriptions that stations on a backbone withdrew.
+    fn is_served(&self) -> bool {
+        let mut open = self.history.subs.iter().filter(|sub| sub.ended.is_none());
+        !self.scenario.backbone
+            || open.all(|sub| {
+                let host = &self.net.hosts[self.net.client_host(sub.node)];
+                matches!(&host.kind, Some(Kind::Client(client))
+                    if client.subscription(sub.id).is_some_and(|status| status.carriers > 0))
+            })
+    }
+
     fn check_memory(&mut self, at_rest: bool, found: &mut Findings) {
         for (index, host) in self.net.hosts.iter().enumerate() {
             let (report, most) = match &host.kind {
@@ -221,18 +241,40 @@ impl<'a> World<'a> {
     }
 
     fn run_until(&mut self, end: Instant) {
-        while self.net.step(end) {
-            let mut seen = core::mem::take(&mut self.net.seen);
-            for seen in seen.drain(..) {
-                match seen {
-                    Observation::Readable { host, .. } => {
-                        self.read(host - self.scenario.stations.len())
-                    }
-                    other => self.history.observe(&self.net, other),
-                }
+        loop {
+            let backbone = self.backbone.as_mut();
+            let due = backbone.and_then(|backbone| backbone.schedule(&mut self.net));
+            let due = due.filter(|due| *due <= end);
+            if self.net.step(due.unwrap_or(end)) {
+                self.observe();
+            } else if due.is_some() && self.net.stuck.is_none() {
+                self.step_backbone();
+            } else {
+                return;
             }
-            self.net.seen = seen;
         }
+    }
+
+    fn step_backbone(&mut self) {
+        let (now, profile) = (self.net.true_time(), self.keys.profile());
+        if let Some(backbone) = &mut self.backbone {
+            for (station, entry) in backbone.step(&mut self.net) {
+                self.history.stored(now, station, &entry, profile);
+            }
+        }
+    }
+
+    fn observe(&mut self) {
+        let mut seen = core::mem::take(&mut self.net.seen);
+        for seen in seen.drain(..) {
+            match seen {
+                Observation::Readable { host, .. } => {
+                    self.read(host - self.scenario.stations.len())
+                }
+                other => self.history.observe(&self.net, other),
+            }
+        }
+        self.net.seen = seen;
     }
 
     fn read(&mut self, node: usize) {
@@ -265,10 +307,10 @@ impl<'a> World<'a> {
             Op::Degrade(hosts, condition) => self.set_condition(hosts, Some(condition)),
             Op::Heal(hosts) => self.set_condition(hosts, None),
             Op::Cut(hosts, after) => self.net.cut_hosts(hosts, [Duration::ZERO, after]),
-            Op::Crash(station) => self.net.kill(station),
+            Op::Crash(station) => self.kill(station),
             Op::Drain(station) => self.call(station, |station, now| station.drain(now)),
             Op::Restart(station) => {
-                self.net.kill(station);
+                self.kill(station);
                 self.restarts += 1;
                 self.net
                     .start_station(station, self.station_config(station), self.restarts);
@@ -285,6 +327,18 @@ impl<'a> World<'a> {
                     station.add_peer(now, peer).expect("room for every peer");
                 });
             }
+            Op::Log(op) => {
+                if let Some(rollback) = self.backbone.as_mut().and_then(|log| log.apply(op)) {
+                    self.history.rolled_back(now, &rollback);
+                }
+            }
+        }
+    }
+
+    fn kill(&mut self, station: usize) {
+        self.net.kill(station);
+        if let Some(backbone) = &mut self.backbone {
+            backbone.stop(station);
         }
     }
 
@@ -301,6 +355,11 @@ impl<'a> World<'a> {
             Op::Suspend(..) => Fault::SleepStation,
             Op::Remove(_) => Fault::PeerRemoved,
             Op::Unsubscribe { .. } => Fault::Unsubscribe,
+            Op::Log(LogOp::Stall(_) | LogOp::StallFollower(_)) => Fault::LogStalled,
+            Op::Log(LogOp::Flaky(1..)) => Fault::LogFlaky,
+            Op::Log(LogOp::LoseFollower(_)) => Fault::LogFollowerLost,
+            Op::Log(LogOp::AgeOut(_)) => Fault::LogAgedOut,
+            Op::Log(LogOp::RollBack(_)) => Fault::LogRolledBack,
             _ => return None,
         })
     }
@@ -356,6 +415,8 @@ impl<'a> World<'a> {
             one,
             ticket,
             admitted: Vec::new(),
+            entries: Vec::new(),
+            witnesses: Vec::new(),
             forwarded: Vec::new(),
             outcomes: Vec::new(),
         });
@@ -378,6 +439,8 @@ impl<'a> World<'a> {
             id: id.expect("room for every subscription"),
             accepted: None,
             ended: None,
+            expired: Vec::new(),
+            transits: Vec::new(),
             items: Vec::new(),
             hash: Hash::default(),
         });
