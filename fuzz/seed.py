@@ -6,6 +6,7 @@ import json
 import pathlib
 import sys
 
+import seed_backbone
 import seed_extensions
 import seed_mesh
 
@@ -218,6 +219,7 @@ def station():
         if entry["kind"] == "body" and entry["phase"] == "open" and len(data) < 256:
             yield b"\0" + bytes([0, len(data), 0, 0]) + data
     yield from seed_mesh.inputs()
+    yield from seed_backbone.inputs()
     yield from seed_extensions.frames(b"\xe0", b"\xf0" + seed_mesh.both(seed_mesh.OPEN))
 
 

@@ -1,11 +1,13 @@
-//! A station connected to three hostile nodes, or to two hostile peers and a node. Checks that:
+//! A station connected to three hostile nodes, or to two hostile peers and a node. It may keep its
+//! publications in an external log that stalls, fails and rolls back. Checks that:
 //!
 //! - each `routed` publication reaches every existing subscription once, or a `skipped` counts it;
 //! - a peer's publication is delivered or reported, and never forwarded;
+//! - each event comes from the external log, and only a position in that log resumes;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`).
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`, `backbone_steps.rs`).
 
 #![no_main]
 
@@ -13,6 +15,8 @@ use libfuzzer_sys::fuzz_target;
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::{Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
+use tidings_fuzz::backbone::Backbone;
+use tidings_fuzz::backbone_steps;
 use tidings_fuzz::draft::{node, realm};
 use tidings_fuzz::hostile::{DriverStyle, Harness, Options, Subject, compare};
 use tidings_fuzz::mesh::{PEERS, Peers};
@@ -22,7 +26,8 @@ use tidings_fuzz::steps;
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
-fn station(Options { tight, mesh, .. }: Options) -> Station {
+fn station(setup: Options) -> Station {
+    let Options { tight, mesh, .. } = setup;
     let mut limits = StationLimits::default();
     limits.links = 4;
     limits.subscribed_realms = 2;
@@ -49,6 +54,11 @@ fn station(Options { tight, mesh, .. }: Options) -> Station {
         let peers = (0..PEERS).map(|at| node(key_of(at)));
         config = peers.fold(config.mesh_name("fuzz"), StationConfig::peer);
     }
+    if setup.backbone {
+        // A log with batch signatures refuses the subscribers that cannot verify them.
+        config = config.batch_signatures(setup.extended);
+        config = config.backbone("fuzz", [realm()], 1024);
+    }
     let config = config.build().expect("limits of this file");
     let now = Now::new(Instant::ORIGIN, START);
     Station::new(config, Seed::new([3; 32]), entropy(4), now)
@@ -65,6 +75,8 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     let mut harness = Harness::new(under, style, setup, Bounds::default());
     harness.anycast = true;
     harness.peers = setup.mesh.then(Peers::default);
+    harness.backbone = setup.backbone.then(Backbone::default);
+    harness.books.backbone = setup.backbone;
     for at in 0..LINKS {
         harness.connect(at);
     }
@@ -73,12 +85,16 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
             match kind {
                 0xf0.. => own(&mut harness, bytes),
                 _ if mesh_steps::step(&mut harness, kind, bytes) => {}
+                _ if backbone_steps::step(&mut harness, kind, bytes) => {}
                 // Also send frames that only a station may send.
                 _ => steps::station(&mut harness, kind, bytes),
             }
         }
         harness.settle();
     });
+    if let Some(backbone) = &mut harness.backbone {
+        backbone.stall = None;
+    }
     harness.wait(2_000_000, 0);
     harness.balance();
     harness

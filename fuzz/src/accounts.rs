@@ -5,7 +5,8 @@
 //! superseded or refused publications must cover it.
 //!
 //! A station must send each `routed` publication once and in offset order to every subscription
-//! that existed when it arrived. Otherwise a `skipped` frame must count it.
+//! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone, a
+//! `skipped` frame may stand for an unknown number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +50,8 @@ pub struct Books {
     /// Whether output is drained immediately and no table evicts.
     pub at_once: bool,
     pub roomy: bool,
+    /// Whether the station reads an external log, which may hold a publication several times.
+    pub backbone: bool,
     /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
     pub forged: BTreeSet<Vec<u8>>,
@@ -249,11 +252,15 @@ impl Books {
                     assert!(wired.offset < event.offset, "offsets only grow");
                     wired.offset = event.offset;
                 }
-                assert!(wired.got.insert(sent.hash), "written twice");
+                // A copy in the log has a later offset, and the subscriber drops it.
+                let may_repeat = self.backbone && !sent.one;
+                assert!(wired.got.insert(sent.hash) || may_repeat, "written twice");
             }
             Frame::Skipped(skipped) => {
                 if let Some(wired) = self.wired[at].get_mut(&skipped.id) {
-                    wired.skipped += skipped.count;
+                    let is_unknown = self.backbone && skipped.count == 0;
+                    let count = if is_unknown { u64::MAX } else { skipped.count };
+                    wired.skipped = wired.skipped.saturating_add(count);
                     wired.notices += 1;
                 }
             }

@@ -19,6 +19,7 @@ use tidings::{
 
 use crate::accounts::Books;
 use crate::asks::{Asks, Bounds};
+use crate::backbone::Backbone;
 use crate::cuts;
 use crate::draft::PublicationSpec;
 use crate::mesh::{PEERS, Peers};
@@ -82,6 +83,8 @@ pub struct Options {
     pub answered: bool,
     /// Gives a station peers.
     pub mesh: bool,
+    /// Gives a station an external log.
+    pub backbone: bool,
     /// Negotiates batch signatures, records, calls and checked positions.
     pub extended: bool,
 }
@@ -96,6 +99,8 @@ pub struct Harness<'a> {
     pub asks: Asks,
     /// Present for a station with peers.
     pub peers: Option<Peers>,
+    /// Present for a station with an external log.
+    pub backbone: Option<Backbone>,
     style: DriverStyle<'a>,
     mono_us: u64,
     wall_ms: i64,
@@ -134,7 +139,8 @@ pub fn compare(
         guarded: matches!(first >> 4, 1 | 4),
         answered: first >> 4 == 4,
         mesh: matches!(first, 0x80..=0x87 | 0xf0..=0xf7),
-        extended: matches!(first, 0xe0..=0xe7 | 0xf0..=0xf7),
+        backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7),
+        extended: matches!(first, 0xb0..=0xb7 | 0xe0..=0xe7 | 0xf0..=0xf7),
     };
     if setup.tight {
         let whole = harness(eager, steps, setup);
@@ -159,6 +165,7 @@ impl<'a> Harness<'a> {
             setup,
             asks: Asks::new(asked),
             peers: None,
+            backbone: None,
             style,
             mono_us: 0,
             wall_ms: START.as_millis() as i64,
@@ -434,6 +441,10 @@ impl<'a> Harness<'a> {
                 self.act(action);
             }
             moved |= self.items();
+            let now = self.now();
+            if let (Some(backbone), Some(station)) = (&mut self.backbone, self.under.station()) {
+                moved |= backbone.drive(station, now);
+            }
             for at in 0..LINKS {
                 moved |= self.read_on(at);
             }
@@ -441,9 +452,10 @@ impl<'a> Harness<'a> {
                 break;
             }
         }
+        let awaits_log = self.backbone.iter().any(|log| log.stall.is_some());
         for wire in self.links.iter().flatten() {
             assert!(
-                wire.intake != Intake::Paused,
+                wire.intake != Intake::Paused || awaits_log,
                 "paused, and nothing is left to drain"
             );
         }
@@ -543,6 +555,9 @@ impl<'a> Harness<'a> {
             books.wrote(at, frame);
             if let Some(peers) = &mut self.peers {
                 peers.wrote(at, frame);
+            }
+            if let Some(backbone) = &mut self.backbone {
+                backbone.wrote(frame);
             }
             if let Some(name) = stream_of(frame) {
                 let stream = streams.entry((connection, name)).or_default();

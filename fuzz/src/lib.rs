@@ -3,6 +3,8 @@
 pub mod accounts;
 mod answers;
 pub mod asks;
+pub mod backbone;
+pub mod backbone_steps;
 pub mod batch;
 pub mod cbor;
 pub mod cuts;
