@@ -1,0 +1,71 @@
+"""Checks this tree against every release.
+
+build      only builds the released and the current commands
+programs   compiles each release's programs against the current crates
+files      uses what each release writes with the current command
+wire       mixes released and current processes at a low rate
+streams    mixes them at full speed
+"""
+
+import argparse
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import files
+import streams
+import wire
+from releases import RELEASES, build_commands, check_programs
+from scene import Check, Failure
+
+# Each job's checks, and how many of them run at once. A stream needs the whole machine.
+SCENES = {"files": (files.checks, 3), "wire": (wire.checks, 4), "streams": (streams.checks, 1)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="python3 scripts/compatibility",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("jobs", nargs="+", choices=["build", "programs", *SCENES], metavar="JOB")
+    jobs = parser.parse_args().jobs
+    if jobs != ["programs"]:
+        build_commands()
+    if "programs" in jobs:
+        check_programs()
+    passed = [run_scenes(job) for job in jobs if job in SCENES]
+    if not all(passed):
+        sys.exit("a compatibility check failed: see the lines that start with FAILED")
+
+
+def run_scenes(job: str) -> bool:
+    checks_of, at_once = SCENES[job]
+    checks = [
+        (f"{release.version} {job}: {description}", function)
+        for release in RELEASES
+        for description, function in checks_of(release)
+    ]
+    passed = True
+    with ThreadPoolExecutor(at_once) as pool:
+        for ok, report in pool.map(attempt, checks):
+            print(report, flush=True)
+            passed &= ok
+    return passed
+
+
+def attempt(check: Check) -> tuple[bool, str]:
+    description, function = check
+    began = time.monotonic()
+    try:
+        function()
+    except (Failure, OSError, subprocess.TimeoutExpired) as error:
+        return False, f"FAILED    {description}\n{error}"
+    return True, f"ok {time.monotonic() - began:4.0f} s {description}"
+
+
+try:
+    main()
+except subprocess.CalledProcessError as error:
+    sys.exit(str(error))

@@ -1,0 +1,155 @@
+"""Lets each release write its files and streams, and then uses them with the current command.
+
+`wire.py` covers group keys and positions, because its scenes need them anyway.
+"""
+
+import json
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from releases import CURRENT, FIRST, Release
+from scene import EXIT_REFUSED, LINES, Check, Failure, Scene
+
+
+def checks(release: Release) -> Iterator[Check]:
+    old = release.command
+    yield "key, epoch and configuration files", partial(check_node_files, old)
+    # The first release has no records and no backbone.
+    if release != FIRST:
+        yield "record store, lists of records and offline records", partial(check_records, old)
+        yield "grants and the list of removed nodes", partial(check_distributor, old)
+        for flags in ("", "--backbone-batch-signatures"):
+            yield f"JetStream streams {flags}", partial(check_streams, old, flags)
+
+
+def check_node_files(released: Path) -> None:
+    """A key keeps its node id, and a later run with it has a later epoch."""
+    with Scene() as scene:
+        node = scene.keygen(released, "node.key")
+        scene.write("config.toml", scene.run(released, "config example"))
+        flags = f"--config config.toml {scene.station(CURRENT, '--config config.toml').flag}"
+        sub = scene.subscribe(CURRENT, f"demo/a --from open --json --count 2 {flags}")
+        for binary in (released, CURRENT):
+            scene.run(binary, f"pub demo/a -m hello --key node.key {flags}")
+        old, new = (item for item in objects(sub.output()) if "notice" not in item)
+        if not (old["publisher"] == new["publisher"] == node and old["epoch"] < new["epoch"]):
+            raise sub.failure(f"did not print two epochs of {node} in order")
+
+
+def check_records(released: Path) -> None:
+    """Both versions describe the same records, and the current one goes on issuing them."""
+    with Scene() as scene:
+        realm = Realm(scene, released)
+        station = scene.station(released, f"--data data {realm.trust}")
+        realm.issue(station.flag)
+        late = scene.keygen(released, "late.key")
+        scene.write("offline", scene.run(released, f"realm admit realm.key {late} --offline"))
+
+        files = ["list realm.key", "list acme.key", "show offline"]
+        expected = describe(scene, released, files + realm.lookups(station.flag))
+        station.kill()
+        at = scene.station(CURRENT, f"--data data {realm.trust}").flag
+        expect_same(expected, describe(scene, CURRENT, files + realm.lookups(at)))
+        realm.expect_withdrawn(realm.revoked, at)
+
+        scene.run(CURRENT, f"record put offline {at}")
+        scene.run(CURRENT, f"record find {late} {realm.trust} {at}")
+        scene.run(CURRENT, f"record renew realm.key acme.key {at}")
+        scene.run(CURRENT, f"realm revoke realm.key {realm.alice} {at}")
+        realm.expect_withdrawn(realm.alice, at)
+
+
+def check_distributor(released: Path) -> None:
+    """A current distributor accepts a released grant, unless the released list removes its node."""
+    with Scene() as scene:
+        realm = Realm(scene, released)
+        at = scene.station(CURRENT, realm.trust).flag
+        realm.issue(at)
+        scene.write("alice.grant", scene.run(released, f"org grant acme.key {realm.alice}"))
+        scene.write(
+            "bob.grant", scene.run(released, f"realm grant realm.key {realm.bob} demo/acme")
+        )
+        grants = ["show alice.grant", "show bob.grant"]
+        expect_same(describe(scene, released, grants), describe(scene, CURRENT, grants))
+        scene.run(released, f"distributor remove keys.key.removed {realm.bob}")
+
+        distributor = scene.start(
+            CURRENT, f"distributor run acme --key keys.key {realm.trust} {at}"
+        )
+        distributor.wait_for("distributor is ready")
+        group = f"demo/acme/a --group demo/acme {realm.trust} {at}"
+        alice, bob = (f"{group} --key {name}.key --grant {name}.grant" for name in ("alice", "bob"))
+        sub = scene.subscribe(CURRENT, f"{alice} --from members --count 1")
+        removed = scene.start(CURRENT, f"pub {bob} -m refused")
+        removed.expect(EXIT_REFUSED)
+        removed.wait_for("not_a_member")
+        scene.run(released, f"pub {alice} -m sealed")
+        sub.expect(stdout="sealed\n")
+
+
+def check_streams(released: Path, flags: str) -> None:
+    """A current station takes over the streams, with their records and a subscriber's position."""
+    with Scene() as scene:
+        realm = Realm(scene, released)
+        flags += f" {scene.backbone()} {realm.trust}"
+        station = scene.station(released, flags)
+        realm.issue(station.flag)
+        sub = "demo/lines --from open --resume resume --count 100"
+        first = scene.subscribe(released, f"{sub} {station.flag}")
+        scene.run(released, f"pub demo/lines input {station.flag}")
+        first.expect(stdout="".join(LINES[:100]))
+        expected = describe(scene, released, realm.lookups(station.flag))
+        station.kill()
+
+        at = scene.station(CURRENT, flags).flag
+        scene.start(CURRENT, f"sub {sub} {at}").expect(stdout="".join(LINES[100:]))
+        expect_same(expected, describe(scene, CURRENT, realm.lookups(at)))
+        realm.expect_withdrawn(realm.revoked, at)
+
+
+class Realm:
+    """The realm `demo` and its organisation `acme`, whose files a release writes."""
+
+    def __init__(self, scene: Scene, released: Path) -> None:
+        self.scene, self.released = scene, released
+        self.trust = f"--trust {scene.run(released, 'realm create demo realm.key')}"
+        self.org = scene.run(released, "org create acme acme.key --realm demo")
+        self.alice, self.bob, self.distributor, self.revoked = (
+            scene.keygen(released, f"{name}.key") for name in ("alice", "bob", "keys", "revoked")
+        )
+
+    def issue(self, at: str) -> None:
+        members = f"{self.alice} {self.bob} {self.distributor} {self.revoked}"
+        for command in [
+            f"realm admit realm.key {self.org} {members}",
+            f"org delegate acme.key {self.distributor} --distributor",
+            f"realm revoke realm.key {self.revoked}",
+        ]:
+            self.scene.run(self.released, f"{command} {at}")
+
+    def lookups(self, at: str) -> list[str]:
+        """Returns a `record` subcommand for each type of record that `issue` leaves valid."""
+        subjects = [self.alice, "org:acme", f"org:acme --delegate {self.distributor}"]
+        return [f"find {subject} {self.trust} {at}" for subject in subjects]
+
+    def expect_withdrawn(self, node: str, at: str) -> None:
+        find = self.scene.start(CURRENT, f"record find {node} {self.trust} {at}")
+        find.expect(EXIT_REFUSED)
+        find.wait_for("withdrawn")
+
+
+def describe(scene: Scene, binary: Path, subcommands: list[str]) -> list[dict[str, Any]]:
+    return objects("".join(scene.run(binary, f"record {each} --json") for each in subcommands))
+
+
+def objects(lines: str) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in lines.splitlines()]
+
+
+def expect_same(released: list[dict[str, Any]], current: list[dict[str, Any]]) -> None:
+    """Expects the same objects. The current command may print more fields."""
+    kept = [{key: new.get(key) for key in old} for old, new in zip(released, current, strict=False)]
+    if not released or len(current) != len(released) or kept != released:
+        raise Failure(f"the release printed {released}, but the current command printed {current}")

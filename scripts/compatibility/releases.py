@@ -1,0 +1,186 @@
+"""Compiles the code of each release, which it reads from the git history.
+
+Cargo reuses a compiled dependency only if its features and profile are the same. The released code
+therefore joins a mirror of the current workspace, and `--workspace` selects the same features there
+as in `cargo test --workspace`. The releases compile only their own crates.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+WORK = TARGET / "releases"
+MIRROR = WORK / "workspace"
+CURRENT = TARGET / "debug/tidings"
+
+# A package, a target or a dependency, as `cargo metadata` describes it.
+Metadata = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Release:
+    version: str
+    commit: str
+
+    @property
+    def tree(self) -> Path:
+        return WORK / self.commit
+
+    @property
+    def command(self) -> Path:
+        return TARGET / f"debug/examples/tidings-{self.commit}"
+
+
+FIRST = Release("0.1.0", "8aa17a3")
+RELEASES = [FIRST, Release("0.1.1", "3855931")]
+
+
+def build_commands() -> None:
+    """Builds the current command, and the command of each release without optimisation."""
+    # With an example among the targets, cargo selects the features of the test build.
+    cargo(ROOT, "build", "--locked", "--bin=tidings", "--example=own_loop")
+    write_mirror()
+    examples = [f"--example={release.command.name}" for release in RELEASES]
+    cargo(MIRROR, "build", *examples, "--config=profile.dev.package.tidings.opt-level=0")
+
+
+def check_programs() -> None:
+    """Compiles each release's examples, tests and command against the current crates."""
+    write_mirror()
+    cargo(MIRROR, "check", "--keep-going", "--test=released-*", CARGO_BIN_EXE_tidings="tidings")
+    for release in RELEASES:
+        in_c = list(release.tree.glob("drivers/c/examples/*.c"))
+        for source in in_c:
+            compiler = ["cc", "-std=c11", "-fsyntax-only", "-Wall", "-Werror"]
+            subprocess.run([*compiler, f"-I{ROOT}/drivers/c/include", source], check=True)
+        count = len(in_c) + sum(len(programs_of(crate)) for crate in crates_of(release))
+        print(f"{count} programs of {release.version} compile unchanged")
+
+
+def cargo(workspace: Path, *arguments: str, **environment: str) -> None:
+    places = [f"--manifest-path={workspace}/Cargo.toml", f"--target-dir={TARGET}"]
+    command = ["cargo", *arguments, "--workspace", *places]
+    # Cargo reads the compiler flags from the `.cargo` folder of its working directory.
+    subprocess.run(command, cwd=ROOT, env=os.environ | environment, check=True)
+
+
+def write_mirror() -> None:
+    """Writes a workspace of links to the current crates, and of packages for the released code."""
+    shutil.rmtree(MIRROR, ignore_errors=True)
+    MIRROR.mkdir(parents=True)
+    shutil.copy(ROOT / "Cargo.lock", MIRROR)
+    manifest = (ROOT / "Cargo.toml").read_text()
+    for folder in {Path(path).parts[0] for path in tomllib.loads(manifest)["workspace"]["members"]}:
+        (MIRROR / folder).symlink_to(ROOT / folder)
+    manifest = manifest.replace("\nmembers = [", '\nmembers = ["released/*", ', 1)
+    (MIRROR / "Cargo.toml").write_text(manifest)
+
+    current = {crate["name"]: MIRROR / folder_of(crate, ROOT) for crate in members_of(ROOT)}
+    for release in RELEASES:
+        for crate in crates_of(release):
+            if programs_of(crate):
+                write_programs(release, crate, current)
+            if crate["name"] == "tidings-cli":
+                write_command(release, crate)
+
+
+def write_programs(release: Release, crate: Metadata, current: dict[str, Path]) -> None:
+    """Writes a package that has a crate's programs as its tests, and uses the current crates."""
+    name = f"released-{release.commit}-{crate['name']}"
+    dependencies = list(crate["dependencies"])
+    if any(target["kind"] == ["lib"] for target in crate["targets"]):
+        dependencies.append({"name": crate["name"], "features": list(crate["features"])})
+    dependencies = [each | {"path": current.get(each["name"])} for each in dependencies]
+    targets = [
+        table("[test]", name=f"{name}-{each['kind'][0]}-{each['name']}", path=each["src_path"])
+        for each in programs_of(crate)
+    ]
+    write_package(name, crate, dependencies, targets)
+
+
+def write_command(release: Release, crate: Metadata) -> None:
+    """Writes a package that has the command as its example, and uses the release's own crates."""
+    name = release.command.name
+    dependencies = [each for each in crate["dependencies"] if each["kind"] is None]
+    main = next(each["src_path"] for each in crate["targets"] if each["kind"] == ["bin"])
+    write_package(name, crate, dependencies, [table("[example]", name=name, path=main)])
+
+
+def write_package(
+    name: str, crate: Metadata, dependencies: list[Metadata], targets: list[str]
+) -> None:
+    # The programs test the crate's features with `cfg`, so the package enables the same names.
+    features: dict[str, list[str]] = {each: [] for each in crate["features"] if each != "default"}
+    tables = [
+        table("package", name=name, version=crate["version"], edition=crate["edition"]),
+        table("lints.rust", warnings="allow"),
+        table("features", default=list(features), **features),
+        *map(dependency_table, dependencies),
+        *targets,
+    ]
+    folder = MIRROR / "released" / name
+    folder.mkdir(parents=True)
+    (folder / "Cargo.toml").write_text("\n".join(tables))
+
+
+def dependency_table(dependency: Metadata) -> str:
+    platform = f"target.'{dependency['target']}'." if dependency.get("target") else ""
+    kind = f"{dependency['kind']}-" if dependency.get("kind") else ""
+    path = dependency.get("path")
+    keys = {"path": str(path)} if path else {"version": dependency["req"]}
+    keys["features"] = dependency["features"]
+    keys["default-features"] = dependency.get("uses_default_features", True)
+    return table(f"{platform}{kind}dependencies.{dependency['name']}", **keys)
+
+
+def table(header: str, /, **keys: object) -> str:
+    """Formats a TOML table. Strings, booleans and arrays have the same syntax in JSON."""
+    lines = (f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in keys.items())
+    return f"[{header}]\n{''.join(lines)}"
+
+
+def programs_of(crate: Metadata) -> list[Metadata]:
+    return [each for each in crate["targets"] if each["kind"][0] in ("bin", "example", "test")]
+
+
+def crates_of(release: Release) -> list[Metadata]:
+    """Returns the core and the drivers of a release."""
+    if not release.tree.exists():
+        extract(release)
+    crates = members_of(release.tree)
+    return [crate for crate in crates if folder_of(crate, release.tree).parts[0] != "benches"]
+
+
+def extract(release: Release) -> None:
+    archive = subprocess.run(
+        ["git", "archive", release.commit], cwd=ROOT, stdout=subprocess.PIPE, check=False
+    )
+    if archive.returncode != 0:
+        sys.exit(f"commit {release.commit} is not in this clone: run `git fetch --unshallow`")
+    partial = release.tree.with_suffix(".partial")
+    partial.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x"], cwd=partial, input=archive.stdout, check=True)
+    # Both releases have the version 0.1.0 in their manifests, which one lock file cannot hold.
+    manifest = partial / "Cargo.toml"
+    manifest.write_text(manifest.read_text().replace('"0.1.0"', f'"{release.version}"'))
+    partial.rename(release.tree)
+
+
+def members_of(workspace: Path) -> list[Metadata]:
+    command = ["cargo", "metadata", "--no-deps", "--format-version=1"]
+    members: list[Metadata] = json.loads(subprocess.check_output(command, cwd=workspace))[
+        "packages"
+    ]
+    return members
+
+
+def folder_of(crate: Metadata, workspace: Path) -> Path:
+    return Path(crate["manifest_path"]).parent.relative_to(workspace)
