@@ -29,10 +29,11 @@ def check_node_files(released: Path) -> None:
     with Scene() as scene:
         node = scene.keygen(released, "node.key")
         scene.write("config.toml", scene.run(released, "config example"))
+        scene.write("hello", "hello\n")
         flags = f"--config config.toml {scene.station(CURRENT, '--config config.toml').flag}"
         sub = scene.subscribe(CURRENT, f"demo/a --from open --json --count 2 {flags}")
         for binary in (released, CURRENT):
-            scene.run(binary, f"pub demo/a -m hello --key node.key {flags}")
+            scene.run(binary, f"pub demo/a hello --key node.key {flags}")
         old, new = (item for item in objects(sub.output()) if "notice" not in item)
         if not (old["publisher"] == new["publisher"] == node and old["epoch"] < new["epoch"]):
             raise sub.failure(f"did not print two epochs of {node} in order")
@@ -73,12 +74,15 @@ def check_distributor(released: Path) -> None:
         )
         grants = ["show alice.grant", "show bob.grant"]
         expect_same(describe(scene, released, grants), describe(scene, CURRENT, grants))
+
+        # The distributor creates the list. With `--counting`, it accepts both kinds of grant.
+        run = f"distributor run acme --key keys.key --counting demo/acme {realm.trust} {at}"
+        first = scene.start(released, run)
+        first.wait_for("distributor is ready")
+        first.kill()
         scene.run(released, f"distributor remove keys.key.removed {realm.bob}")
 
-        distributor = scene.start(
-            CURRENT, f"distributor run acme --key keys.key {realm.trust} {at}"
-        )
-        distributor.wait_for("distributor is ready")
+        scene.start(CURRENT, run).wait_for("distributor is ready")
         group = f"demo/acme/a --group demo/acme {realm.trust} {at}"
         alice, bob = (f"{group} --key {name}.key --grant {name}.grant" for name in ("alice", "bob"))
         sub = scene.subscribe(CURRENT, f"{alice} --from members --count 1")

@@ -41,11 +41,13 @@ class Process:
 
     def wait_for(self, pattern: str) -> re.Match[str]:
         deadline = time.monotonic() + TIMEOUT
-        while not (found := re.search(pattern, self.log())):
-            if time.monotonic() > deadline:
+        while True:
+            has_exited = self.child.poll() is not None
+            if found := re.search(pattern, self.log()):
+                return found
+            if has_exited or time.monotonic() > deadline:
                 raise self.failure(f"never printed {pattern!r}")
             time.sleep(0.02)
-        return found
 
     def output(self, code: int = 0) -> str:
         """Waits for this exit code, and returns the standard output."""
@@ -60,6 +62,17 @@ class Process:
     def expect(self, code: int = 0, stdout: str = "") -> None:
         if self.output(code) != stdout:
             raise self.failure(f"did not print the {len(stdout.splitlines())} expected lines")
+
+    def send(self, text: str) -> None:
+        assert self.child.stdin
+        self.child.stdin.write(text.encode())
+        self.child.stdin.flush()
+
+    def end_input(self) -> None:
+        """Closes a publisher's standard input, and expects it to succeed."""
+        assert self.child.stdin
+        self.child.stdin.close()
+        self.expect()
 
     def kill(self) -> None:
         self.child.kill()

@@ -40,7 +40,7 @@ def check_join(released: Path, layout: str) -> None:
         total += feed(pub, lambda _: "carried by" in old.stderr.read_text())
         admitted = max(source.counter("admitted") for source in sources)
         total += feed(pub, lambda count: count >= 1000)
-        end_input(pub)
+        pub.end_input()
         expect_rest(new, 1, total)
         expect_rest(old, admitted + 1, total)
         if not any(source.counter("turned_back") for source in sources):
@@ -54,7 +54,7 @@ def check_batches(one: Path, other: Path) -> None:
         sub = scene.subscribe(other, f"demo/lines --from open --json {sink.flag}")
         pub = scene.start(one, f"pub demo/lines {source.flag}")
         total = feed(pub, lambda _: has_batches(sink))
-        end_input(pub)
+        pub.end_input()
         expect_rest(sub, 1, total)
 
 
@@ -64,19 +64,13 @@ def has_batches(station: Station) -> bool:
 
 def feed(publisher: Process, is_enough: Callable[[int], bool]) -> int:
     """Writes lines as fast as the publisher reads them, and returns their number."""
-    assert publisher.child.stdin
     count, deadline = 0, time.monotonic() + TIMEOUT
     while not is_enough(count):
         if time.monotonic() > deadline:
             raise publisher.failure(f"had no effect after {count} lines")
-        publisher.child.stdin.write(500 * (255 * b"x" + b"\n"))
+        publisher.send(500 * (255 * "x" + "\n"))
         count += 500
     return count
-
-
-def end_input(publisher: Process) -> None:
-    publisher.child.communicate(timeout=TIMEOUT)
-    publisher.expect()
 
 
 def expect_rest(subscriber: Process, first: int, last: int) -> None:

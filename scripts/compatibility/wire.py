@@ -23,7 +23,7 @@ def checks(release: Release) -> Iterator[Check]:
     # The first release has no mesh and no backbone.
     pairs = [(CURRENT, CURRENT)] if release == FIRST else [(old, CURRENT), (CURRENT, old)]
     for a, b in pairs:
-        stations = f"a {names[a]} and a {names[b]} station"
+        stations = "current stations" if a == b else f"a {names[a]} and a {names[b]} station"
         for scheme in SCHEMES:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, old, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, old, a, b)
@@ -42,7 +42,12 @@ def check_exchange(
         shared = f"demo/acme/lines --keys group.keys {at}"
         sub = f"{shared} --resume resume --count 100"
         first = scene.subscribe(subscriber, f"{sub} --from members --sources sources.toml")
-        scene.start(publisher, f"pub {shared} input --key node.key --rate 400").expect()
+        pub = scene.start(publisher, f"pub {shared} --key node.key --rate 400")
+        # The first release holds only 64 facts while it looks a member up, so one fact goes ahead.
+        pub.send(LINES[0])
+        first.wait_for(LINES[0])
+        pub.send("".join(LINES[1:]))
+        pub.end_input()
         first.expect(stdout="".join(LINES[:100]))
         # The publisher's version takes over, so position files cross versions in both directions.
         scene.start(publisher, f"sub {sub} --from open").expect(stdout="".join(LINES[100:]))
@@ -52,10 +57,11 @@ def check_topic_limit(node: Path) -> None:
     """A released publisher must understand the refusal at the topic limit."""
     with Scene() as scene:
         scene.write("station.toml", "[station.limits]\ntopics = 2\n")
+        scene.write("hello", "hello\n")
         at = scene.station(CURRENT, "--config station.toml").flag
         scene.subscribe(node, f"demo/** --from open {at}")
         for topic, code in [("a", 0), ("b", 0), ("c", EXIT_REFUSED)]:
-            scene.start(node, f"pub demo/{topic} -m hello {at}").expect(code)
+            scene.start(node, f"pub demo/{topic} hello {at}").expect(code)
 
 
 def check_mesh(node: Path, first: Path, second: Path, scheme: str) -> None:
