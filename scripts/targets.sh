@@ -1,4 +1,4 @@
-# Shared by the `run` scripts of drivers/c, drivers/firmware and drivers/wasm.
+# Shared by .ci/run and the `run` scripts for C, firmware and WebAssembly.
 # They source this file from the root of the repository.
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -9,9 +9,10 @@ require() {
     command -v "$1" >/dev/null || { echo "$1 is missing: apt-get install $2" >&2; exit 2; }
 }
 
-# The examples make cargo select the features of `cargo test --workspace`, so both share one build.
+# The example makes cargo select the features of `cargo test --workspace`, so both share one build.
 build_workspace() {
-    "${CARGO:-cargo}" build --locked --workspace --lib --bins --examples
+    "${CARGO:-cargo}" build --locked --workspace --lib --bin tidings --bin tidings-exchange \
+        --example own_loop
 }
 
 # cross TRIPLE STD_CRATES CARGO_ARGUMENT...: runs cargo for another target. Without a prebuilt
