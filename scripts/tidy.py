@@ -15,6 +15,8 @@ UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
 QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```\w*\n)(?P<text>.*?)(^```$)", re.S | re.M)
 LINK = re.compile(r"\]\((?!https?:|#|mailto:)([^)#\s]+)")
+PART = re.compile(r"core/src/(station/|client/|subscriptions)(?!coordinator)")
+COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
 
 def tracked(*patterns):
@@ -29,6 +31,18 @@ def rust_faults(path):
     for number, line in enumerate(text.splitlines(), 1):
         if UNFINISHED.search(line):
             yield f"line {number}: unfinished work: {line.strip()}"
+
+
+def part_faults(path: pathlib.Path) -> list[str]:
+    """A part of the station or the client never names its coordinator, except in a comment."""
+    if not PART.match(path.relative_to(ROOT).as_posix()):
+        return []
+    lines = enumerate(path.read_text().splitlines(), 1)
+    return [
+        f"line {number}: a part names its coordinator; move this code to coordinator/"
+        for number, line in lines
+        if COORDINATOR.search(line.partition("//")[0])
+    ]
 
 
 def document_faults(path, write):
@@ -58,7 +72,7 @@ def main():
     write = "--write" in sys.argv[1:]
     faults = []
     for path in tracked("*.rs"):
-        faults += [(path, fault) for fault in rust_faults(path)]
+        faults += [(path, fault) for fault in [*rust_faults(path), *part_faults(path)]]
     for path in tracked("*.md"):
         faults += [(path, fault) for fault in document_faults(path, write)]
     for path, fault in faults:

@@ -2,7 +2,7 @@
 //!
 //! That release's command wrote the files in `v1/`, except `sources.toml`, which it only reads. The
 //! expected values are the ones it printed. Never regenerate these files. Their keys are public
-//! test data. `scripts/compatibility.py` also runs the released command against this one.
+//! test data. `scripts/compatibility` also runs the released command against this one.
 //!
 //! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then
 //! revoked.
