@@ -244,6 +244,17 @@ fn one_station_cannot_swallow_a_call() {
 }
 
 #[test]
+fn a_call_succeeds_if_only_one_station_knows_the_target() {
+    for known_at in [0, 1] {
+        // The two stations are not peers.
+        let mut site = Deployment::new(1, false);
+        site.add_scripted();
+        site.add_mesh(1, |config| config);
+        CallerAndTarget::on(site, &[0, 1], &[known_at]).succeeds(Suite::X25519);
+    }
+}
+
+#[test]
 fn no_node_can_receive_or_swallow_the_calls_of_another() {
     let mut pair = CallerAndTarget::new(2, &[0], &[1]);
     let (caller, target, own) = (pair.site.id(CALLER), pair.site.id(TARGET), pair.site.id(9));
