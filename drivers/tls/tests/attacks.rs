@@ -1,7 +1,7 @@
 //! In-memory attacks on the TLS handshake, each compared with an expected transcript.
 //!
 //! `signed` and `verified` count Ed25519 operations. `out` and `in` count socket bytes.
-//! `core/tests/attacks` covers the link handshake inside TLS.
+//! `core/tests/link/attacks` covers the link handshake inside TLS.
 //!
 //! In TLS 1.3 the station authenticates first, so any well-formed or replayed `client_hello` costs
 //! it a key exchange and a signature. The drivers bound that cost with connection limits and a 10 s

@@ -1,4 +1,4 @@
-//! Handshake attacks over sockets. See also `core/tests/attacks` and `drivers/tls/tests`.
+//! Handshake attacks over sockets. See also `core/tests/link/attacks` and `drivers/tls/tests`.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
