@@ -271,7 +271,8 @@ impl LinkTask {
         }
     }
 
-    /// Advances the shutdown and returns whether the socket can be dropped. Call it after `exchange`.
+    /// Advances the shutdown and returns whether the socket can be dropped. Call it after
+    /// `exchange`.
     ///
     /// A closing link waits briefly for the peer to close. Dropping a socket with unread data
     /// resets the connection, which can discard the goodbye.

@@ -198,3 +198,9 @@ impl<'a, D: Driver> Kit<'a, D> {
         assert!(item.is_none(), "nothing, not {item:?}");
     }
 }
+
+/// Waits until the node reports `reason`.
+pub(crate) fn fails<D: Driver>(driver: &D, node: &D::Node, reason: &str) {
+    until("the attempt fails", || driver.failure(node).is_some());
+    assert_eq!(driver.failure(node), Some(reason));
+}

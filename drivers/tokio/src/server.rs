@@ -1,6 +1,7 @@
 //! A station server: the core's `Station` with a listening socket.
 
 mod handle;
+mod host;
 mod verified;
 
 use std::fmt;
@@ -12,70 +13,23 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{
-    Action, DeadLetter, LinkVerifier, MemoryReport, NodeId, Now, Publish, RealmId, RealmInfo,
-    Refused, Station, StationConfig, StationLimits, StationStatus, TopicInfo,
+    DeadLetter, MemoryReport, NodeId, Publish, RealmId, RealmInfo, Refused, StationConfig,
+    StationLimits, StationStatus, TopicInfo,
 };
 use tidings_common::{
-    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, LinkTask, PeerAddress,
-    PeerError, PeerTable, RejectedConnections, Run, StationSettings, tcp, timeouts,
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, PeerAddress,
+    PeerError, RejectedConnections, StationSettings, tcp, timeouts,
 };
 use tidings_tls::{Tls, TlsFaults};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::dial::Dialler;
-use crate::engine::{AfterUnlock, Engine, Host, Tuning};
+use crate::engine::{Engine, Tuning};
 use crate::{AddressError, IoCounters, StartError};
 use crate::{link, transport};
 pub use handle::StationHandle;
-use verified::Verified;
-
-#[derive(Debug)]
-struct StationHost {
-    station: Station,
-    peers: PeerTable,
-    dialler: Dialler,
-}
-
-impl Host for StationHost {
-    type Machine = Station;
-
-    fn machine(&mut self) -> &mut Station {
-        &mut self.station
-    }
-
-    fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, _: &mut AfterUnlock) {
-        if let Action::Dial { station } = action
-            && let Some(peer) = self.station.peer_id(station)
-        {
-            match self.peers.address(peer) {
-                Ok(target) => self.dialler.start(engine, station, target),
-                Err(failure) => self
-                    .station
-                    .dial_failed(engine.clock.now(), station, failure),
-            }
-        }
-    }
-
-    fn exchange(
-        &mut self,
-        link: &mut LinkTask,
-        verifier: &mut Option<Box<LinkVerifier>>,
-        now: Now,
-    ) -> bool {
-        let station = &mut self.station;
-        if let Some(verifier) = verifier {
-            return link.exchange(&mut Verified { station, verifier }, now, false);
-        }
-        *verifier = station.link_verifier(link.id()).map(Box::new);
-        link.exchange(station, now, false)
-    }
-
-    fn close(&mut self, now: Now, _: &mut AfterUnlock) {
-        self.station.close(now);
-        self.dialler.stop();
-    }
-}
+use host::StationHost;
 
 /// Configures a station. Created by [`StationServer::builder`].
 #[derive(Debug)]

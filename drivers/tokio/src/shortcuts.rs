@@ -36,8 +36,8 @@ impl Node {
         self.subscribe_and_wait(request, timeouts::STATION).await
     }
 
-    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits for
-    /// more stations.
+    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits
+    /// for more stations.
     ///
     /// # Errors
     /// The node refused the request, or no station accepted in time. No subscription remains.

@@ -37,9 +37,7 @@ use screen::Screen;
 use sealed_group::{Report, SealedGroup};
 use setup::Setup;
 
-const REALM: &str = "demo";
 const TOPIC: &str = "demo/noaa/weather/seattle/day_v1";
-const SLOWED_BY: Duration = Duration::from_millis(40);
 /// The interval for publishing and redrawing.
 const TICK: Duration = Duration::from_millis(40);
 
@@ -58,7 +56,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     let opened = view.screen.open(
         days.len(),
         setup.addresses(),
-        SLOWED_BY.as_millis(),
+        setup::SLOWED_BY.as_millis(),
         &setup.attach(),
     );
     view.keep(opened);
@@ -250,7 +248,7 @@ impl Publisher<'_> {
     /// Publishes until `due` days have been sent.
     async fn publish_until(&mut self, due: usize) -> Result<(), Failure> {
         while let Some(day) = self.days[..due].get(self.published) {
-            let mut request = Publish::new(RealmId::of_name(REALM), TOPIC, &day.payload())
+            let mut request = Publish::new(RealmId::of_name(setup::REALM), TOPIC, &day.payload())
                 .map_err(|error| broken(&error))?;
             loop {
                 match self.node.try_publish(request) {

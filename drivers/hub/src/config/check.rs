@@ -3,12 +3,13 @@
 use tidings::RealmId;
 use tidings::topic::{check_filter, check_topic};
 
+use super::cycles;
+use super::error::ConfigError;
 use super::schema::{
     Acks, Destination, File, Lag, OnFailure, Policies, Propagation, Receiver, Route, Source,
     SubscriptionMode,
 };
 use super::scope::Scope;
-use super::{ConfigError, cycles};
 use crate::{Mode, OnFull};
 
 /// Whether a rule is broken, the key relative to the entry, and the problem.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ConfigError;
+use super::error::ConfigError;
 use super::schema::{self, Destination, Exporter, File, OnFailure, Source};
 use super::scope::Scope;
 use crate::{Binding, CreateErrorKind, Hub, Payload, Topic, TopicSet};

@@ -9,13 +9,7 @@ use tidings_tls::TlsFault;
 
 use super::connection_limits::ends;
 use crate::Driver;
-use crate::kit::{Kit, TIMEOUT, host, id, key, numbered, open, until};
-
-/// Waits until the node reports `reason`.
-pub(crate) fn fails<D: Driver>(driver: &D, node: &D::Node, reason: &str) {
-    until("the attempt fails", || driver.failure(node).is_some());
-    assert_eq!(driver.failure(node), Some(reason));
-}
+use crate::kit::{Kit, TIMEOUT, fails, host, id, key, numbered, open, until};
 
 /// A node rejects a station whose key differs from the pinned id.
 pub fn a_wrong_pin_ends_the_attempt_and_says_so<D: Driver>(driver: &D) {

@@ -10,9 +10,8 @@ use tidings::wire::{Frame, Hello, Phase, Role};
 use tidings_common::{ConnectionLimits, LimitReached};
 use tidings_tls::TlsFault;
 
-use super::channels::fails;
 use crate::Driver;
-use crate::kit::{Kit, TIMEOUT, host, key, until};
+use crate::kit::{Kit, TIMEOUT, fails, host, key, until};
 use crate::transport::Transport;
 
 /// A source address that ordinary test nodes do not use.

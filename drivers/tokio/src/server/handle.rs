@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidings::{Now, Station};
 
-use super::StationHost;
+use super::host::StationHost;
 use crate::engine::Engine;
 
 /// Polls and feeds a running [`Station`], for example on behalf of a store or an external log.

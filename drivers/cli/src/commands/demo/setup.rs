@@ -17,13 +17,14 @@ use super::ledger::{self, Account};
 use super::proxy::Proxy;
 use super::screen::Progress;
 use super::suspend::SuspendableRuntime;
-use super::{REALM, SLOWED_BY};
 use crate::files::keyfile;
 use crate::startup::node::counter;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 
+pub(super) const REALM: &str = "demo";
+pub(super) const SLOWED_BY: Duration = Duration::from_millis(40);
 /// The timeout for connecting and for the final deliveries.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
 
