@@ -10,4 +10,3 @@ mod links;
 mod memory;
 mod pipes;
 mod resume;
-mod usage;
