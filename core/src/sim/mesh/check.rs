@@ -195,7 +195,9 @@ impl Checker<'_> {
             }
             owed += 1;
             let reported = crate::soonest(delivered.get(&number).copied(), self.gap_for(sub, made));
-            if reported.is_none() && self.precedes_silent_expiry(sub, made) {
+            if reported.is_none()
+                && (self.precedes_silent_expiry(sub, made) || self.precedes_second_start(sub, made))
+            {
                 continue;
             }
             if reported.is_none_or(|at| deadline.is_some_and(|deadline| at > deadline)) {
@@ -228,9 +230,9 @@ impl Checker<'_> {
 
     /// Whether a resume failed without a gap after the publication was stored.
     ///
-    /// This excuses a known fault of the client. It reports no gap for a failed resume while another
-    /// station of the backbone carries the subscription. That station may not have noticed yet that
-    /// the log has changed. The `order` rule still demands a `Skipped`.
+    /// This excuses a known fault of the client. It reports no gap for a failed resume while
+    /// another station of the backbone carries the subscription. That station may not have noticed
+    /// yet that the log has changed. The `order` rule still demands a `Skipped`.
     fn precedes_silent_expiry(&self, sub: &Sub, made: &Publication) -> bool {
         let is_gap = |item: &Item| match item {
             Item::Notice(notice) => matches!(**notice, Notice::Gap { .. }),
@@ -260,6 +262,18 @@ impl Checker<'_> {
         self.scenario.backbone && made.entries.is_empty() && !stations.iter().all(knows)
     }
 
+    /// Whether only a stalled station can have owed the publication, because it was stored before
+    /// another station accepted the subscription without a resume.
+    ///
+    /// This excuses a known fault of the client. If the stalled station ends the subscription
+    /// before its first `progress`, the client takes it for up to date and reports no gap.
+    fn precedes_second_start(&self, sub: &Sub, made: &Publication) -> bool {
+        let stations = &self.scenario.nodes[sub.node].stations;
+        stations.len() > 1
+            && self.disruptions.has_stalled(stations)
+            && made.admitted.iter().any(|(_, at)| Some(*at) <= sub.started)
+    }
+
     /// Returns the time of the first gap whose window contains an admission of the publication.
     fn gap_for(&self, sub: &Sub, made: &Publication) -> Option<Instant> {
         sub.items.iter().find_map(|(at, item)| {
@@ -280,8 +294,10 @@ impl Checker<'_> {
         })
     }
 
-    /// Returns how late a gap at `at` may begin. A station on a backbone states times as ages, and a
-    /// node cannot know how long a frame was held up on its way.
+    /// Returns how late a gap at `at` may begin on a backbone.
+    ///
+    /// This excuses a known fault of the client. It dates a gap from the arrival of a station's
+    /// frames, so a frame that was held up makes the window begin too late.
     fn longest_transit_ms(&self, sub: &Sub, at: Instant) -> i64 {
         let earlier = sub.transits.iter().filter(|(arrived, _)| *arrived <= at);
         let longest = earlier.map(|(_, transit)| transit.as_millis() as i64).max();

@@ -125,6 +125,13 @@ impl Disruptions {
         self.log_changed.is_some_and(|since| since <= at)
     }
 
+    /// Whether the external log has stalled for one of these stations.
+    pub(super) fn has_stalled(&self, stations: &[usize]) -> bool {
+        stations
+            .iter()
+            .any(|station| self.stalled.contains(station))
+    }
+
     pub(super) fn has_restarted(&self, station: usize, since: Instant) -> bool {
         let mut all = self.restarts.iter();
         all.any(|(restarted, at)| *restarted == station && *at >= since)
@@ -141,10 +148,7 @@ impl Disruptions {
                 .stops
                 .iter()
                 .any(|(station, _)| stations.contains(station))
-            && !self
-                .stalled
-                .iter()
-                .any(|station| stations.contains(station))
+            && !self.has_stalled(stations)
             && self.log_changed.is_none()
     }
 }

@@ -48,9 +48,11 @@ pub(super) struct Sub {
     /// When a station wrote the first `subscribed` that arrived.
     pub(super) accepted: Option<Instant>,
     pub(super) ended: Option<Instant>,
+    /// When a station last wrote a `subscribed` that started at the end of its log.
+    pub(super) started: Option<Instant>,
     /// When each answer to a failed resume was written, and when it arrived.
     pub(super) expired: Vec<(Instant, Instant)>,
-    /// When each `progress` and `skipped` arrived, and how long it had been in transit.
+    /// When each `subscribed`, `progress` and `skipped` arrived, and how long it was in transit.
     pub(super) transits: Vec<(Instant, Duration)>,
     pub(super) items: Vec<(Instant, Item)>,
     pub(super) hash: Hash,
@@ -184,8 +186,11 @@ impl History {
                 if let Some(sub) = self.wire_ids.get(&(conn, id)) {
                     let sub = &mut self.subs[*sub];
                     sub.accepted.get_or_insert(written);
-                    if matches!(resume, ResumeOutcome::Expired { .. }) {
-                        sub.expired.push((written, now));
+                    sub.transits.push((now, now.saturating_since(written)));
+                    match resume {
+                        ResumeOutcome::None => sub.started = sub.started.max(Some(written)),
+                        ResumeOutcome::Expired { .. } => sub.expired.push((written, now)),
+                        ResumeOutcome::Resumed { .. } => {}
                     }
                 }
             }

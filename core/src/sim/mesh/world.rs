@@ -439,6 +439,7 @@ impl<'a> World<'a> {
             id: id.expect("room for every subscription"),
             accepted: None,
             ended: None,
+            started: None,
             expired: Vec::new(),
             transits: Vec::new(),
             items: Vec::new(),
