@@ -14,7 +14,7 @@ fn backbone(sabotage: Option<Sabotage>) -> Options {
 #[test]
 fn first_seeds_pass_and_contain_every_fault_of_the_log() {
     let mut tally = Tally::default();
-    for seed in 0..100 {
+    for seed in 0..200 {
         let mut options = backbone(None);
         options.batches = seed % 10 == 9;
         let outcome = run(seed, &options);
@@ -22,7 +22,7 @@ fn first_seeds_pass_and_contain_every_fault_of_the_log() {
         tally.add(&outcome.tally);
     }
     assert_eq!(tally.absent(), []);
-    assert!(tally.owed > 2000, "only {} were owed", tally.owed);
+    assert!(tally.owed > 4000, "only {} were owed", tally.owed);
 }
 
 #[test]
