@@ -28,7 +28,7 @@ fn handshake(node: &Tls, station: &Tls) -> [Duration; 2] {
     let start = Instant::now();
     let mut dialled = node.dial(station.id()).expect("a valid key");
     let mut spent = [start.elapsed(), Duration::ZERO];
-    let mut answered = station.answer().expect("a valid key");
+    let mut answered = station.accept().expect("a valid key");
     for _ in 0..2 {
         spent[1] += transfer(&mut dialled, &mut answered);
         spent[0] += transfer(&mut answered, &mut dialled);

@@ -13,8 +13,6 @@ pub use crate::deprecated::order::*;
 use crate::time::Instant;
 use buffer::ReorderBuffer;
 #[cfg(feature = "alloc")]
-#[cfg(any(test, feature = "sim"))]
-pub(crate) use history::MAX_UNREPORTED;
 pub(crate) use history::{History, MISSING, Unreported};
 use output::Output;
 pub(crate) use types::EpochSummary;

@@ -9,8 +9,8 @@
 //! Create one [`Tls`] from a [`NodeKey`], and one [`Session`] per connection. A session buffers at
 //! most one incoming record of 16 KiB and 64 KiB of output.
 //!
-//! A handshake exchanges 3,108 bytes. To measure the CPU time of a handshake and of a frame, run
-//! `cargo run -p tidings-benches --profile dist -- 16` in the repository.
+//! A handshake exchanges 3,108 bytes. To measure its time, run
+//! `cargo bench --bench paths -- tls_handshake` in the repository.
 
 mod config;
 mod deprecated;

@@ -98,7 +98,9 @@ async fn connect(job: &Job) -> Result<(Node, Option<GroupId>)> {
     }
     let keys = SharedKeys::new(*REALM, GROUP, SealPolicy::Required, 900_000, &[7; 32])?;
     let builder = Node::builder(generate_key()?).station(&job.address)?;
-    let node = builder.answers(StaticResolver::new().group(keys)).start()?;
+    let node = builder
+        .resolver(StaticResolver::new().group(keys))
+        .start()?;
     let group = node.join_group(Group::new(*REALM, GROUP))?;
     node.connected(1, STARTUP).await?;
     Ok((node, Some(group)))

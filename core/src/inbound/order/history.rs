@@ -2,7 +2,7 @@
 
 use super::EpochSummary;
 use crate::collections::RangeSet;
-pub(crate) use crate::wire::MAX_UNREPORTED;
+use crate::wire::MAX_UNREPORTED;
 
 /// The number of missing ranges that an order remembers.
 pub(crate) const MISSING: usize = 16;

@@ -8,12 +8,12 @@ use alloc::vec::Vec;
 use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::code::DropReason;
 use crate::inbound::lane::Mode;
-use crate::inbound::order::MAX_UNREPORTED;
 use crate::notice::Notice;
 use crate::sim::group_keys::GroupKeys;
 use crate::sim::plan::Op;
 use crate::sim::run::{Run, StreamItem};
 use crate::sim::trace::describe_notice;
+use crate::wire::MAX_UNREPORTED;
 use crate::{Duration, Instant};
 
 /// The most sequence numbers checked for one notice.

@@ -3,8 +3,9 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::super::{MAX_UNREPORTED, MISSING, OfferResult, OrderConfig, Release};
+use super::super::{MISSING, OfferResult, OrderConfig, Release};
 use crate::time::Instant;
+use crate::wire::MAX_UNREPORTED;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::inbound) enum Body {
