@@ -7,7 +7,8 @@
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`, `backbone_steps.rs`).
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`,
+//! `backbone_steps.rs`).
 
 #![no_main]
 

@@ -3,8 +3,8 @@
 //! - `ledger`: an admitted publication is delivered, or a gap's window contains its admission.
 //!   `Skipped` does not suffice, because it cannot report a publisher's last publication.
 //! - `cause`: a gap needs a fault that can lose publications for that subscriber. Together with
-//!   `ledger`, this shows that a short partition loses nothing. On a backbone, a resume may fail only
-//!   after the log has lost entries.
+//!   `ledger`, this shows that a short partition loses nothing. On a backbone, a resume may fail
+//!   only after the log has lost entries.
 //! - `stored`: on a backbone, a station answers `routed` only for what the log has stored.
 //! - `once`, `order`, `unwanted`, `tickets`: as without a mesh.
 //! - `anycast`: a routed anycast reaches a worker, unless a fault explains its loss.
