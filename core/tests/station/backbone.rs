@@ -2,7 +2,6 @@
 
 mod clients;
 mod frames;
-mod log;
 
 use tidings::{StationConfig, StationLimits};
 

@@ -194,11 +194,6 @@ impl History {
                     }
                 }
             }
-            // A station whose log has changed may still send `subscribed` after `refused`. The node
-            // ignores that answer, so it promises nothing.
-            (Name::Node(_), FrameSummary::Refused { id, .. }) if self.backbone => {
-                self.wire_ids.remove(&(conn, id));
-            }
             (
                 Name::Node(_),
                 FrameSummary::Progress { id, .. } | FrameSummary::Skipped { id, .. },

@@ -1,10 +1,10 @@
 //! What real clients receive from three stations.
 
 use tidings::sim::Net;
+use tidings::sim::{ExternalLog, LogDriver};
 use tidings::{ClientConfig, Item, Notice, Outcome, Subscribe, SubscriptionId};
 
 use super::config;
-use super::log::{Driver, Log};
 use crate::common::pubsub::{facts, notices, publish};
 use crate::common::{ms, open, signer, words};
 
@@ -12,9 +12,9 @@ const PUBLISHER: usize = 0;
 
 struct BackboneCluster {
     net: Net,
-    log: Log,
+    log: ExternalLog,
     /// The driver of each running station.
-    drivers: [Option<Driver>; 3],
+    drivers: [Option<LogDriver>; 3],
     published: u64,
 }
 
@@ -23,12 +23,12 @@ impl BackboneCluster {
         let mut net = Net::new(seed);
         let drivers = [100, 101, 102].map(|key| {
             net.station(config(key));
-            Some(Driver::default())
+            Some(LogDriver::default())
         });
         net.client(ClientConfig::new(signer(1)), publish_at);
         Self {
             net,
-            log: Log::new(seed),
+            log: ExternalLog::new(realm(), seed),
             drivers,
             published: 0,
         }
@@ -137,7 +137,7 @@ fn a_committed_position_resumes_at_another_station() {
 
 #[test]
 fn a_purged_recreated_or_regrown_log_is_a_gap() {
-    let changes: [fn(&mut Log); 3] = [
+    let changes: [fn(&mut ExternalLog); 3] = [
         |log| log.entries.clear(),
         |log| log.roll_back(0),
         |log| log.roll_back(log.last - 10),

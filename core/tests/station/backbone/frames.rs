@@ -2,10 +2,10 @@
 
 use tidings::backbone::Event;
 use tidings::code::PublishRefusal;
+use tidings::sim::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Subscribed};
 use tidings::{Intake, Publish, RealmId, Refusal, StationConfig};
 
-use super::log::{Driver, Log};
 use super::{MAX_ENTRY, config};
 use crate::common::{Fact, NOTHING, TOPIC, at, closed, realm, signer, station};
 use crate::scripted_nodes::ScriptedNodes;
@@ -15,8 +15,8 @@ const READER: u64 = 2;
 
 struct BackboneStation {
     nodes: ScriptedNodes,
-    log: Log,
-    driver: Driver,
+    log: ExternalLog,
+    driver: LogDriver,
 }
 
 impl BackboneStation {
@@ -24,8 +24,8 @@ impl BackboneStation {
     fn new(config: StationConfig) -> Self {
         let mut backbone = Self {
             nodes: ScriptedNodes::at(station(config)),
-            log: Log::new(0),
-            driver: Driver::default(),
+            log: ExternalLog::new(realm(), 0),
+            driver: LogDriver::default(),
         };
         backbone.drive(2);
         backbone
