@@ -376,7 +376,7 @@ impl Client {
     }
 
     /// Reports that a dial failed. `reason` appears in the diagnostic and in
-    /// [`LinkStatus::dial_failure`]. The client dials again after a backoff.
+    /// [`dial_failure`](crate::LinkStatus::dial_failure). The client dials again after a backoff.
     ///
     /// # Errors
     /// [`Misuse::NotDialled`] if no dial to that station is in progress.
@@ -457,7 +457,8 @@ impl Client {
 
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.
     ///
-    /// With [`Batches::Sign`], this signs the pending batch once the link has sent earlier ones.
+    /// With [`Batches::Sign`](crate::Batches::Sign), this signs the pending batch once the link has
+    /// sent earlier ones.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         let next = self.links.next_publication(link);
         if next.is_none_or(|ticket| self.outbox.signed(ticket).is_none()) {
