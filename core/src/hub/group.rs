@@ -8,12 +8,18 @@ use super::id_map::IdMap;
 use super::notices::Notices;
 use super::queue::Queue;
 use super::{GroupStatus, Message, SubscriberId};
-use crate::Instant;
+use crate::{Duration, Instant};
+
+/// The limits of a delay that grows. A longer `redelivery_delay` stays as it is.
+const MIN_BACKOFF: Duration = Duration::from_millis(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 struct Lease<T> {
     message: Message<T>,
     /// `None` while the message waits for redelivery.
     owner: Option<SubscriberId>,
+    /// The attempts that do not count towards `max_attempts`.
+    excused: u32,
 }
 
 pub(super) struct Group<T> {
@@ -61,8 +67,12 @@ impl<T: Clone> Group<T> {
         }
         let message = self.queue.pop()?;
         if message.tracked {
-            let (message, owner) = (message.clone(), Some(worker));
-            self.leases.push(message.id, Lease { message, owner });
+            let lease = Lease {
+                message: message.clone(),
+                owner: Some(worker),
+                excused: 0,
+            };
+            self.leases.push(message.id, lease);
         }
         Some(message)
     }
@@ -80,7 +90,7 @@ impl<T: Clone> Group<T> {
     fn redeliver(&mut self, worker: SubscriberId, id: u64) -> Option<Message<T>> {
         let lease = self.leases.get_mut(id)?;
         lease.owner = Some(worker);
-        lease.message.attempt += 1;
+        lease.message.attempt = lease.message.attempt.saturating_add(1);
         self.redelivered += 1;
         Some(lease.message.clone())
     }
@@ -93,18 +103,36 @@ impl<T: Clone> Group<T> {
         held.map(|(id, _)| id).collect()
     }
 
-    /// Ends the worker's ownership and returns the attempts so far. The caller must then call
+    /// The number of the running attempt, if a worker holds the message.
+    pub(super) fn running_attempt(&self, id: u64) -> Option<u32> {
+        let lease = self.leases.get(id)?;
+        lease.owner.map(|_| lease.message.attempt)
+    }
+
+    /// Ends the worker's ownership and returns the attempts that count. The caller must then call
     /// `retry` or `finish`.
     pub(super) fn release(&mut self, worker: SubscriberId, id: u64) -> Option<u32> {
         let lease = self.leases.get_mut(id)?;
         lease.owner.take_if(|owner| *owner == worker)?;
-        Some(lease.message.attempt)
+        Some(lease.message.attempt - lease.excused)
+    }
+
+    /// Stops the last attempt from counting. Returns `delay`, doubled for each earlier such call.
+    pub(super) fn excuse(&mut self, id: u64, delay: Duration) -> Option<Duration> {
+        let lease = self.leases.get_mut(id)?;
+        let factor = 2u32.saturating_pow(lease.excused);
+        lease.excused = lease.excused.saturating_add(1);
+        let grown = delay.max(MIN_BACKOFF).saturating_mul(factor);
+        Some(grown.min(MAX_BACKOFF).max(delay))
     }
 
     /// Schedules a redelivery. Without a deadline, it is due immediately.
     pub(super) fn retry(&mut self, id: u64, deadline: Option<Instant>) {
         match deadline {
-            Some(deadline) => self.delayed.push_back((deadline, id)),
+            Some(deadline) => {
+                let index = self.delayed.partition_point(|(at, _)| *at <= deadline);
+                self.delayed.insert(index, (deadline, id));
+            }
             None => self.due.push_back(id),
         }
     }

@@ -28,6 +28,10 @@ impl<V> IdMap<V> {
         self.len += 1;
     }
 
+    pub(super) fn get(&self, id: u64) -> Option<&V> {
+        self.slots[self.index(id)?].1.as_ref()
+    }
+
     pub(super) fn get_mut(&mut self, id: u64) -> Option<&mut V> {
         self.slot(id)?.as_mut()
     }
@@ -53,11 +57,15 @@ impl<V> IdMap<V> {
     }
 
     fn slot(&mut self, id: u64) -> Option<&mut Option<V>> {
-        let guess = id.checked_sub(self.slots.front()?.0)? as usize;
-        let index = match self.slots.get(guess) {
-            Some(slot) if slot.0 == id => guess,
-            _ => self.slots.binary_search_by_key(&id, |slot| slot.0).ok()?,
-        };
+        let index = self.index(id)?;
         Some(&mut self.slots[index].1)
+    }
+
+    fn index(&self, id: u64) -> Option<usize> {
+        let guess = id.checked_sub(self.slots.front()?.0)? as usize;
+        match self.slots.get(guess) {
+            Some(slot) if slot.0 == id => Some(guess),
+            _ => self.slots.binary_search_by_key(&id, |slot| slot.0).ok(),
+        }
     }
 }

@@ -124,6 +124,13 @@ pub struct Tracking {
     /// Replaces [`AckMode::First`] while the topic has groups. Every group must then ack, and
     /// broadcast subscribers get the message untracked. Off by default.
     pub every_group: bool,
+    /// Lets a receipt outlast a backlog or an outage. Off by default.
+    ///
+    /// - Only the oldest open receipt can time out. It does so when one consumer holds its message
+    ///   for the whole `timeout`, which the topic detects up to a quarter late.
+    /// - While the receipt is open, a release does not count towards `max_attempts`. Each release
+    ///   of a message doubles its redelivery delay, up to 10 s.
+    pub wait_for_workers: bool,
 }
 
 impl Tracking {
@@ -133,6 +140,7 @@ impl Tracking {
             max_in_flight,
             timeout,
             every_group: false,
+            wait_for_workers: false,
         }
     }
 }

@@ -337,6 +337,7 @@ impl<T: Clone> Topic<T> {
     }
 
     /// Like [`nack`](Self::nack), for a failure that the message did not cause, such as an outage.
+    /// It uses no attempt under [`Tracking::wait_for_workers`].
     ///
     /// # Errors
     /// The error of [`ack`](Self::ack).
@@ -369,17 +370,20 @@ impl<T: Clone> Topic<T> {
 
     /// The time of the next receipt timeout or redelivery.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let expiry = self.tracker.next_expiry().map(|(deadline, _)| deadline);
         self.groups
             .iter()
             .map(Group::poll_timeout)
-            .fold(expiry, soonest)
+            .fold(self.tracker.poll_timeout(), soonest)
     }
 
     /// Times out receipts and releases redeliveries that are due.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.now = self.now.max(now);
-        self.tracker.handle_timeout(self.now);
+        self.tracker
+            .handle_timeout(self.now, |id, consumer| match consumer {
+                Consumer::Group(index) => self.groups[index].running_attempt(id),
+                Consumer::Subscriber(_) => Some(1),
+            });
         for group in &mut self.groups {
             group.handle_timeout(self.now);
         }
@@ -512,13 +516,17 @@ impl<T: Clone> Topic<T> {
         let group = &mut self.groups[index];
         let can_retry = group.release(worker, id)? < self.options.max_attempts;
         let delay = match vote {
+            Err(NackReason::Released(_)) if self.tracker.waits_for_workers(id) => {
+                group.excuse(id, self.options.redelivery_delay)
+            }
+            _ if !can_retry => None,
             Err(NackReason::Failed(_) | NackReason::Released(_)) => {
                 Some(self.options.redelivery_delay)
             }
             Err(NackReason::Left) => Some(Duration::ZERO),
             _ => None,
         };
-        if let Some(delay) = delay.filter(|_| can_retry) {
+        if let Some(delay) = delay {
             // `close` moves the clock to its end, so a closed topic has no delay.
             let deadline = self.now.saturating_add(delay);
             group.retry(id, (deadline > self.now).then_some(deadline));

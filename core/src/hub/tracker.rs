@@ -6,8 +6,8 @@ use core::ops::Range;
 
 use super::id_map::IdMap;
 use super::{AckMode, Error, NackReason, Outcome, PublisherId, SubscriberId, Tracking};
-use crate::Instant;
 use crate::collections::arena::Arena;
+use crate::{Duration, Instant};
 
 /// A party with one vote on a receipt.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,45 @@ struct Publisher {
     tracking: Tracking,
     /// A publisher has one timeout, so id order is also deadline order.
     deadlines: IdMap<Instant>,
+    /// Replaces the deadlines under `wait_for_workers`.
+    watch: Option<Watch>,
     closed: bool,
+}
+
+/// Times the attempts at a publisher's oldest message. A topic does not learn the time of a `recv`,
+/// so the watch looks at the message periodically.
+struct Watch {
+    next_check: Instant,
+    /// The attempt that ran at the last check, with its deadline.
+    running: Option<(Attempt, Instant)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Attempt {
+    id: u64,
+    consumer: Consumer,
+    number: u32,
+}
+
+impl Watch {
+    fn schedule(&mut self, now: Instant, timeout: Duration) {
+        self.next_check = now.saturating_add((timeout / 8).max(Duration::from_millis(1)));
+    }
+
+    /// Takes the attempts that run now, and returns whether one has lasted for `timeout`.
+    fn check(
+        &mut self,
+        now: Instant,
+        timeout: Duration,
+        mut attempts: impl Iterator<Item = Attempt> + Clone,
+    ) -> bool {
+        self.schedule(now, timeout);
+        self.running = self
+            .running
+            .filter(|(known, _)| attempts.clone().any(|attempt| attempt == *known))
+            .or_else(|| Some((attempts.next()?, now.saturating_add(timeout))));
+        self.running.is_some_and(|(_, deadline)| deadline <= now)
+    }
 }
 
 pub(super) struct Tracker {
@@ -55,6 +93,10 @@ impl Tracker {
         self.publishers.insert(Publisher {
             tracking,
             deadlines: IdMap::new(),
+            watch: tracking.wait_for_workers.then_some(Watch {
+                next_check: Instant::ORIGIN,
+                running: None,
+            }),
             closed: false,
         })
     }
@@ -91,9 +133,19 @@ impl Tracker {
             self.settled.push_back((receipt.token, outcome));
         } else if let Some(publisher) = self.publishers.get_mut(receipt.publisher) {
             let deadline = now.saturating_add(publisher.tracking.timeout);
+            if let (Some(watch), 0) = (&mut publisher.watch, publisher.deadlines.len()) {
+                watch.schedule(now, publisher.tracking.timeout);
+            }
             publisher.deadlines.push(id, deadline);
             self.open.push(id, (receipt, needed));
         }
+    }
+
+    /// Whether the message has an open receipt under `wait_for_workers`.
+    pub(super) fn waits_for_workers(&self, id: u64) -> bool {
+        let receipt = self.open.get(id);
+        let publisher = receipt.and_then(|(receipt, _)| self.publishers.get(receipt.publisher));
+        publisher.is_some_and(|publisher| publisher.tracking.wait_for_workers)
     }
 
     /// Records a vote, and returns whether a receipt was waiting for it.
@@ -135,16 +187,52 @@ impl Tracker {
         }
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Instant) {
+    /// `running` returns the number of a consumer's attempt, if the consumer holds the message.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Instant,
+        running: impl Fn(u64, Consumer) -> Option<u32>,
+    ) {
+        let mut overdue = Vec::new();
+        for (_, publisher) in self.publishers.iter_mut() {
+            if let Some(watch) = publisher.watch.as_mut().filter(|it| it.next_check <= now)
+                && let Some((id, _)) = publisher.deadlines.first()
+                && let Some((receipt, _)) = self.open.get(id)
+            {
+                let attempts = receipt.waiting.iter().filter_map(|&consumer| {
+                    running(id, consumer).map(|number| Attempt {
+                        id,
+                        consumer,
+                        number,
+                    })
+                });
+                if watch.check(now, publisher.tracking.timeout, attempts) {
+                    overdue.push(id);
+                }
+            }
+        }
+        for id in overdue {
+            self.settle(id, Outcome::TimedOut);
+        }
         while let Some((_, id)) = self.next_expiry().filter(|(deadline, _)| *deadline <= now) {
             self.settle(id, Outcome::TimedOut);
         }
     }
 
-    pub(super) fn next_expiry(&self) -> Option<(Instant, u64)> {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let times = self.publishers.iter().filter_map(|(_, publisher)| {
+            let (_, deadline) = publisher.deadlines.first()?;
+            let watch = publisher.watch.as_ref();
+            Some(watch.map_or(*deadline, |watch| watch.next_check))
+        });
+        times.min()
+    }
+
+    fn next_expiry(&self) -> Option<(Instant, u64)> {
         let oldest = self
             .publishers
             .iter()
+            .filter(|(_, publisher)| publisher.watch.is_none())
             .filter_map(|(_, publisher)| publisher.deadlines.first());
         oldest.map(|(id, deadline)| (*deadline, id)).min()
     }

@@ -1,6 +1,7 @@
 //! The hub's integration tests. None of them uses an async runtime.
 
 mod acks;
+mod backlog;
 mod config;
 mod delivery;
 mod ledger;
