@@ -24,6 +24,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod acker;
 mod admission;
 mod binding;
 mod blocking;
@@ -39,6 +40,7 @@ mod topic;
 mod tracked;
 mod waiters;
 
+pub use acker::Acker;
 pub use binding::{Binding, OnFull, TopicSet};
 pub use registry::Hub;
 pub use subscription::Subscription;

@@ -14,7 +14,7 @@ use tidings::{Instant, hub};
 
 use crate::timer::Alarm;
 use crate::waiters::Waiters;
-use crate::{Outcome, Payload};
+use crate::{Error, Outcome, Payload};
 
 thread_local! {
     /// Swapped with a topic's list of wakers, so that waking does not allocate.
@@ -135,6 +135,19 @@ impl<T: Payload> Shared<T> {
         woken.drain(..).for_each(Waker::wake);
         // This fails only while the thread exits.
         SPARE.try_with(|spare| spare.set(woken)).ok();
+    }
+
+    /// Applies an answer that can schedule a redelivery.
+    pub(crate) fn give_back(
+        self: &Arc<Self>,
+        answer: impl FnOnce(&mut hub::Topic<T>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.with(|state| {
+            answer(&mut state.topic)?;
+            state.wake_readers();
+            self.arm(state);
+            Ok(())
+        })
     }
 
     /// Sets the alarm for the topic's next deadline, unless an earlier alarm is already set.

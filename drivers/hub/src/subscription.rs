@@ -7,11 +7,11 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures_core::Stream;
-use tidings::hub::{self, SubscriberId};
+use tidings::hub::SubscriberId;
 
 use crate::shared::{Guard, Shared};
 use crate::waiters::Ticket;
-use crate::{Error, Event, Payload, RecvError, blocking};
+use crate::{Acker, Error, Event, Message, Payload, RecvError, blocking};
 
 /// A stream of a topic's events. Dropping it unsubscribes, and a worker's unacknowledged messages
 /// go back to its group.
@@ -112,15 +112,18 @@ impl<T: Payload> Subscription<T> {
     /// # Errors
     /// The error of [`ack`](Self::ack).
     pub fn nack(&self, id: u64, reason: &str) -> Result<(), Error> {
-        self.give_back(|topic| topic.nack(self.shared.now(), self.id, id, reason))
+        self.shared
+            .give_back(|topic| topic.nack(self.shared.now(), self.id, id, reason))
     }
 
     /// Like [`nack`](Self::nack), for a failure that the message did not cause, such as an outage.
+    /// It uses no attempt under [`wait_for_workers`](crate::Tracking::wait_for_workers).
     ///
     /// # Errors
     /// The error of [`ack`](Self::ack).
     pub fn release(&self, id: u64, reason: &str) -> Result<(), Error> {
-        self.give_back(|topic| topic.release(self.shared.now(), self.id, id, reason))
+        self.shared
+            .give_back(|topic| topic.release(self.shared.now(), self.id, id, reason))
     }
 
     /// Reports a permanent failure. A group makes the message a dead letter immediately.
@@ -132,17 +135,9 @@ impl<T: Payload> Subscription<T> {
             .with(|state| state.topic.reject(self.id, id, reason))
     }
 
-    /// Applies an answer that can schedule a redelivery.
-    fn give_back(
-        &self,
-        answer: impl FnOnce(&mut hub::Topic<T>) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.shared.with(|state| {
-            answer(&mut state.topic)?;
-            state.wake_readers();
-            self.shared.arm(state);
-            Ok(())
-        })
+    /// Returns a handle with which another task or thread answers a message of this subscription.
+    pub fn acker(&self, message: &Message<T>) -> Acker<T> {
+        Acker::new(self.shared.clone(), self.id, message)
     }
 
     #[inline(always)]

@@ -152,3 +152,50 @@ fn every_group_ignores_broadcast_subscribers() {
     }
     assert_eq!(outcome(&mut receipt), Some(Outcome::Ack));
 }
+
+#[test]
+fn another_thread_answers_with_an_acker() {
+    let topic = topic(Mode::Balanced, 8, |options| options.max_attempts = 1);
+    let mut worker = topic.join("g").unwrap();
+    let publisher = topic.tracked(FOR_AN_HOUR);
+    let mut receipts = [1, 2, 3, 4, 5].map(|n| publisher.try_publish(n).unwrap());
+    fill(&topic, [6]);
+    let [one, two, three, four, dropped, untracked] = [(); 6].map(|()| {
+        let message = message(&mut worker);
+        worker.acker(&message)
+    });
+    let thread = std::thread::spawn(move || {
+        drop((dropped, untracked));
+        [
+            one.ack(),
+            two.nack("a"),
+            three.release("b"),
+            four.reject("c"),
+        ]
+    });
+    assert!(thread.join().unwrap().iter().all(Result::is_ok));
+    let expected = [
+        Outcome::Ack,
+        Outcome::Nack(NackReason::Failed("a".into())),
+        Outcome::Nack(NackReason::Released("b".into())),
+        Outcome::Nack(NackReason::Rejected("c".into())),
+        Outcome::Nack(NackReason::Failed(
+            "the task ended without answering".into(),
+        )),
+    ];
+    assert_eq!(receipts.each_mut().map(outcome), expected.map(Some));
+    assert_eq!(topic.status().late_answers, 0);
+}
+
+#[test]
+fn an_acker_cannot_answer_after_its_subscription_has_ended() {
+    let topic = topic(Mode::Balanced, 1, |_| ());
+    let [mut first, mut second] = [(); 2].map(|()| topic.join("g").unwrap());
+    let mut receipt = topic.tracked(FOR_AN_HOUR).try_publish(1).unwrap();
+    let taken = message(&mut first);
+    let acker = first.acker(&taken);
+    drop(first);
+    assert_eq!(message(&mut second).attempt, 2);
+    assert_eq!(acker.ack(), Err(Error::NotTracked));
+    assert_eq!(outcome(&mut receipt), None);
+}
