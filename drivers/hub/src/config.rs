@@ -12,9 +12,12 @@
 mod check;
 mod cycles;
 mod error;
+mod file;
 mod schema;
 mod scope;
 mod wiring;
+
+use std::path::Path;
 
 pub use error::ConfigError;
 use serde::{Deserialize, Deserializer};
@@ -28,6 +31,26 @@ use crate::{Hub, Payload};
 pub struct Config(schema::File);
 
 impl Config {
+    /// Reads a file of at most 16 MiB. A name that ends in `.toml` selects TOML, and any other name
+    /// selects YAML. The encoding is UTF-8, with or without a byte order mark.
+    ///
+    /// # Errors
+    /// The file cannot be read, has another encoding, or does not parse. The message names the file.
+    pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
+        let path = path.as_ref();
+        let parse = match path.extension() {
+            Some(extension) if extension.eq_ignore_ascii_case("toml") => Self::from_toml,
+            _ => Self::from_yaml,
+        };
+        let text = file::read(path).map_err(|problem| ConfigError::at("", problem));
+        text.and_then(|text| parse(&text)).map_err(|mut error| {
+            for (_, problem) in &mut error.problems {
+                *problem = format!("{problem} (in {})", path.display());
+            }
+            error
+        })
+    }
+
     /// Parses YAML.
     ///
     /// # Errors

@@ -135,11 +135,7 @@ fn route(scope: Scope<'_>, route: &Route) -> [Rule; 3] {
             ),
         ),
         Source::Subscription(filter) => (
-            (
-                check_filter(filter).is_err() || RealmId::of_topic(filter).is_none(),
-                ".from.subscription",
-                "must be a filter that starts with a realm, such as shop/orders/*",
-            ),
+            subscription(filter),
             (
                 is_lossless(scope, &route.to) == Some(false),
                 ".to",
@@ -160,6 +156,25 @@ fn route(scope: Scope<'_>, route: &Route) -> [Rule; 3] {
         ),
     };
     [from, to, combination]
+}
+
+fn subscription(filter: &str) -> Rule {
+    const KEY: &str = ".from.subscription";
+    // The wildcards of MQTT and NATS are plain names here, so the route would receive nothing.
+    let foreign = filter.split('/').any(|segment| {
+        let mut parts = segment.split('.');
+        segment != "*" && parts.any(|part| ["#", "+", ">", "*"].contains(&part))
+    });
+    if foreign {
+        let hint = "separate segments with /, and write * for one segment or ** for the rest, \
+                    as in shop/**; #, + and > are not wildcards";
+        return (true, KEY, hint);
+    }
+    (
+        check_filter(filter).is_err() || RealmId::of_topic(filter).is_none(),
+        KEY,
+        "must be a filter that starts with a realm, such as shop/orders/*",
+    )
 }
 
 /// Returns `None` for an unknown name, which another rule reports.

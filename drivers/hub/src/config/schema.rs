@@ -15,28 +15,37 @@ pub(super) type Named<T> = BTreeMap<String, T>;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct File {
+    #[serde(deserialize_with = "section")]
     pub(super) engine: Engine,
+    #[serde(deserialize_with = "entries")]
     pub(super) groups: Named<Group>,
-    #[serde(deserialize_with = "topics")]
+    #[serde(deserialize_with = "entries")]
     pub(super) topics: Named<Topic>,
+    #[serde(deserialize_with = "section")]
     pub(super) exporters: Named<Node<Exporter>>,
+    #[serde(deserialize_with = "section")]
     pub(super) receivers: Named<Node<Receiver>>,
+    #[serde(deserialize_with = "section")]
     pub(super) routes: Named<Route>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Group {
-    #[serde(deserialize_with = "topics")]
+    #[serde(deserialize_with = "entries")]
     pub(super) topics: Named<Topic>,
+    #[serde(deserialize_with = "section")]
     pub(super) exporters: Named<Node<Exporter>>,
+    #[serde(deserialize_with = "section")]
     pub(super) receivers: Named<Node<Receiver>>,
+    #[serde(deserialize_with = "section")]
     pub(super) routes: Named<Route>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Engine {
+    #[serde(deserialize_with = "section")]
     pub(super) topics: EngineTopics,
 }
 
@@ -61,6 +70,7 @@ pub(super) struct Topic {
     _description: Option<String>,
     backend: Option<String>,
     pub(super) impl_selection: Option<Selection>,
+    #[serde(deserialize_with = "section")]
     pub(super) policies: Policies,
 }
 
@@ -113,9 +123,13 @@ impl Topic {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Policies {
+    #[serde(deserialize_with = "section")]
     pub(super) balanced: Balanced,
+    #[serde(deserialize_with = "section")]
     pub(super) broadcast: Broadcast,
+    #[serde(deserialize_with = "section")]
     pub(super) ack_propagation: AckPropagation,
+    #[serde(deserialize_with = "section")]
     pub(super) redelivery: Redelivery,
 }
 
@@ -196,7 +210,7 @@ pub(super) struct Exporter {
 #[serde(deny_unknown_fields)]
 pub(super) struct Receiver {
     pub(super) topic: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "section")]
     pub(super) subscription: Subscription,
 }
 
@@ -247,15 +261,40 @@ pub(super) enum OnFailure {
 }
 
 fn duration<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
-    humantime::parse_duration(&String::deserialize(input)?)
-        .map(Some)
-        .map_err(|error| de::Error::custom(format!("{error}; write a duration such as 30s")))
+    let text = String::deserialize(input)?;
+    let mut units = text.split(|char: char| !char.is_alphabetic());
+    let problem = if units.any(|unit| unit == "M") {
+        "M could mean minutes or months; write m or months".into()
+    } else if text.matches(char::is_numeric).count() > 16 {
+        // `humantime` panics on a sum of exactly 2^64 seconds, which takes more digits than this.
+        "too many digits; write a duration such as 30s".into()
+    } else {
+        match humantime::parse_duration(&text) {
+            Ok(duration) => return Ok(Some(duration)),
+            Err(error) => format!("{error}; write a duration such as 30s"),
+        }
+    };
+    Err(de::Error::custom(problem))
 }
 
-/// Gives the default settings to a topic without a value, such as `jobs:` in YAML.
-fn topics<'de, D: Deserializer<'de>>(input: D) -> Result<Named<Topic>, D::Error> {
-    let topics = Named::<Option<Topic>>::deserialize(input)?.into_iter();
-    Ok(topics
-        .map(|(name, topic)| (name, topic.unwrap_or_default()))
+/// Gives the defaults to a section without a value, such as `routes:` in YAML.
+fn section<'de, D, T>(input: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Ok(Option::deserialize(input)?.unwrap_or_default())
+}
+
+/// Reads a section whose entries may lack a value too, such as `jobs:` under `topics`.
+fn entries<'de, D, T>(input: D) -> Result<Named<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    let entries: Named<Option<T>> = section(input)?;
+    Ok(entries
+        .into_iter()
+        .map(|(name, entry)| (name, entry.unwrap_or_default()))
         .collect())
 }

@@ -141,3 +141,94 @@ routes:
     let acyclic = load(&base.replace("TARGET", "publisher: other/x"));
     assert_eq!(acyclic.routes.len(), 4);
 }
+
+#[test]
+fn habits_from_other_systems_get_a_hint() {
+    let with = |old, new: &str| include_str!("every_key.yaml").replace(old, new);
+    for filter in ["shop/#", "shop/+/new", "shop.>", "shop.*", "shop/orders.>"] {
+        let error = refusal(&with("shop/orders", filter));
+        assert!(
+            error.contains("from.subscription: ") && error.contains("shop/**"),
+            "{error}"
+        );
+    }
+    for filter in ["shop/c#", "shop/a+b", "shop/v1.2/*"] {
+        load(&with("shop/orders", filter));
+    }
+    let timeout = |text| format!("topics: {{t: {{policies: {{redelivery: {{delay: {text}}}}}}}}}");
+    for text in ["2M", "1h 2M", "2 M"] {
+        assert!(
+            refusal(&timeout(text)).contains("write m or months"),
+            "{text}"
+        );
+    }
+    assert!(refusal(&timeout("18446744073709551615s 1000ms")).contains("too many digits"));
+    load(&timeout("2months"));
+}
+
+#[test]
+fn a_section_without_a_value_has_its_defaults() {
+    let sections = "topics:\nexporters:\nreceivers:\nroutes:\n";
+    let nested = format!(
+        "groups:\n  a:\n  b:\n    {}",
+        sections.replace('\n', "\n    ")
+    );
+    for yaml in ["", "# nothing\n", sections, "engine:\ngroups:\n", &nested] {
+        assert!(load(yaml).routes.is_empty(), "{yaml}");
+    }
+    let yaml = "
+topics:
+  a:
+    policies:
+  b:
+    policies: {balanced: , broadcast: , ack_propagation: , redelivery: }
+";
+    let defaults = TopicOptions::new(Mode::Mixed).capacity(128);
+    for binding in load(yaml).global.values() {
+        assert_eq!(binding.topic().options(), defaults);
+    }
+}
+
+#[test]
+fn a_file_reads_alike_however_it_was_saved_or_the_error_names_the_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let toml = "# caf\u{e9}\n[topics.jobs]\npolicies.balanced.queue_capacity = 7\n";
+    let yaml = "# caf\u{e9}\ntopics:\n  jobs:\n    policies: {balanced: {queue_capacity: 7}}\n";
+    for (name, text) in [("hub.TOML", toml), ("hub.yml", yaml)] {
+        let path = folder.path().join(name);
+        let read = |bytes: &[u8]| {
+            std::fs::write(&path, bytes).unwrap();
+            Config::from_file(&path)
+        };
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for text in [text, &marked] {
+            let wiring = read(text.as_bytes()).unwrap().apply(&Hub::<u64>::new());
+            assert_eq!(
+                wiring.unwrap().global["jobs"]
+                    .topic()
+                    .options()
+                    .balanced_capacity,
+                7
+            );
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                let bytes: Vec<_> = text.encode_utf16().flat_map(order).collect();
+                let error = read(&bytes).unwrap_err().to_string();
+                assert!(error.contains("UTF-16") && error.contains(name), "{error}");
+            }
+        }
+        let latin: Vec<_> = text.chars().map(|char| char as u8).collect();
+        assert!(
+            read(&latin)
+                .unwrap_err()
+                .to_string()
+                .starts_with("line 1 is not UTF-8")
+        );
+        let error = read(text.replace('7', "-7").as_bytes()).unwrap_err();
+        assert_eq!(
+            error.problems[0].0,
+            "topics.jobs.policies.balanced.queue_capacity"
+        );
+    }
+    let error = Config::from_file(folder.path().join("absent.yaml")).unwrap_err();
+    assert!(error.to_string().contains("absent.yaml"));
+}
