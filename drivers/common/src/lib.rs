@@ -5,6 +5,8 @@
 
 mod address;
 mod calls;
+#[cfg(feature = "checkpoint-file")]
+mod checkpoint_file;
 mod clock;
 mod connecting;
 mod connection_limits;
@@ -39,6 +41,8 @@ mod transport;
 
 pub use address::{AddressError, ListenAddress, StationAddress};
 pub use calls::{ClientRef, IncomingCall, OutgoingCall};
+#[cfg(feature = "checkpoint-file")]
+pub use checkpoint_file::{CheckpointFile, CheckpointFileError};
 pub use clock::Clock;
 pub use connecting::Connecting;
 pub use connection_limits::{

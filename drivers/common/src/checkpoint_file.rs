@@ -1,0 +1,272 @@
+//! A subscription's checkpoint on disk: one JSON object with the realm, the filter and the core's
+//! positions in hex.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tidings::{RealmId, Subscribe};
+
+use crate::state_file::{StateFile, StateFileError, StateFileLock};
+
+const FORM: &str = "tidings-positions-v1";
+/// Enough for the largest positions in hex.
+const MAX_BYTES: u64 = 32 << 20;
+const START_OVER: &str = "name another file, or remove it to start over";
+
+/// Keeps a subscription's checkpoint between runs, in the format of `tidings sub --resume`.
+///
+/// The file stays locked until the value is dropped. After a crash, it holds the old or the new
+/// checkpoint. [`open`](Self::open) and [`save`](Self::save) block until the disk has answered.
+#[derive(Debug)]
+pub struct CheckpointFile {
+    path: PathBuf,
+    file: StateFile,
+    _lock: StateFileLock,
+    realm: RealmId,
+    filter: String,
+    checkpoint: Option<Vec<u8>>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Content {
+    form: String,
+    realm: String,
+    filter: String,
+    positions: String,
+}
+
+impl CheckpointFile {
+    /// Locks and reads the file, which need not exist.
+    ///
+    /// # Errors
+    /// The file is in use, is malformed, belongs to another realm or filter, or cannot be replaced.
+    pub fn open(
+        path: impl AsRef<Path>,
+        realm: RealmId,
+        filter: &str,
+    ) -> Result<Self, CheckpointFileError> {
+        let path = path.as_ref();
+        let failed = |error| cannot_save(path, error);
+        let file = StateFile::new(path).map_err(failed)?;
+        let lock = file.try_lock().map_err(failed)?;
+        let checkpoint = read(path, realm, filter).map_err(|why| cannot_resume(path, &why))?;
+        file.check().map_err(failed)?;
+        Ok(Self {
+            path: path.to_owned(),
+            file,
+            _lock: lock,
+            realm,
+            filter: filter.to_owned(),
+            checkpoint,
+        })
+    }
+
+    /// The stored checkpoint, or `None` if the file does not exist yet.
+    pub fn checkpoint(&self) -> Option<&[u8]> {
+        self.checkpoint.as_deref()
+    }
+
+    /// Makes a request continue from the stored checkpoint, if there is one, and enables commits.
+    ///
+    /// # Errors
+    /// The stored bytes are no checkpoint.
+    pub fn resume(&self, request: Subscribe) -> Result<Subscribe, CheckpointFileError> {
+        match &self.checkpoint {
+            Some(checkpoint) => request
+                .resume_from(checkpoint)
+                .map_err(|_| cannot_resume(&self.path, &malformed())),
+            None => Ok(request.committing()),
+        }
+    }
+
+    /// Replaces the file, unless it holds this checkpoint already.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save(&mut self, checkpoint: &[u8]) -> Result<(), CheckpointFileError> {
+        if self.checkpoint() == Some(checkpoint) {
+            return Ok(());
+        }
+        let content = Content {
+            form: FORM.into(),
+            realm: self.realm.to_string(),
+            filter: self.filter.clone(),
+            positions: base16ct::lower::encode_string(checkpoint),
+        };
+        let line = serde_json::to_string(&content).expect("strings can be encoded") + "\n";
+        let replaced = self.file.replace(line.as_bytes());
+        replaced.map_err(|error| cannot_save(&self.path, error))?;
+        self.checkpoint = Some(checkpoint.to_vec());
+        Ok(())
+    }
+}
+
+fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, String> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
+        Ok(length) if length as u64 > MAX_BYTES => return Err(malformed()),
+        Ok(_) => {}
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(format!("{error}. check the path and its permissions")),
+    }
+    let text = str::from_utf8(&bytes)
+        .ok()
+        .filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| {
+        format!(
+            "it is not UTF-8 text. convert it if it was saved as UTF-16. otherwise {START_OVER}"
+        )
+    })?;
+    let saved: Content = match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
+        Ok(saved) => saved,
+        Err(error) if error.is_data() => return Err(malformed()),
+        Err(error) => return Err(format!("it is not JSON ({error}). {START_OVER}")),
+    };
+    if saved.form != FORM {
+        return Err(malformed());
+    }
+    if RealmId::from_hex(&saved.realm) != Ok(realm) || saved.filter != filter {
+        let (filter, realm) = (saved.filter, saved.realm.escape_debug());
+        return Err(format!(
+            "it was saved for {filter:?} in realm {realm}. {START_OVER}"
+        ));
+    }
+    match base16ct::mixed::decode_vec(saved.positions) {
+        Ok(positions) if !positions.is_empty() => Ok(Some(positions)),
+        _ => Err(malformed()),
+    }
+}
+
+fn malformed() -> String {
+    format!("it holds no positions. {START_OVER}")
+}
+
+fn cannot_save(path: &Path, error: StateFileError) -> CheckpointFileError {
+    CheckpointFileError(format!(
+        "cannot save positions in {}: {error}",
+        path.display()
+    ))
+}
+
+fn cannot_resume(path: &Path, why: &str) -> CheckpointFileError {
+    CheckpointFileError(format!("cannot resume from {}: {why}", path.display()))
+}
+
+/// A [`CheckpointFile`] cannot be used. The message names the file and the next step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckpointFileError(String);
+
+impl fmt::Display for CheckpointFileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl core::error::Error for CheckpointFileError {}
+
+#[cfg(test)]
+mod tests {
+    use tidings::Sources;
+
+    use super::*;
+
+    fn realm() -> RealmId {
+        RealmId::of_name("demo")
+    }
+
+    fn refusal(file: &Path, filter: &str) -> String {
+        CheckpointFile::open(file, realm(), filter)
+            .unwrap_err()
+            .to_string()
+    }
+
+    fn up_to_the_positions() -> String {
+        format!(
+            r#"{{"form":"tidings-positions-v1","realm":"{}","filter":"demo/**","positions":"#,
+            realm()
+        )
+    }
+
+    #[test]
+    fn a_saved_checkpoint_has_the_released_format_and_is_read_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("positions");
+        let mut opened = CheckpointFile::open(&file, realm(), "demo/**").unwrap();
+        assert_eq!(opened.checkpoint(), None);
+        opened.save(&[1, 0xfe, 3]).unwrap();
+        assert_eq!(opened.checkpoint(), Some(&[1, 0xfe, 3][..]));
+        assert!(refusal(&file, "demo/**").contains("another run is using it"));
+        drop(opened);
+        let text = std::fs::read_to_string(&file).unwrap();
+        assert_eq!(text, up_to_the_positions() + "\"01fe03\"}\n");
+        for text in [
+            text.clone(),
+            format!("\u{feff}{}", text.replace('\n', "\r\n")),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let again = CheckpointFile::open(&file, realm(), "demo/**").unwrap();
+            assert_eq!(again.checkpoint(), Some(&[1, 0xfe, 3][..]));
+        }
+    }
+
+    #[test]
+    fn a_file_of_another_filter_or_realm_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("positions");
+        let mut opened = CheckpointFile::open(&file, realm(), "demo/a").unwrap();
+        opened.save(&[1]).unwrap();
+        drop(opened);
+        let message = refusal(&file, "demo/**");
+        assert!(message.contains("saved for \"demo/a\""), "{message}");
+        assert!(message.ends_with("remove it to start over"), "{message}");
+        assert!(CheckpointFile::open(&file, RealmId::of_name("other"), "demo/a").is_err());
+    }
+
+    #[test]
+    fn a_malformed_file_names_the_next_step() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("positions");
+        let start = up_to_the_positions();
+        for text in [
+            "",
+            "{}",
+            "[1]",
+            &start,
+            &format!("{start}\"\"}}"),
+            &format!("{start}\"abc\"}}"),
+            &format!("{start}\"zz\"}}"),
+            &format!("{start}\"01\",\"positions\":\"02\"}}"),
+            &format!("{start}\"01\"}}").replace("v1", "v2"),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let message = refusal(&file, "demo/**");
+            assert!(
+                message.contains("remove it to start over"),
+                "{text:?}: {message}"
+            );
+        }
+        std::fs::write(&file, [0xff, 0xfe]).unwrap();
+        assert!(refusal(&file, "demo/**").contains("UTF-16"));
+        std::fs::write(&file, format!("{start}\"01\"}}")).unwrap();
+        let opened = CheckpointFile::open(&file, realm(), "demo/**").unwrap();
+        let error = opened.resume(Subscribe::new(realm(), "demo/**", Sources::Open));
+        assert!(
+            error
+                .unwrap_err()
+                .to_string()
+                .contains("holds no positions")
+        );
+    }
+
+    #[test]
+    fn a_missing_folder_is_reported_at_the_start() {
+        let message = refusal(Path::new("/no/such/folder/positions"), "demo/**");
+        assert!(
+            message.contains("its folder exists, is writable"),
+            "{message}"
+        );
+    }
+}
