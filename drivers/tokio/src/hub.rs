@@ -7,6 +7,7 @@
 #![doc = include_str!("../examples/workers.rs")]
 //! ```
 
+mod checkpoints;
 mod feed;
 mod relay;
 mod routes;

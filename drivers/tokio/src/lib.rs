@@ -46,6 +46,8 @@ pub use tidings_common::{
     StartError, StateFileError, StaticResolver, StationAddress, StationSettings, WaitError,
     generate_key,
 };
+#[cfg(feature = "hub")]
+pub use tidings_common::{CheckpointFile, CheckpointFileError};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

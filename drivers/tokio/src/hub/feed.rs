@@ -2,22 +2,28 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tidings::{Delivery, Item, Misuse};
+use tidings::{Delivery, Item, Notice};
 use tidings_common::Clock;
 use tidings_hub::{Outcome, Receipt, Topic, TrackedPublisher, Tracking};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep_until;
 
+use super::checkpoints::Checkpoints;
 use crate::Subscription;
 
-/// The most checkpoints that wait for acks. Further ones are postponed.
-const MAX_CHECKPOINTS: usize = 16;
+pub(super) const LAG_ADVICE: &str =
+    "the checkpoint stays before the lag, so resume from it on a new node, with OnFull::Pause";
 
 /// Publishes a subscription's facts to a topic as tracked messages, and forwards its notices.
 ///
 /// The feed makes progress only inside [`next`](Self::next). It sets [`Tracking::every_group`], so
-/// by default each group must acknowledge each fact.
+/// by default each group must acknowledge each fact. It also sets [`Tracking::wait_for_workers`],
+/// so neither a backlog nor an outage fails a fact.
+///
+/// No checkpoint passes a [`Notice::Lagged`] of the subscription. After one, the feed still
+/// forwards facts, but its position stays. [`tidings::OnFull::Pause`] prevents the lag.
 #[derive(Debug)]
 pub struct Feed {
     /// `None` after the subscription has ended.
@@ -33,13 +39,13 @@ pub struct Feed {
     failure: Option<Outcome>,
     /// The number of facts that have left the window.
     passed: u64,
-    /// Each checkpoint with the number of facts that it covers.
-    checkpoints: VecDeque<(u64, Vec<u8>)>,
-    /// Whether the last item was a fact that no checkpoint covers. A checkpoint after a notice
-    /// could pass that notice before any worker has read it.
-    wants_checkpoint: bool,
-    last_checkpoint: Instant,
-    interval: Duration,
+    checkpoints: Checkpoints,
+}
+
+/// What a feed reports to its route.
+pub(super) enum Output {
+    Checkpoint(Vec<u8>),
+    Notice(Arc<Notice>),
 }
 
 impl Feed {
@@ -51,7 +57,8 @@ impl Feed {
         mut tracking: Tracking,
     ) -> Self {
         tracking.every_group = true;
-        let initial = subscription.checkpoint().map(|bytes| (0, bytes));
+        tracking.wait_for_workers = true;
+        let checkpoints = Checkpoints::new(subscription.checkpoint().ok());
         Self {
             subscription: Some(subscription),
             topic: topic.clone(),
@@ -61,17 +68,15 @@ impl Feed {
             max_window: tracking.max_in_flight.max(1),
             failure: None,
             passed: 0,
-            checkpoints: initial.into_iter().collect(),
-            wants_checkpoint: false,
-            last_checkpoint: Instant::now(),
-            interval: Duration::from_secs(1),
+            checkpoints,
         }
     }
 
-    /// Sets the minimum time between checkpoints. The default is 1 s.
+    /// Sets the minimum time between checkpoints. The default is 1 s. The last checkpoint before
+    /// an error or the end does not wait.
     #[must_use]
     pub fn checkpoint_every(mut self, interval: Duration) -> Self {
-        self.interval = interval;
+        self.checkpoints.interval = interval;
         self
     }
 
@@ -86,19 +91,13 @@ impl Feed {
     /// [`retry`](Self::retry) or [`skip`](Self::skip).
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, FeedError> {
         loop {
-            let passed = self.passed;
-            if let Some((_, bytes)) = self.checkpoints.pop_front_if(|(facts, _)| *facts <= passed) {
-                return Ok(Some(bytes));
-            }
-            match (self.window.front(), self.failure.clone()) {
-                (Some((fact, _)), Some(outcome)) => {
-                    return Err(FeedError {
-                        fact: fact.clone(),
-                        outcome,
-                    });
+            match self.advance().await? {
+                Some(Output::Checkpoint(bytes)) => return Ok(Some(bytes)),
+                Some(Output::Notice(notice)) if matches!(*notice, Notice::Lagged { .. }) => {
+                    tracing::warn!(target: "tidings", "{notice}; {LAG_ADVICE}");
                 }
-                (None, _) if self.subscription.is_none() => return Ok(None),
-                _ => self.step().await,
+                Some(Output::Notice(_)) => {}
+                None => return Ok(None),
             }
         }
     }
@@ -122,15 +121,47 @@ impl Feed {
         self.passed
     }
 
-    /// Waits for one event and handles it.
-    async fn step(&mut self) {
+    /// Like [`next`](Self::next), but also returns each notice that the workers got. Cancel safe.
+    pub(super) async fn advance(&mut self) -> Result<Option<Output>, FeedError> {
+        loop {
+            if let Some(subscription) = &self.subscription {
+                let read = self.passed + self.window.len() as u64;
+                self.checkpoints
+                    .take_if_due(read, || subscription.checkpoint());
+            }
+            let has_ended = self.window.is_empty() && self.subscription.is_none();
+            let last = has_ended || self.failure.is_some();
+            if let Some(bytes) = self.checkpoints.hand_out(self.passed, last) {
+                return Ok(Some(Output::Checkpoint(bytes)));
+            }
+            if let (Some((fact, _)), Some(outcome)) = (self.window.front(), self.failure.clone()) {
+                let fact = fact.clone();
+                return Err(FeedError { fact, outcome });
+            }
+            if has_ended {
+                return Ok(None);
+            }
+            if let Some(notice) = self.step().await {
+                return Ok(Some(Output::Notice(notice)));
+            }
+        }
+    }
+
+    /// Ends the subscription. The facts that were read are still processed.
+    pub(super) fn unsubscribe(&mut self) {
+        self.subscription = None;
+        self.checkpoints.stop();
+    }
+
+    pub(super) fn topic(&self) -> &Topic<Delivery> {
+        &self.topic
+    }
+
+    /// Waits for one event and handles it. Returns the event if it is a notice.
+    async fn step(&mut self) -> Option<Arc<Notice>> {
         // A fact can fail immediately on each retry, so the loop must give other tasks a turn.
         tokio::task::consume_budget().await;
-        let due = self.last_checkpoint.checked_add(self.interval);
-        let due = due.filter(|_| self.wants_checkpoint && self.checkpoints.len() < MAX_CHECKPOINTS);
-        if due.is_some_and(|due| due <= Instant::now()) {
-            return self.take_checkpoint();
-        }
+        let due = self.checkpoints.poll_timeout();
         let ends = [0, self.window.len().saturating_sub(1)];
         let unsent = ends
             .into_iter()
@@ -153,36 +184,35 @@ impl Feed {
                 failure => self.failure = Some(failure),
             },
             Some((index, receipt)) = publish => self.window[index].1 = Some(receipt),
-            Some(item) = maybe(source.map(Subscription::next)) => self.handle_item(item),
-            Some(()) = maybe(due.map(sleep_until)) => self.take_checkpoint(),
+            Some(item) = maybe(source.map(Subscription::next)) => return self.handle_item(item),
+            Some(()) = maybe(due.map(sleep_until)) => {}
             // The oldest fact has no receipt, and the topic refused it.
             else => self.failure = Some(Outcome::Closed),
         }
+        None
     }
 
-    fn handle_item(&mut self, item: Option<Item>) {
-        self.wants_checkpoint = matches!(item, Some(Item::Fact(_)));
+    fn handle_item(&mut self, item: Option<Item>) -> Option<Arc<Notice>> {
+        self.checkpoints
+            .handle_item(matches!(item, Some(Item::Fact(_))));
         match item {
             Some(Item::Fact(fact)) => self.window.push_back((fact, None)),
             Some(Item::Notice(notice)) => {
+                // The station still has these facts, but a later checkpoint would pass them.
+                if matches!(*notice, Notice::Lagged { .. }) {
+                    self.checkpoints.stop();
+                }
+                let notice = Arc::<Notice>::from(notice);
                 // A closed topic refuses the notice. It also fails the next fact.
-                self.topic.notify(self.clock.now().wall, notice.into()).ok();
+                self.topic
+                    .notify(self.clock.now().wall, notice.clone())
+                    .ok();
+                return Some(notice);
             }
             Some(_) => {}
-            None => self.subscription = None,
+            None => self.unsubscribe(),
         }
-    }
-
-    fn take_checkpoint(&mut self) {
-        self.wants_checkpoint = false;
-        let facts = self.passed + self.window.len() as u64;
-        match self.subscription.as_ref().map(Subscription::checkpoint) {
-            Some(Ok(bytes)) => self.checkpoints.push_back((facts, bytes)),
-            // The feed tries again after the next fact.
-            Some(Err(Misuse::NotCommittable)) => return,
-            _ => self.interval = Duration::MAX,
-        }
-        self.last_checkpoint = Instant::now();
+        None
     }
 
     fn pass(&mut self) {

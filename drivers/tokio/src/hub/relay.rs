@@ -3,9 +3,10 @@
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
+use tidings::code::PublishRefusal;
 use tidings::{Delivery, Notice, Publish, RealmId, Refusal, WallMs};
 use tidings_common::Clock;
-use tidings_hub::{Binding, Event, NackReason, Outcome, Payload, Subscription};
+use tidings_hub::{AckMode, Binding, Event, NackReason, Outcome, Payload, Subscription, Topic};
 use tokio::task::JoinSet;
 
 use super::status::Progress;
@@ -60,7 +61,7 @@ pub(super) async fn run<T: Payload>(
                 }
             }
             Some(Event::Lagged { missed, .. }) => {
-                progress.failed(missed, "the route lagged; use a balanced receiver".into());
+                progress.missed(missed, "the route lagged; use a balanced receiver".into());
                 // Messages carry no time, so the window covers the route's whole run.
                 let now = clock.now().wall;
                 let notice = Notice::Lagged {
@@ -92,7 +93,7 @@ fn settle<T: Payload>(
 ) {
     match &outcome {
         Outcome::Ack => progress.forwarded(1),
-        failure => progress.failed(1, failure.to_string()),
+        failure => progress.failed(failure.to_string()),
     }
     let Some(id) = id else { return };
     let answered = match outcome {
@@ -111,6 +112,19 @@ fn unavailable(reason: impl ToString) -> Outcome {
     Outcome::Nack(NackReason::Released(reason.to_string()))
 }
 
+/// Turns `Left` into a failure of the message if it comes from a group. A group reports it only
+/// after the last attempt, whereas one departing broadcast subscriber says nothing about a message.
+pub(super) fn blame<T: Payload>(outcome: Outcome, topic: &Topic<T>) -> Outcome {
+    let groups_vote =
+        || topic.options().ack_mode == AckMode::First && !topic.status().groups.is_empty();
+    match outcome {
+        Outcome::Nack(NackReason::Left) if groups_vote() => Outcome::Nack(NackReason::Failed(
+            "its last worker left without answering".into(),
+        )),
+        other => other,
+    }
+}
+
 /// An exporter. It tracks a message only if the message was tracked upstream.
 pub(super) struct Local<T: Payload> {
     tracked: Binding<T>,
@@ -122,6 +136,7 @@ impl<T: Payload> Local<T> {
         let mut tracking = exporter.tracking();
         if let Some(tracking) = &mut tracking {
             tracking.every_group = true;
+            tracking.wait_for_workers = true;
         }
         Self {
             tracked: exporter.clone().with_tracking(tracking),
@@ -138,7 +153,10 @@ impl<T: Payload> Destination<T> for Local<T> {
             &self.untracked
         };
         match binding.publish(payload).await {
-            Ok(Some(receipt)) => Answer::Later(Box::pin(receipt)),
+            Ok(Some(receipt)) => {
+                let topic = binding.topic().clone();
+                Answer::Later(Box::pin(async move { blame(receipt.await, &topic) }))
+            }
             Ok(None) => Answer::Now(Outcome::Ack),
             Err(refused) => Answer::Now(unavailable(refused)),
         }
@@ -165,6 +183,9 @@ impl Destination<Delivery> for Network {
         }
         let convert = |outcome| match outcome {
             tidings::Outcome::Routed { .. } => Outcome::Ack,
+            tidings::Outcome::Refused(PublishRefusal::TooLarge) => Outcome::Nack(
+                NackReason::Failed("the fact is too large for the station".into()),
+            ),
             other => unavailable(format!("the publication's outcome is {other:?}")),
         };
         let request = Publish::raw(self.realm, &self.topic, fact.payload().to_vec());

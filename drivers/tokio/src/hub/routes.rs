@@ -3,29 +3,37 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::{Arc, Weak};
 
-use tidings::{Delivery, RealmId, Subscribe};
+use tidings::{Delivery, Notice, RealmId, Subscribe};
 use tidings_common::timeouts;
 use tidings_hub::config::{Route, Wiring};
 use tidings_hub::{NackReason, Outcome, Payload};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::Feed;
+use super::feed::{Feed, LAG_ADVICE, Output};
 use super::relay::{self, Local, Network};
 use super::status::{Progress, RouteStatus, Statuses};
 use crate::Node;
+use crate::engine::Engine;
+use crate::node::NodeHost;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// The running routes. Dropping the value stops them, and their unacknowledged messages go back to
 /// their groups.
+///
+/// Routes log their failures, losses and ends with `tracing`, under the target `tidings`.
 #[derive(Debug)]
 #[must_use = "dropping the value stops the routes"]
 pub struct Routes {
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
+    updates: watch::Sender<Statuses>,
     statuses: watch::Receiver<Statuses>,
+    /// Each route from a subscription, with each live node that it has used.
+    readers: Vec<(String, Weak<Engine<NodeHost>>)>,
 }
 
 impl Routes {
@@ -38,13 +46,18 @@ impl Routes {
         let tasks = wiring.routes.iter().map(|(name, route)| {
             local_task(route, Progress::new(name, &statuses)).map_err(RouteError::of(name))
         });
-        Self::spawn(tasks.collect::<Result<_, _>>()?, &statuses)
+        Self::launch(tasks.collect::<Result<_, _>>()?, &statuses)
     }
 
     /// Starts all routes, and waits up to 10 s for a station to accept each subscription.
     ///
     /// `subscribe` gets the name, realm and filter of each route from the network. It chooses the
-    /// accepted publishers, and passes the route's stored checkpoint to `Subscribe::resume_from`.
+    /// accepted publishers, and resumes from the route's stored checkpoint, for example with
+    /// [`CheckpointFile::resume`](crate::CheckpointFile::resume).
+    ///
+    /// A route ends if its subscription lags, which [`tidings::OnFull::Pause`] prevents. A pause
+    /// also holds back the outcomes of the node's publications. So if the workers or a route
+    /// publish, they need another node.
     ///
     /// # Errors
     /// `subscribe` failed, no station accepted a subscription, or a source topic is closed. No
@@ -63,7 +76,57 @@ impl Routes {
             });
             tasks.push(task.await.map_err(RouteError::of(name))?);
         }
-        Self::spawn(tasks, &statuses)
+        let mut routes = Self::launch(tasks, &statuses)?;
+        for (name, route) in &wiring.routes {
+            routes.record_reader(name, route, node);
+        }
+        Ok(routes)
+    }
+
+    /// Starts one route again after it has ended. The other arguments are those of
+    /// [`start`](Self::start). Cancel safe.
+    ///
+    /// A route from a subscription resumes from its latest checkpoint, whatever position
+    /// `subscribe` chooses. It needs a new node, because a node drops a fact that it has received
+    /// before as a copy.
+    ///
+    /// # Errors
+    /// The route is unknown, still runs, or has subscribed on this node before. Also the errors of
+    /// `start`.
+    pub async fn restart(
+        &mut self,
+        name: &str,
+        wiring: &Wiring<Delivery>,
+        node: &Node,
+        mut subscribe: impl FnMut(&str, RealmId, &str) -> Result<Subscribe, Cause>,
+    ) -> Result<(), RouteError> {
+        let refuse = |problem: &str| Err(RouteError::of(name)(problem.into()));
+        let (Some(route), Some(status)) = (wiring.routes.get(name), self.status().remove(name))
+        else {
+            return refuse("the route is unknown; use a name from Routes::status");
+        };
+        if !status.ended {
+            return refuse("the route still runs; restart it after it has ended");
+        }
+        let engine = Arc::downgrade(node.engine());
+        if self
+            .readers
+            .iter()
+            .any(|(route, used)| route == name && used.ptr_eq(&engine))
+        {
+            return refuse("this node would drop the replayed facts as copies; pass a new node");
+        }
+        let progress = Progress::new(name, &self.updates);
+        let task = task(route, node, progress, |realm, filter| {
+            let request = subscribe(name, realm, filter)?;
+            Ok(match &status.checkpoint {
+                Some(checkpoint) => request.resume_from(checkpoint)?,
+                None => request,
+            })
+        });
+        let task = task.await.map_err(RouteError::of(name))?;
+        self.record_reader(name, route, node);
+        self.spawn(vec![task])
     }
 
     /// Returns each route's status by name.
@@ -71,25 +134,44 @@ impl Routes {
         self.statuses.borrow().clone()
     }
 
-    /// Waits until a route ends or has a new checkpoint, failure or notice. Returns `false` once
+    /// Waits until a route ends or has a new checkpoint, failure or notice. Returns `false` while
     /// every route has ended and that was reported. Cancel safe.
     pub async fn changed(&mut self) -> bool {
+        let ended = self.statuses.borrow().values().all(|status| status.ended);
+        if ended && !self.statuses.has_changed().unwrap_or(false) {
+            return false;
+        }
         self.statuses.changed().await.is_ok()
     }
 
     /// Every route has subscribed before this call, so none misses the first messages of another.
-    fn spawn(all: Vec<Task>, statuses: &watch::Sender<Statuses>) -> Result<Self, RouteError> {
+    fn launch(tasks: Vec<Task>, statuses: &watch::Sender<Statuses>) -> Result<Self, RouteError> {
+        let mut routes = Self {
+            tasks: JoinSet::new(),
+            updates: statuses.clone(),
+            statuses: statuses.subscribe(),
+            readers: Vec::new(),
+        };
+        routes.spawn(tasks)?;
+        Ok(routes)
+    }
+
+    fn spawn(&mut self, tasks: Vec<Task>) -> Result<(), RouteError> {
         let runtime = tokio::runtime::Handle::try_current().map_err(Cause::from);
         let runtime = runtime.map_err(RouteError::of("routes"))?;
-        let statuses = statuses.subscribe();
-        let mut tasks = JoinSet::new();
-        for task in all {
-            tasks.spawn_on(task, &runtime);
+        while self.tasks.try_join_next().is_some() {}
+        for task in tasks {
+            self.tasks.spawn_on(task, &runtime);
         }
-        Ok(Self {
-            _tasks: tasks,
-            statuses,
-        })
+        Ok(())
+    }
+
+    fn record_reader(&mut self, name: &str, route: &Route<Delivery>, node: &Node) {
+        self.readers.retain(|(_, engine)| engine.strong_count() > 0);
+        if matches!(route, Route::Inbound { .. }) {
+            self.readers
+                .push((name.into(), Arc::downgrade(node.engine())));
+        }
     }
 }
 
@@ -134,27 +216,55 @@ fn local_task<T: Payload>(route: &Route<T>, progress: Progress) -> Result<Task, 
     )))
 }
 
-async fn run_feed(mut feed: Feed, skip_failed: bool, progress: Progress) {
+async fn run_feed(mut feed: Feed, skip_failed: bool, mut progress: Progress) {
+    // Facts that pass between two checkpoints are counted with the later one.
+    let mut counted = 0;
     loop {
-        let before = feed.passed();
-        let next = feed.next().await;
-        progress.forwarded(feed.passed() - before);
+        let next = feed.advance().await;
+        if !matches!(next, Ok(Some(Output::Notice(_)))) {
+            progress.forwarded(feed.passed() - counted);
+            counted = feed.passed();
+        }
         match next {
-            Ok(Some(checkpoint)) => progress.checkpoint(checkpoint),
+            Ok(Some(Output::Checkpoint(checkpoint))) => progress.checkpoint(checkpoint),
+            Ok(Some(Output::Notice(notice))) => {
+                match (&*notice, missed(&notice)) {
+                    (Notice::Lagged { missed, .. }, _) => {
+                        feed.unsubscribe();
+                        progress.fatal((*missed).max(1), format!("{notice}; {LAG_ADVICE}"));
+                    }
+                    (_, Some(count)) => progress.missed(count.max(1), notice.to_string()),
+                    (_, None) => {}
+                }
+                progress.notice(notice);
+            }
             Ok(None) => return,
             Err(error) => {
-                progress.failed(1, error.to_string());
                 // Other outcomes mean that the workers are absent, and not that the fact is bad.
-                let refused = matches!(
-                    error.outcome,
+                let is_bad = matches!(
+                    relay::blame(error.outcome.clone(), feed.topic()),
                     Outcome::Nack(NackReason::Failed(_) | NackReason::Rejected(_))
                 );
-                if !(skip_failed && refused) {
-                    return;
+                if !(skip_failed && is_bad) {
+                    return progress.fatal(1, error.to_string());
                 }
+                progress.missed(1, error.to_string());
                 feed.skip();
+                counted += 1;
             }
         }
+    }
+}
+
+/// The number of facts that a notice reports as lost, or 0 if that is unknown. `None` if it reports
+/// no loss.
+fn missed(notice: &Notice) -> Option<u64> {
+    match *notice {
+        Notice::Conflict { count, .. } | Notice::Dropped { count, .. } => Some(count),
+        Notice::Gap { count, .. } => Some(count.unwrap_or(0)),
+        Notice::Skipped { first, last, .. } => Some(last.saturating_sub(first).saturating_add(1)),
+        Notice::Unopened { .. } => Some(1),
+        _ => None,
     }
 }
 

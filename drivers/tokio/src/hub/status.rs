@@ -2,23 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidings::{Notice, WallMs};
 use tidings_common::Clock;
 use tokio::sync::watch;
 
-/// A snapshot of a route.
+/// A snapshot of a route. Totals continue across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RouteStatus {
     /// The total of messages that the destination accepted, and acknowledged if they were tracked.
     /// A route from a subscription updates it with each checkpoint.
     pub forwarded: u64,
-    /// The total of failed attempts and of messages that the route missed by lagging.
+    /// The total of failed attempts and of messages that the route missed. A loss of unknown size
+    /// counts as 1.
     pub failed: u64,
     /// The reason for the latest failure.
     pub last_error: Option<String>,
-    /// The total of notices that the route read from a topic.
+    /// The total of notices that the route read from its source.
     pub notices: u64,
     /// The latest of those notices. A route to the network cannot forward them.
     pub last_notice: Option<Arc<Notice>>,
@@ -30,31 +32,60 @@ pub struct RouteStatus {
 
 pub(super) type Statuses = BTreeMap<String, RouteStatus>;
 
-/// Updates one route's status. Dropping it marks the route as ended.
+/// Updates one route's status. Dropping it marks the route as ended, and logs that.
 pub(super) struct Progress {
     route: String,
     /// A time before the route subscribed.
     pub(super) started: WallMs,
     statuses: watch::Sender<Statuses>,
+    /// The failure that ends this run of the route.
+    fatal: Option<String>,
+    /// Whether the last attempt failed. Only the first of a series is logged.
+    failing: AtomicBool,
 }
 
 impl Progress {
     pub(super) fn new(route: &str, statuses: &watch::Sender<Statuses>) -> Self {
-        statuses.send_modify(|all| _ = all.insert(route.into(), RouteStatus::default()));
+        statuses.send_modify(|all| all.entry(route.into()).or_default().ended = false);
         Self {
             route: route.into(),
             started: Clock::start().now().wall,
             statuses: statuses.clone(),
+            fatal: None,
+            failing: AtomicBool::new(false),
         }
     }
 
     pub(super) fn forwarded(&self, count: u64) {
-        self.update(false, |status| status.forwarded += count);
+        if count > 0 {
+            self.failing.store(false, Ordering::Relaxed);
+            self.update(false, |status| status.forwarded += count);
+        }
     }
 
-    pub(super) fn failed(&self, count: u64, reason: String) {
+    /// Records a failed attempt, which may be repeated.
+    pub(super) fn failed(&self, reason: String) {
+        if !self.failing.swap(true, Ordering::Relaxed) {
+            tracing::warn!(target: "tidings", route = self.route, reason, "route is failing");
+        }
+        self.count_failures(1, reason);
+    }
+
+    /// Records messages that the route continues without.
+    pub(super) fn missed(&self, count: u64, reason: String) {
+        tracing::warn!(target: "tidings", route = self.route, reason, "route missed messages");
+        self.count_failures(count, reason);
+    }
+
+    /// Records the failure that ends the route.
+    pub(super) fn fatal(&mut self, count: u64, reason: String) {
+        self.fatal = Some(reason.clone());
+        self.count_failures(count, reason);
+    }
+
+    fn count_failures(&self, count: u64, reason: String) {
         self.update(true, |status| {
-            status.failed += count;
+            status.failed = status.failed.saturating_add(count);
             status.last_error = Some(reason);
         });
     }
@@ -78,6 +109,11 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
+        let route = &self.route;
+        match &self.fatal {
+            Some(reason) => tracing::error!(target: "tidings", route, reason, "route ended"),
+            None => tracing::info!(target: "tidings", route, "route ended"),
+        }
         self.update(true, |status| status.ended = true);
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::common::{TIMEOUT, fact, node, number, numbered, open, realm, station, subscribe, up};
 
-async fn soon<F: Future>(future: F) -> F::Output {
+pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
     timeout(TIMEOUT, future).await.expect("a result in time")
 }
 
@@ -41,11 +41,15 @@ async fn deliver(feed: &mut Feed, worker: &mut Subscription<Delivery>) -> Messag
     }
 }
 
-fn wiring<T: Payload>(yaml: &str) -> Wiring<T> {
+pub(crate) fn wiring<T: Payload>(yaml: &str) -> Wiring<T> {
     Config::from_yaml(yaml).unwrap().apply(&Hub::new()).unwrap()
 }
 
-async fn status(routes: &mut Routes, name: &str, done: fn(&RouteStatus) -> bool) -> RouteStatus {
+pub(crate) async fn status(
+    routes: &mut Routes,
+    name: &str,
+    done: fn(&RouteStatus) -> bool,
+) -> RouteStatus {
     while !done(&routes.status()[name]) {
         assert!(soon(routes.changed()).await);
     }
@@ -124,7 +128,7 @@ async fn every_worker_sees_the_subscriptions_notices() {
     }
 }
 
-const TWO_TOPICS: &str = "
+pub(crate) const TWO_TOPICS: &str = "
 topics:
   a: {policies: {ack_propagation: {mode: auto}}}
   b: {policies: {ack_propagation: {mode: auto}, balanced: {queue_capacity: 1}}}
@@ -136,9 +140,9 @@ routes:
   ab: {from: {receiver: from_a}, to: {exporter: to_b}}
 ";
 const OUTBOUND: &str = "  out: {from: {receiver: from_b}, to: {publisher: suite/out}}";
-const INBOUND: &str = "  in: {from: {subscription: suite/in}, to: {exporter: to_a}}\n";
+pub(crate) const INBOUND: &str = "  in: {from: {subscription: suite/in}, to: {exporter: to_a}}\n";
 
-async fn start(wiring: &Wiring<Delivery>, node: &Node) -> Routes {
+pub(crate) async fn start(wiring: &Wiring<Delivery>, node: &Node) -> Routes {
     let started = Routes::start(wiring, node, |_, realm, filter| {
         Ok(Subscribe::new(realm, filter, Sources::Open))
     });
@@ -237,22 +241,31 @@ async fn a_skipping_route_holds_its_position_when_a_later_destination_is_unavail
     let base = [TWO_TOPICS, &inbound].concat();
     let base = base.replace("policies: {", "policies: {redelivery: {delay: 1ms}, ");
     let impatient = base.replace("}, balanced: {queue_capacity: 1}", ", timeout: 1ms}");
-    for (cause, yaml) in [
-        ("closed", base.clone()),
-        ("timed out", impatient),
-        ("NoSubscriber", base + OUTBOUND),
+    for (cause, relay, yaml) in [
+        ("closed", "routes.ab", base.clone()),
+        ("timed out", "routes.ab", impatient),
+        ("NoSubscriber", "routes.out", base + OUTBOUND),
     ] {
         let wiring = wiring(&yaml);
         let mut routes = start(&wiring, &node).await;
+        let mut hung = wiring.global["from_b"].subscribe().unwrap();
         if cause == "closed" {
             wiring.global["b"].topic().close();
+        } else if cause == "timed out" {
+            tokio::spawn(async move { while hung.recv().await.is_some() {} });
         }
         let before = status(&mut routes, "routes.in", |route| route.checkpoint.is_some()).await;
         node.publish(numbered("suite/in", 7)).await.unwrap();
-        let after = status(&mut routes, "routes.in", |route| route.failed == 1).await;
-        assert!(after.ended, "{cause}");
+        // Nine attempts would use up both topics.
+        let retrying = status(&mut routes, relay, |route| route.failed > 9).await;
+        assert!(retrying.last_error.unwrap().contains(cause), "{cause}");
+        let after = &routes.status()["routes.in"];
+        assert_eq!(
+            (after.forwarded, after.failed, after.ended),
+            (0, 0, false),
+            "{cause}"
+        );
         assert_eq!(after.checkpoint, before.checkpoint);
-        assert!(after.last_error.unwrap().contains(cause), "{cause}");
     }
 }
 

@@ -11,6 +11,10 @@ mod deprecated;
 mod driver;
 #[cfg(feature = "hub")]
 mod hub;
+#[cfg(feature = "hub")]
+mod hub_example;
+#[cfg(feature = "hub")]
+mod hub_holding;
 mod planted_bugs;
 mod publishing;
 mod shortcuts;
