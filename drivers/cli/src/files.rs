@@ -2,7 +2,6 @@
 
 pub(crate) mod groupfile;
 pub(crate) mod keyfile;
-pub(crate) mod positionfile;
 pub(crate) mod signedfile;
 pub(crate) mod sourcefile;
 pub(crate) mod textfile;

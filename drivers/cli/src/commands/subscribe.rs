@@ -10,9 +10,9 @@ mod reader;
 mod template;
 
 use tidings::{OnFull, RealmId, Sources, Subscribe, topic};
+use tidings_common::CheckpointFile;
 
 use crate::files::keyfile;
-use crate::files::positionfile::PositionFile;
 use crate::files::sourcefile::{self, AllowedPublishers};
 use crate::startup::{node, sealing};
 use crate::terminal::exit::{Exit, Failure};
@@ -48,7 +48,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     let position_file = args
         .resume
         .as_ref()
-        .map(|path| PositionFile::open(path, realm, filter))
+        .map(|path| CheckpointFile::open(path, realm, filter))
         .transpose()?;
     let sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
     let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
@@ -59,12 +59,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .mode(args.mode.into())
         .on_full(OnFull::Pause);
     if let Some(file) = &position_file {
-        request = match file.positions() {
-            Some(positions) => request
-                .resume_from(positions)
-                .map_err(|_| file.malformed())?,
-            None => request.committing(),
-        };
+        request = file.resume(request)?;
     }
     let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
         return Ok(stopped_early(&args));

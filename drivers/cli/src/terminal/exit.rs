@@ -48,6 +48,12 @@ impl Failure {
     }
 }
 
+impl From<tidings_common::CheckpointFileError> for Failure {
+    fn from(error: tidings_common::CheckpointFileError) -> Self {
+        Self::usage(error.to_string())
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.line)

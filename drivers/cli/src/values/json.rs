@@ -8,11 +8,6 @@ use std::ops::Range;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// Parses exactly one JSON value.
-pub(crate) fn read(line: &str) -> Result<Value, serde_json::Error> {
-    serde_json::from_str(line).map(|Strict(value)| value)
-}
-
 /// Parses all values in `text`, or returns `None` if it ends inside a value. Errors count lines
 /// from `first_line`.
 pub(crate) fn read_all(text: &[u8], first_line: u64) -> Result<Option<Vec<Value>>, String> {
@@ -168,6 +163,10 @@ impl<'de> Visitor<'de> for Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(line: &str) -> Result<Value, serde_json::Error> {
+        serde_json::from_str(line).map(|Strict(value)| value)
+    }
 
     #[test]
     fn integers_beyond_64_bits_with_a_sign_are_refused() {

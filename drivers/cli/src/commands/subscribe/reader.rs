@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
 use tidings::{Item, Notice, Sources};
+use tidings_common::CheckpointFile;
 use tidings_tokio::{Node, Subscription};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -15,7 +16,6 @@ use super::audit::Audit;
 use super::checkpoints::Checkpoints;
 use super::output::Output;
 use super::print::Printer;
-use crate::files::positionfile::PositionFile;
 use crate::startup::node::{self, ready};
 use crate::terminal::exit::{Exit, Failure, output_failed};
 use crate::terminal::format::count;
@@ -42,7 +42,7 @@ pub(super) struct Reader<'a> {
     printer: Printer,
     output: Output,
     audit: Audit,
-    position_file: Option<PositionFile>,
+    position_file: Option<CheckpointFile>,
     checkpoints: Checkpoints,
     next_save: Instant,
     /// Whether the position before the first fact still has to be saved.
@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
         args: &'a SubArgs,
         node: Node,
         subscription: Subscription,
-        position_file: Option<PositionFile>,
+        position_file: Option<CheckpointFile>,
     ) -> Self {
         let looks_up = matches!(
             args::sources(&args.from),
@@ -263,7 +263,7 @@ impl<'a> Reader<'a> {
             return Ok(());
         };
         let reached = self.checkpoints.advance(self.output.consumed());
-        let Some(positions) = reached.filter(|_| reached != file.positions()) else {
+        let Some(positions) = reached.filter(|_| reached != file.checkpoint()) else {
             return Ok(());
         };
         if let Err(error) = self.output.sync() {
