@@ -102,6 +102,7 @@ class K:
     interest_bytes = 16
     id_low = 1
     flow_control = 1
+    resend = 64
     mesh_label = b"TIDINGS-MESH-ID-V1"
     mesh_accepted_bytes = 512
     mesh_answer_ms = 1000

@@ -38,7 +38,7 @@ class StationScript(Script):
 
 def family() -> Family:
     f = Family("station", "WIRE.md sections 3.1 and 9: the frames that a station sends.")
-    for add in (directions, order_of_checks, copies, limits, runs):
+    for add in (directions, order_of_checks, copies, limits, runs, holds):
         add(f)
     return f
 
@@ -180,3 +180,63 @@ def runs(f: Family) -> None:
         s.wait(idle_ms)
         s.subscribe("a", position)
         s.save(name)
+
+
+def holds(f: Family) -> None:
+    resend, full = 64, "published topics_full"
+
+    def refused_once(capabilities: int, refusal: str = full) -> StationScript:
+        """The station refuses number 1 of the topic `b`, and then gets room for that topic."""
+        s = StationScript(f, capabilities, topics=1)
+        first = s.subscribe("a")
+        s.subscribe("b")
+        s.publish(publication(topic="a"), ROUTED, "event 1")
+        s.publish(publication(topic="b"), refusal)
+        s.unsubscribe(first)
+        s.wait(120_000)
+        return s
+
+    for capabilities, refusal in ((resend | 1, full), (resend, "published dedup_full")):
+        s = refused_once(capabilities, refusal)
+        s.publish(publication(topic="b", seq=2), refusal)
+        s.publish(publication(topic="b", seq=3) | FORGED, refusal)
+        for seq in (1, 2, 3, 4):
+            s.publish(publication(topic="b", seq=seq), ROUTED, f"event {seq + 2}")
+        s.save(f"a_hold_lasts_until_the_first_returns_with_capabilities_{capabilities:x}")
+
+    s = refused_once(1)
+    s.publish(publication(topic="b", seq=2), ROUTED, "event 3")
+    s.save("no_hold_without_resend")
+
+    s = refused_once(resend | 1)
+    s.publish(publication(topic="b", seq=2), full)
+    s.publish(publication(topic="b", seq=2), ROUTED, "event 3")
+    s.save("a_later_publication_that_returns_ends_a_hold")
+
+    s = refused_once(resend | 1)
+    s.publish(publication(topic="c", seq=2), UNWANTED)
+    s.publish(publication(topic="b", seq=2, epoch=7), ROUTED, "event 3")
+    s.publish(publication(topic="b", seq=2, one=1), ROUTED, "event", route="one")
+    s.publish(publication(topic="b", seq=2), full)
+    s.save("a_hold_covers_one_numbering")
+
+    s = StationScript(f, resend | 1, topics=1)
+    s.subscribe()
+    s.publish(publication(topic="a"), ROUTED, "event 1")
+    for seq in (1, 2, 3, 1):
+        s.publish(publication(topic="b", seq=seq), full)
+    s.publish(publication(topic="b", seq=2) | FORGED, full)
+    s.save("a_second_refusal_starts_a_new_hold")
+
+    s = StationScript(f, resend | 1)
+    s.subscribe()
+    s.publish(publication() | FORGED, "published signature_invalid")
+    s.publish(publication(seq=2), ROUTED, "event 1")
+    s.save("a_final_refusal_starts_no_hold")
+
+    s = StationScript(f, resend | 1, ones_per_link=1)
+    s.subscribe()
+    s.publish(publication(one=1), route="one", stalled=True)
+    s.publish(publication(one=1, seq=2), ROUTED, "published queue_full", "event", route="one")
+    s.publish(publication(one=1, seq=3), ROUTED, "event", route="one")
+    s.save("a_refused_anycast_starts_no_hold")

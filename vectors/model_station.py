@@ -21,6 +21,8 @@ class Link:
     capabilities: int
     filters: dict[int, str] = field(default_factory=dict)
     unread: list[Json] = field(default_factory=list)
+    # Section 9.9: the reason and the refused numbers of each held numbering.
+    holds: dict[tuple[object, ...], tuple[str, list[int]]] = field(default_factory=dict)
 
     def send(self, frame_type: str, **fields: object) -> None:
         self.unread.append({"frame_type": frame_type, **fields})
@@ -132,10 +134,22 @@ class Station:
             raise Refused("not_the_publisher")
         if (frame["route"] == "one") != ("one" in tbs):
             raise Refused("route_mismatch")
+        numbering = tuple(tbs.get(key) for key in ("publisher", "realm", "topic", "epoch", "one"))
+        if numbering in link.holds:
+            reason, refused = link.holds[numbering]
+            if tbs["seq"] > max(refused):
+                refused.append(tbs["seq"])
+                raise Refused(reason)
+            del link.holds[numbering]
         if signed["tbs"] not in self.admitted:
             if late_fault:
                 raise late_fault
-            self.admitted[signed["tbs"]] = self.route(tbs["topic"], anycast="one" in tbs)
+            try:
+                self.admitted[signed["tbs"]] = self.route(tbs["topic"], anycast="one" in tbs)
+            except Refused as error:
+                if link.capabilities & K.resend and "one" not in tbs:
+                    link.holds[numbering] = (error.reason, [tbs["seq"]])
+                raise
         return self.admitted[signed["tbs"]]
 
     def route(self, topic: str, *, anycast: bool) -> int:

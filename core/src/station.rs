@@ -29,6 +29,7 @@ mod cursor;
 mod dead_letters;
 mod duplicates;
 mod fallback;
+mod holds;
 mod link_verifier;
 mod links;
 mod logs;

@@ -41,7 +41,7 @@ pub struct StationLimits {
     /// behind in their sequence. A copy of an evicted publication is refused with `dedup_full`.
     pub dedup_entries: usize,
     /// Unanswered publications per link. Default 1024. A further one is refused with `window_full`.
-    /// On a link with batch signatures, it waits instead.
+    /// On a link with batch signatures, or from a node that resends, it waits instead.
     pub publish_window: usize,
     /// Cached decoded public keys. Default 65,536, at most 400 bytes each. An evicted key is
     /// decoded again when needed.
@@ -139,7 +139,7 @@ impl StationLimits {
             .links
             .saturating_mul(self.filters_per_link)
             .saturating_mul(self.topics);
-        // Answers that back-pressure delays, and sequences that are turned back.
+        // Answers that back-pressure delays, and sequences that are held.
         let waiting = self.links.saturating_mul(self.publish_window);
         let topic = sum(&[(1, 2048 + 2 * TOPIC), (self.ring_items, 160)]);
         let realms = self.subscribed_realms.saturating_add(pinned);

@@ -26,6 +26,7 @@ use super::config::{StationConfig, ValidStationConfig};
 use super::dead_letters::{DeadLetter, DeadLetters};
 use super::duplicates::Duplicates;
 use super::fallback::Fallback;
+use super::holds::Holds;
 use super::links::Links;
 use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
@@ -103,6 +104,7 @@ pub struct Station {
     backpressure: Backpressure,
     anycast_waits: AnycastWaits,
     fallback: Fallback,
+    holds: Holds,
     mesh: Mesh,
     relay: Relay,
     pending: PendingAnswers,
@@ -144,6 +146,7 @@ impl Station {
             backpressure: Backpressure::new(limits.ring_items),
             anycast_waits: AnycastWaits::default(),
             fallback: Fallback::new(limits),
+            holds: Holds::new(limits.publish_window),
             mesh: Mesh::new(now, &config, seed),
             relay: Relay::new(config.backbone_realms(), config.backbone_budget()),
             pending: PendingAnswers::default(),
@@ -266,7 +269,7 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
-        self.fallback.remove_link(link);
+        self.holds.remove_link(link);
         self.anycast_waits.remove_link(link);
         self.records.remove_link(link);
         let peer = self.links.station(link);

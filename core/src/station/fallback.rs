@@ -5,13 +5,13 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use super::types::{FilterKey, LINGER, SequenceKey, sequence_key};
+use super::types::{FilterKey, LINGER};
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
 use crate::time::{Instant, WallMs};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Freshness, Publication};
-use crate::{LinkId, PublicationHash, RealmId};
+use crate::{PublicationHash, RealmId};
 
 /// The readers of one filter that need single signatures.
 #[derive(Debug, Default)]
@@ -26,8 +26,6 @@ pub(super) struct Fallback {
     limits: StationLimits,
     needs: BTreeMap<RealmId, FilterTrie<Need>>,
     lingering: Deadlines<FilterKey>,
-    /// The highest number that was turned back in each sequence that has not returned yet.
-    turned_back: BTreeMap<LinkId, BTreeMap<SequenceKey, u64>>,
     /// Batch-signed publications from peers that a reader had to skip, by expiry.
     missed: BTreeSet<(WallMs, PublicationHash)>,
 }
@@ -76,39 +74,6 @@ impl Fallback {
         filters.is_some_and(|filters| filters.matches(publication.topic))
     }
 
-    /// Decides whether to turn a publication back. `unreadable` means that its form requires that.
-    ///
-    /// Later publications of the sequence are turned back too, until one returns. A publication
-    /// that already has a single signature would otherwise overtake the others.
-    pub(super) fn turn_back(
-        &mut self,
-        link: LinkId,
-        publication: &Publication<'_>,
-        unreadable: bool,
-    ) -> bool {
-        if !unreadable && !self.turned_back.contains_key(&link) {
-            return false;
-        }
-        let sequences = self.turned_back.entry(link).or_default();
-        let (key, seq) = (sequence_key(publication), publication.seq);
-        let highest = sequences.remove(&key);
-        let overtakes = highest.is_some_and(|highest| seq > highest || publication.batch.is_some());
-        if unreadable || overtakes {
-            // Only sequences that their publisher has abandoned can fill the table.
-            if sequences.len() >= self.limits.publish_window {
-                sequences.pop_first();
-            }
-            sequences.insert(key, seq.max(highest.unwrap_or(0)));
-        } else if sequences.is_empty() {
-            self.remove_link(link);
-        }
-        unreadable || overtakes
-    }
-
-    pub(super) fn remove_link(&mut self, link: LinkId) {
-        self.turned_back.remove(&link);
-    }
-
     /// Records that a reader must skip a publication, unless a singly signed copy arrives.
     pub(super) fn add_missed(&mut self, publication: &Publication<'_>) {
         if self.missed.len() >= self.limits.ring_items {
@@ -149,8 +114,7 @@ impl Fallback {
 
     pub(super) fn memory(&self) -> usize {
         let needs: usize = self.needs.values().map(FilterTrie::memory).sum();
-        let sequences: usize = self.turned_back.values().map(BTreeMap::len).sum();
-        needs + sequences * 48 + (self.lingering.len() + self.missed.len()) * 96
+        needs + (self.lingering.len() + self.missed.len()) * 96
     }
 }
 

@@ -110,6 +110,12 @@ impl Links {
         Some(self.connections.get(link)?.peer()?.id)
     }
 
+    /// Whether the node on this link resends what the station refuses for a passing reason.
+    pub(super) fn resends(&self, link: LinkId) -> bool {
+        let peer = self.connections.get(link).and_then(|found| found.peer());
+        peer.is_some_and(|peer| peer.capabilities & capability::RESEND != 0)
+    }
+
     pub(super) fn ids(&self) -> Vec<LinkId> {
         self.connections.iter().map(|(link, _)| link).collect()
     }

@@ -1,6 +1,6 @@
 //! The capability bits of the handshake (WIRE.md section 3.1).
 //!
-//! A link uses an extension only if both sides announced its bit.
+//! A link uses an extension only if both sides announced its bit. [`RESEND`] is the exception.
 
 /// The refusals `topics_full` and `queue_full`. A station may also pause the link for some seconds.
 pub const FLOW_CONTROL: u64 = 1 << 0;
@@ -14,3 +14,5 @@ pub const RECORDS: u64 = 1 << 3;
 pub const CALLS: u64 = 1 << 4;
 /// Positions that carry a hash of their log entry, and the frame `checkpoint`.
 pub const CHECKED_POSITIONS: u64 = 1 << 5;
+/// The node resends refused publications. Only a node announces this bit, and that suffices.
+pub const RESEND: u64 = 1 << 6;

@@ -13,6 +13,7 @@ use crate::inbound::dedup::EntryRef;
 use crate::station::backpressure::{Answer, Released};
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
+use crate::station::holds::Cause;
 use crate::station::logs::Slot;
 use crate::station::types::{PeerLinks, Queue, Rejection, TopicId};
 use crate::time::Now;
@@ -38,19 +39,27 @@ impl Station {
         verified: bool,
         ahead: &mut Lookahead<'_>,
     ) -> Intake {
-        // A client widens its window for batches without knowing the station's limit.
-        if self.links.check_window(link).is_err() && self.links.has_batches(link) {
+        // A client widens its window for batches without knowing the station's limit. A refusal
+        // could not hold a resending node's sequence, because the publication is not parsed yet.
+        if self.links.check_window(link).is_err()
+            && (self.links.has_batches(link) || self.links.resends(link))
+        {
             return Intake::Paused;
         }
         let id = frame.id;
         let mut checked = self.check_publish(now, link, sender, frame);
         if let Ok(input) = &mut checked {
             (input.origin, input.verified) = (Some((link, id)), verified);
-            if self.turn_back(link, id, input) {
-                return Intake::Open;
-            }
-            if self.defer(now, link, input) || self.defer_anycast(now, link, input) {
-                return Intake::Later;
+            match self.check_holds(link, input) {
+                Some(Cause::BatchSigned) => {
+                    self.turn_back(link, id);
+                    return Intake::Open;
+                }
+                Some(Cause::Refused(reason)) => checked = Err(reason.into()),
+                None if self.defer(now, link, input) || self.defer_anycast(now, link, input) => {
+                    return Intake::Later;
+                }
+                None => {}
             }
         }
         self.backpressure.end_deferral(link);
@@ -110,20 +119,43 @@ impl Station {
         self.links.answer_publish(link, id, Err(rejection));
     }
 
-    /// Asks the publisher for a single signature if necessary, and returns whether it did.
-    fn turn_back(&mut self, link: LinkId, id: u64, input: &Submission<'_>) -> bool {
+    /// Returns why a publication must go back to its publisher, if it must.
+    fn check_holds(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
         let publication = &input.publication;
+        if let Some(cause) = self.holds.check(link, publication) {
+            return Some(cause);
+        }
         let unreadable = publication.batch.is_some()
             && (self.fallback.matches(publication)
                 || self.check_size(publication.bytes.len()).is_err()
                 || input.claimants.iter().any(|claimant| claimant.terms.single));
-        if !self.fallback.turn_back(link, publication, unreadable) {
-            return false;
-        }
+        unreadable.then(|| {
+            self.holds.insert(link, publication, Cause::BatchSigned);
+            Cause::BatchSigned
+        })
+    }
+
+    /// Asks the publisher for a single signature.
+    fn turn_back(&mut self, link: LinkId, id: u64) {
         self.counts.turned_back += 1;
         self.backpressure.end_deferral(link);
         self.links.answer(link, &Frame::SignSingly(id));
-        true
+    }
+
+    /// Holds the sequence behind a passing refusal, if its publisher will resend it.
+    fn hold(
+        &mut self,
+        input: &Submission<'_>,
+        passing: Rejection<PublishRefusal>,
+    ) -> Rejection<PublishRefusal> {
+        if let Some((link, _)) = input.origin
+            && !input.publication.one
+            && self.links.resends(link)
+        {
+            self.holds
+                .insert(link, &input.publication, Cause::Refused(passing.reason));
+        }
+        passing
     }
 
     /// Whether a publication must wait because it would overrun a subscriber, a peer or its log.
@@ -242,7 +274,9 @@ impl Station {
         };
         let destination = match publication.one {
             true => self.route_anycast(now, input)?,
-            false => self.route(now, input)?,
+            false => self
+                .route(now, input)
+                .map_err(|rejection| self.hold(input, rejection))?,
         };
         let subscribers = match &destination {
             Destination::Nowhere => Some(remote),
@@ -259,7 +293,10 @@ impl Station {
                     input.via,
                     subscribers.unwrap_or(1),
                 )
-                .map_err(|_| self.dedup_full())?;
+                .map_err(|_| {
+                    let rejection = self.dedup_full();
+                    self.hold(input, rejection)
+                })?;
         }
         // A publication whose answer is outstanding counts when it is stored. The station that
         // takes a relayed anycast counts that.
@@ -290,7 +327,7 @@ impl Station {
             .get(&publication.realm)
             .ok_or(PublishRefusal::NotAllowed)?;
         if !log.is_available() {
-            return Err(PublishRefusal::Draining.into());
+            return Err(self.hold(input, PublishRefusal::Draining.into()));
         }
         // Copies meet in a shared log, or at the station that takes a relayed anycast.
         let is_untracked = match publication.one {

@@ -122,7 +122,7 @@ impl Station {
         report.add("realms", realms.len(), limits.subscribed_realms, bytes);
         let (capacity, bytes) = (
             subscriptions.saturating_add(limits.topics),
-            realms.interest_memory() + self.fallback.memory(),
+            realms.interest_memory() + self.fallback.memory() + self.holds.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
         let timers = links.timers()

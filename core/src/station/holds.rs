@@ -1,0 +1,77 @@
+//! Keeps a sequence in order while one of its publications is back at the publisher.
+//!
+//! A station sends a publication back to get a single signature (WIRE.md section 9.7), or with a
+//! passing refusal (section 9.9). It then *holds* that sequence on that link: it sends the later
+//! publications back too, until one of them returns.
+
+use alloc::collections::BTreeMap;
+
+use super::types::{SequenceKey, sequence_key};
+use crate::LinkId;
+use crate::code::PublishRefusal;
+use crate::wire::Publication;
+
+/// Why the first publication of a hold went back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    BatchSigned,
+    Refused(PublishRefusal),
+}
+
+#[derive(Debug)]
+struct Hold {
+    cause: Cause,
+    /// The highest number that went back.
+    highest: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Holds {
+    by_link: BTreeMap<LinkId, BTreeMap<SequenceKey, Hold>>,
+    max_per_link: usize,
+}
+
+impl Holds {
+    pub(super) fn new(max_per_link: usize) -> Self {
+        Self {
+            by_link: BTreeMap::new(),
+            max_per_link,
+        }
+    }
+
+    /// Holds the sequence of a publication that goes back.
+    pub(super) fn insert(&mut self, link: LinkId, publication: &Publication<'_>, cause: Cause) {
+        let holds = self.by_link.entry(link).or_default();
+        // Only sequences that their publisher has abandoned can fill the table.
+        if holds.len() >= self.max_per_link {
+            holds.pop_first();
+        }
+        let highest = publication.seq;
+        holds.insert(sequence_key(publication), Hold { cause, highest });
+    }
+
+    /// Returns why a publication must go back. A publication that has returned ends its hold.
+    pub(super) fn check(&mut self, link: LinkId, publication: &Publication<'_>) -> Option<Cause> {
+        let holds = self.by_link.get_mut(&link)?;
+        let key = sequence_key(publication);
+        let hold = holds.get_mut(&key)?;
+        let is_unchanged = hold.cause == Cause::BatchSigned && publication.batch.is_some();
+        if publication.seq > hold.highest || is_unchanged {
+            hold.highest = hold.highest.max(publication.seq);
+            return Some(hold.cause);
+        }
+        holds.remove(&key);
+        if holds.is_empty() {
+            self.remove_link(link);
+        }
+        None
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.by_link.remove(&link);
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.by_link.values().map(BTreeMap::len).sum::<usize>() * 48
+    }
+}
