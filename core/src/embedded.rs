@@ -44,6 +44,7 @@ mod node;
 mod outbox;
 mod refusal;
 mod subscription;
+mod window;
 
 pub use config::{Config, MAX_TOPIC, Sources, Storage};
 pub use event::{Event, Fact, Notice, SubscriptionId, Ticket};

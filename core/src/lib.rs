@@ -234,6 +234,7 @@ pub mod pump;
 pub mod record;
 #[cfg(feature = "alloc")]
 mod request;
+mod resend;
 mod rng;
 #[cfg(feature = "alloc")]
 mod sequences;

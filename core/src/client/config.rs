@@ -12,8 +12,8 @@ use crate::error::ConfigError;
 use crate::inbound::verdicts::{SourceLimits, SourceLimitsFault};
 use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
-use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
-use crate::{KeyId, NodeId, RealmId};
+use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MAX_TTL_MS, MIN_MAX_FRAME};
+use crate::{KeyId, NodeId, RealmId, resend};
 
 /// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
 /// events that it has already sent, so the hold must cover full socket buffers.
@@ -65,6 +65,7 @@ pub struct ClientConfig {
     pub(crate) stations: Vec<Option<NodeId>>,
     pub(crate) allow_local: bool,
     pub(crate) replication_factor: usize,
+    pub(crate) resend_for: Option<Duration>,
     pub(crate) order_timeout: Duration,
     pub(crate) max_frame: u32,
     pub(crate) probe_every: Duration,
@@ -84,6 +85,7 @@ impl ClientConfig {
             stations: Vec::new(),
             allow_local: false,
             replication_factor: 2,
+            resend_for: None,
             order_timeout: Duration::from_millis(250),
             max_frame: DEFAULT_MAX_FRAME,
             probe_every: PROBE_EVERY,
@@ -118,6 +120,21 @@ impl ClientConfig {
     #[must_use]
     pub fn replication_factor(mut self, links: usize) -> Self {
         self.replication_factor = links;
+        self
+    }
+
+    /// Resends each publication for up to `duration`, until a station accepts it or refuses it for
+    /// good. A publication's time to live also ends its resending. Default: no resending.
+    ///
+    /// A lost link, a missing answer and a passing refusal such as `draining` are then not final.
+    /// The client resends the oldest publication of a topic first, and before any new one.
+    /// Without a link, `publish` queues up to `ClientLimits::publish_window` publications and then
+    /// returns `WouldBlock`. An anycast waits for a link too, but is never sent twice.
+    ///
+    /// The queue is in memory. Closing the client settles what is left, mostly as `Unknown`.
+    #[must_use]
+    pub fn resend_for(mut self, duration: Duration) -> Self {
+        self.resend_for = Some(resend::duration(duration, Some(MAX_TTL_MS)));
         self
     }
 

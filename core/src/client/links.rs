@@ -51,7 +51,10 @@ impl PendingOutput for ClientLink {
 pub(super) struct Stopped {
     pub(super) station: StationRef,
     pub(super) diagnosis: (DiagnosticCode, &'static str),
+    /// The publications without an answer, oldest first.
     pub(super) unanswered: Vec<Ticket>,
+    /// How many of the last `unanswered` the driver has never seen.
+    pub(super) unsent: usize,
 }
 
 #[derive(Debug)]
@@ -69,8 +72,9 @@ impl Links {
             Batches::Off => 0,
             Batches::Accept | Batches::Sign => capability::BATCH,
         };
+        let resend = config.resend_for.map_or(0, |_| capability::RESEND);
         let settings = LinkSettings {
-            capabilities: batch | capability::RECORDS | capability::CHECKED_POSITIONS,
+            capabilities: batch | resend | capability::RECORDS | capability::CHECKED_POSITIONS,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,
@@ -144,12 +148,18 @@ impl Links {
     pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> Option<Stopped> {
         let connection = self.connections.stop(link, ending)?;
         let state = &mut connection.state;
-        state.queue.clear();
+        // A station can answer a publication that is still queued, which removes it from the window.
+        let is_unsent = |frame: &QueuedFrame| match frame {
+            QueuedFrame::Publish(_, id) => state.unanswered.contains(*id),
+            QueuedFrame::Encoded(_) => false,
+        };
+        let unsent = state.queue.drain(..).filter(is_unsent).count();
         state.writing.clear();
         self.dialler.handle_stopped(state.station, ending);
         Some(Stopped {
             station: state.station,
             unanswered: state.unanswered.take(|_, _| true),
+            unsent,
             diagnosis: connection.diagnose(ending.reason()),
         })
     }

@@ -1,9 +1,12 @@
 //! Outgoing publications, from numbering and signing until their outcome is known.
 //!
-//! `send` takes a request up to the links. This file follows the answers.
+//! `send` takes a request up to the links. This file follows the answers. `reassign` finds
+//! another link after a lost one, or after a passing refusal.
 
 mod buffers;
+mod pauses;
 mod publisher;
+mod reassign;
 mod send;
 mod signing;
 mod timers;
@@ -12,6 +15,7 @@ mod unsettled;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use self::pauses::Pauses;
 use self::publisher::Publisher;
 use self::signing::{PendingBatch, SinglySigned};
 use self::timers::Timers;
@@ -24,8 +28,7 @@ use crate::error::Misuse;
 use crate::limits::{ClientLimits, MemoryReport};
 use crate::rng::Entropy;
 use crate::sequences::Sequences;
-use crate::time::{Instant, Now};
-use crate::wire::Route;
+use crate::time::{Instant, Now, soonest};
 use crate::{LinkId, NodeId, PublisherId, Ticket};
 
 /// Everything that the outbox borrows for one call.
@@ -41,8 +44,12 @@ pub(super) struct SendContext<'a> {
 pub(super) struct Outbox {
     node: NodeId,
     unsettled: Arena<Ticket, Unsettled>,
-    /// One entry for each lost link of a publication, oldest first.
-    needs_link: VecDeque<Ticket>,
+    /// One entry for each link that a publication waits for, by rank and then by insertion. Without
+    /// resending, all ranks are 0.
+    needs_link: VecDeque<(u64, Ticket)>,
+    /// The rank of the newest publication.
+    last_rank: u64,
+    pauses: Pauses,
     publishers: Arena<PublisherId, Publisher>,
     timers: Timers,
     batch: PendingBatch,
@@ -66,6 +73,8 @@ impl Outbox {
                 Batches::Off | Batches::Accept => Arena::default(),
             },
             needs_link: VecDeque::new(),
+            last_rank: 0,
+            pauses: Pauses::default(),
             publishers: Arena::default(),
             timers: Timers::default(),
             batch: PendingBatch::default(),
@@ -100,8 +109,20 @@ impl Outbox {
         ticket: Ticket,
         outcome: Outcome,
     ) {
+        if matches!(outcome, Outcome::Routed { .. } | Outcome::NoSubscriber) {
+            self.pauses.forgive(link);
+        }
         if let Some(unsettled) = self.unsettled.get_mut(ticket) {
-            unsettled.finish_attempt(link, outcome);
+            let is_passing = unsettled.handle_answer(link, outcome);
+            while let Some(holding) = unsettled.owed_return() {
+                unsettled.add_link(holding);
+                cx.links.send(cx.now.mono, holding, ticket, cx.actions);
+            }
+            if is_passing {
+                let epoch = unsettled.outgoing.epoch;
+                self.pauses.handle_refused(cx.now.mono, link, epoch);
+                self.request_link(ticket);
+            }
         }
         self.settle_if_answered(cx, ticket);
         self.reassign(cx);
@@ -139,49 +160,32 @@ impl Outbox {
         }
     }
 
-    /// Moves the unanswered publications of a lost link to other links.
+    /// Moves the unanswered publications of a lost link to other links. The last `unsent` of them
+    /// cannot have arrived.
     pub(super) fn handle_link_ended(
         &mut self,
         cx: &mut SendContext<'_>,
         link: LinkId,
         tickets: &[Ticket],
+        unsent: usize,
     ) {
-        for ticket in tickets {
-            if let Some(unsettled) = self.unsettled.get_mut(*ticket) {
-                unsettled.finish_attempt(link, Outcome::Unknown);
-                // An anycast may have arrived, so it is never retried.
-                if unsettled.outgoing.route == Route::All {
-                    unsettled.links_needed += 1;
-                    self.needs_link.push_back(*ticket);
-                }
+        self.pauses.forgive(link);
+        for (index, ticket) in tickets.iter().enumerate() {
+            if let Some(unsettled) = self.unsettled.get_mut(*ticket)
+                && unsettled.handle_link_ended(link, index + unsent < tickets.len())
+            {
+                self.request_link(*ticket);
+            }
+        }
+        if cx.config.resend_for.is_some() {
+            for (_, unsettled) in self.unsettled.iter_mut() {
+                unsettled.waive_return(link);
             }
         }
         self.reassign(cx);
         for ticket in tickets {
             self.settle_if_answered(cx, *ticket);
         }
-    }
-
-    /// Sends publications that have lost a link on any link that has room now.
-    pub(super) fn reassign(&mut self, cx: &mut SendContext<'_>) {
-        if self.needs_link.is_empty() {
-            return;
-        }
-        self.sign_batch(cx);
-        cx.links.by_load(&mut self.loads);
-        self.needs_link.retain(|&ticket| {
-            let Some(unsettled) = self.unsettled.get_mut(ticket) else {
-                return false;
-            };
-            let Some(link) = replacement(unsettled, &self.loads, cx.config) else {
-                return true;
-            };
-            unsettled.links_needed -= 1;
-            unsettled.add_link(link);
-            cx.links.send(cx.now.mono, link, ticket, cx.actions);
-            cx.links.by_load(&mut self.loads);
-            false
-        });
     }
 
     fn settle_if_answered(&mut self, cx: &mut SendContext<'_>, ticket: Ticket) {
@@ -199,7 +203,7 @@ impl Outbox {
         for link in settled.awaiting() {
             cx.links.withdraw(link, ticket);
         }
-        let outcome = settled.outcome;
+        let outcome = settled.final_outcome();
         if !settled.is_announcement {
             cx.actions.push_back(Action::Settle { ticket, outcome });
         }
@@ -273,16 +277,18 @@ impl Outbox {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| at)
+        let deadline = self.timers.first().map(|(at, _)| at);
+        soonest(deadline, self.pauses.poll_timeout())
     }
 
-    /// Settles one publication whose deadline has passed, or extends that deadline.
+    /// Settles one publication whose deadline has passed, or extends that deadline. If none has
+    /// passed, the pauses are over.
     pub(super) fn handle_timeout(&mut self, cx: &mut SendContext<'_>) {
         let Some((due, ticket)) = self.timers.first().filter(|(at, _)| *at <= cx.now.mono) else {
-            return;
+            return self.end_pauses(cx);
         };
         if let Some(unsettled) = self.unsettled.get_mut(ticket)
-            && let Some(deadline) = unsettled.extended_deadline(cx.links)
+            && let Some(deadline) = unsettled.extended_deadline(cx.now.mono, cx.links)
             && deadline > cx.now.mono
         {
             unsettled.deadline = deadline;
@@ -294,6 +300,15 @@ impl Outbox {
         }
     }
 
+    fn end_pauses(&mut self, cx: &mut SendContext<'_>) {
+        let unanswered = self.unsettled.iter().flat_map(|(_, unsettled)| {
+            let links = unsettled.awaiting();
+            links.map(|link| (link, unsettled.outgoing.epoch))
+        });
+        self.pauses.handle_timeout(cx.now.mono, unanswered);
+        self.reassign(cx);
+    }
+
     pub(super) fn sweep(&mut self) {
         self.batch.sweep();
     }
@@ -303,7 +318,9 @@ impl Outbox {
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
-        let bytes = self.unsettled.memory() + self.needs_link.capacity() * size_of::<Ticket>();
+        let bytes = self.unsettled.memory()
+            + self.needs_link.capacity() * size_of::<(u64, Ticket)>()
+            + self.pauses.memory();
         let max_tickets = limits.tickets + limits.open_publishers;
         report.add("tickets", self.len(), max_tickets, bytes);
         let (used, bytes) = (self.publishers.len(), self.publishers.memory());
@@ -314,22 +331,4 @@ impl Outbox {
         );
         report.add("counters", used, limits.counters, bytes);
     }
-}
-
-/// Chooses a link in place of a lost one, and signs the publication singly if that link needs it.
-fn replacement(
-    unsettled: &mut Unsettled,
-    loads: &[LinkLoad],
-    config: &ClientConfig,
-) -> Option<LinkId> {
-    let len = unsettled.outgoing.single_len;
-    let load = loads.iter().find(|load| {
-        load.unanswered < config.limits.publish_window
-            && len <= load.max_len
-            && !unsettled.has_tried(load.link)
-    })?;
-    if !load.fits_batched(len) {
-        unsettled.outgoing.sign_singly(&*config.signer.0).ok()?;
-    }
-    unsettled.outgoing.signed().map(|_| load.link)
 }

@@ -197,6 +197,12 @@ impl<'a> Connection<'a> {
         self.next_id
     }
 
+    /// Takes an id that no request will use.
+    pub(super) fn skip_id(&mut self) -> u64 {
+        self.next_id += 1;
+        self.next_id - 1
+    }
+
     /// Queues a frame. The writer must be free.
     pub(super) fn send(&mut self, frame: &Frame<'_>) {
         self.next_id += u64::from(matches!(frame, Frame::Publish(_) | Frame::Subscribe(_)));

@@ -13,13 +13,17 @@ use super::inbox::Inbox;
 use super::outbox::{self, Outbox};
 use super::refusal::check_name;
 use super::subscription::Subscription;
+use super::window::Window;
 use super::{Config, Event, Refusal, Sources, Storage, SubscriptionId, Ticket};
 use crate::code::{CloseReason, ObjectFault, SealPolicy, UnopenedReason};
 use crate::crypto::Seal;
 use crate::keyring::{KeyPeriod, KeySelector, KeysFault};
+use crate::wire::capability::RESEND;
 use crate::wire::cbor::{Bounds, MAX_DEPTH, MAX_ITEMS, Simples, walk};
 use crate::wire::{Body, Draft, Frame, MAX_HEAD, Publish, Route};
-use crate::{Binding, Entropy, Instant, LinkError, NodeId, Now, RealmId, Seed, WallMs, topic};
+use crate::{
+    Binding, Duration, Entropy, Instant, LinkError, NodeId, Now, RealmId, Seed, WallMs, topic,
+};
 
 /// A payload lies inside one map. A frame of this node is too short to reach the item limit.
 const PAYLOAD: Bounds = Bounds {
@@ -45,6 +49,7 @@ pub struct Node<'a, const SUBSCRIPTIONS: usize = 1, const TOPICS: usize = 2> {
     next_subscription: u32,
     inbox: Inbox<'a>,
     outbox: Outbox<'a, TOPICS>,
+    window: Window<'a>,
     group: Group<'a>,
     /// Holds a decrypted payload or a freshly signed publication.
     scratch: &'a mut [u8],
@@ -74,10 +79,22 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
             next_subscription: 0,
             inbox: Inbox::new(&mut storage.lanes, &mut storage.held, buffers),
             outbox: Outbox::new(config.stored_epoch),
+            window: Window::default(),
             group: Group::new(seed.fork("keyring")),
             scratch: &mut storage.scratch,
             discarded: None,
         }
+    }
+
+    /// Resends each publication for up to `duration` and ten minutes at most, until the station
+    /// accepts it or refuses it for good. Call this before the node connects. A second call has no
+    /// effect.
+    ///
+    /// `buffer` holds the unsettled publications, each of which needs less than one frame. While it
+    /// has room, [`publish`](Self::publish) also works without a link.
+    pub fn resend_for(&mut self, duration: Duration, buffer: &'a mut [u8]) {
+        self.config.link.capabilities |= RESEND;
+        self.window.resend_for(duration, buffer);
     }
 
     /// This node's id.
@@ -160,8 +177,15 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         check_name(topic, topic::check_topic)?;
         walk(payload, Simples::Anywhere, PAYLOAD).map_err(Refusal::BadPayload)?;
         let now = self.advance_clock(now);
-        let station = self.connection.peer().ok_or(Refusal::NoStation)?;
-        let limit = self.scratch.len().min(station.max_frame as usize) - MAX_HEAD;
+        let max_frame = match self.connection.peer() {
+            Some(station) => self.scratch.len().min(station.max_frame as usize),
+            None if self.window.resends() && now.wall.as_millis() != 0 => self.scratch.len(),
+            None => return Err(Refusal::NoStation),
+        };
+        let limit = self.window.max_len().min(max_frame - MAX_HEAD);
+        if self.window.is_full() {
+            return Err(Refusal::WouldBlock);
+        }
         let spare = self.connection.spare().ok_or(Refusal::WouldBlock)?;
         let (epoch, seq) = self.outbox.next_number(now.wall, (realm, topic))?;
         let draft = Draft {
@@ -187,15 +211,17 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         }
         let object = &mut self.scratch[..limit];
         let publication = outbox::sign(&draft, seal.as_ref(), self.config.signer, spare, object)?;
-        let (id, clock) = (self.connection.next_id(), self.connection.clock(now.mono));
-        self.connection.send(&Frame::Publish(Publish {
-            id,
-            route: Route::All,
-            publication,
-        }));
-        self.outbox
-            .commit(clock, (realm, topic), (epoch, seq), Ticket(id));
-        Ok(Ticket(id))
+        let ticket = Ticket(self.connection.next_id());
+        if self.window.resends() {
+            self.window.queue(now.mono, ticket, publication)?;
+            self.connection.skip_id();
+        } else {
+            self.window.sent(self.connection.clock(now.mono), ticket);
+            self.connection.send(&publish_frame(ticket.0, publication));
+        }
+        self.outbox.commit((realm, topic), (epoch, seq));
+        self.flush();
+        Ok(ticket)
     }
 
     /// Confirms that the device has durably stored the epoch from [`Refusal::EpochNotKept`].
@@ -307,7 +333,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
             .subscriptions
             .iter_mut()
             .try_for_each(|s| s.handle_timeout(clock));
-        if let Err(detail) = answered.and_then(|()| self.outbox.handle_timeout(clock)) {
+        if let Err(detail) = answered.and_then(|()| self.window.handle_timeout(clock)) {
             self.end_link(CloseReason::LivenessLost, None, Some(detail));
         }
         self.flush();
@@ -318,7 +344,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         let parts = [
             self.connection.poll_timeout(),
             self.inbox.poll_timeout(),
-            self.outbox.poll_timeout(),
+            self.window.poll_timeout(),
             self.group.keyring.poll_timeout(),
         ];
         let subscriptions = self.subscriptions.iter().map(Subscription::poll_timeout);
@@ -334,7 +360,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         let notice = |s: &mut Subscription<'_>| Some(Event::Notice(s.id, s.poll_notice(now)?));
         (self.connection.poll_event(now))
             .or_else(|| Some(Event::KeysWanted(self.group.keyring.poll_ask()?.which)))
-            .or_else(|| self.outbox.poll_event())
+            .or_else(|| self.window.poll_event())
             .or_else(|| self.discarded.take().map(Event::Discarded))
             .or_else(|| self.subscriptions.iter_mut().find_map(notice))
             .or_else(|| self.deliver(ready?))
@@ -360,8 +386,11 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
                 self.connection.next_id(),
             );
             let mut subscriptions = self.subscriptions.iter_mut();
+            let max_len = station.max_frame as usize - MAX_HEAD;
             if let Some(frame) = subscriptions.find_map(|s| s.poll_frame(clock, &station.id, id)) {
                 self.connection.send(&frame);
+            } else if let Some(publication) = self.window.poll_send(clock, id, max_len) {
+                self.connection.send(&publish_frame(id, publication));
             }
         }
         self.subscriptions.retain(|s| !s.has_ended());
@@ -378,11 +407,19 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         detail: Option<&'static str>,
     ) {
         self.connection.end(self.now.mono, reason, error, detail);
-        self.outbox.handle_link_ended();
+        self.window.handle_link_ended(self.now.mono);
         for subscription in &mut self.subscriptions {
             subscription.interrupt(self.now, reason);
         }
     }
+}
+
+fn publish_frame(id: u64, publication: &[u8]) -> Frame<'_> {
+    Frame::Publish(Publish {
+        id,
+        route: Route::All,
+        publication,
+    })
 }
 
 impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> fmt::Debug

@@ -1,26 +1,15 @@
-//! Numbers and signs outgoing publications, and tracks their outcomes.
+//! Numbers and signs outgoing publications.
 
-use heapless::{LinearMap, Vec};
+use heapless::LinearMap;
 
-use super::connection::Deadline;
-use super::{Event, Refusal, Ticket};
-use crate::code::{OutcomeCode, PublishRefusal};
+use super::Refusal;
 use crate::crypto::{Seal, Signer};
-use crate::link::answer_timer::ReadClock;
 use crate::wire::cbor::SliceSink;
 use crate::wire::object::{PUBLICATION_LABEL, sign_tbs, write_object};
-use crate::wire::{Draft, NUMBER_LIMIT, Published};
-use crate::{Instant, RealmId, WallMs};
-
-/// The number of publications that can be unsettled.
-const WINDOW: usize = 4;
+use crate::wire::{Draft, NUMBER_LIMIT};
+use crate::{RealmId, WallMs};
 
 type Topic<'a> = (RealmId, &'a str);
-
-struct Pending {
-    ticket: Ticket,
-    outcome: Option<(OutcomeCode, Option<PublishRefusal>)>,
-}
 
 pub(super) struct Outbox<'a, const TOPICS: usize> {
     /// The last `(epoch, seq)` of each topic.
@@ -28,9 +17,6 @@ pub(super) struct Outbox<'a, const TOPICS: usize> {
     last_epoch: u64,
     /// The greatest epoch that the device has stored.
     kept: u64,
-    window: Vec<Pending, WINDOW>,
-    /// The deadline of the oldest unanswered publication.
-    deadline: Option<Deadline>,
 }
 
 impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
@@ -39,8 +25,6 @@ impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
             sequences: LinearMap::new(),
             last_epoch: stored_epoch.unwrap_or(0),
             kept: stored_epoch.unwrap_or(u64::MAX),
-            window: Vec::new(),
-            deadline: None,
         }
     }
 
@@ -54,9 +38,6 @@ impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
         wall: WallMs,
         topic: Topic<'a>,
     ) -> Result<(u64, u64), Refusal> {
-        if self.window.is_full() {
-            return Err(Refusal::WouldBlock);
-        }
         if let Some((epoch, seq)) = self.sequences.get(&topic) {
             return Ok((*epoch, seq + 1));
         }
@@ -70,75 +51,11 @@ impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
         }
     }
 
-    /// Records that the publication with the `number` from `next_number` was sent.
-    pub(super) fn commit(
-        &mut self,
-        clock: ReadClock,
-        topic: Topic<'a>,
-        number: (u64, u64),
-        ticket: Ticket,
-    ) {
-        let outcome = None;
-        let stored = self.sequences.insert(topic, number).is_ok()
-            && self.window.push(Pending { ticket, outcome }).is_ok();
+    /// Marks the `number` from `next_number` as used.
+    pub(super) fn commit(&mut self, topic: Topic<'a>, number: (u64, u64)) {
+        let stored = self.sequences.insert(topic, number).is_ok();
         debug_assert!(stored, "next_number checks for room");
         self.last_epoch = self.last_epoch.max(number.0);
-        self.deadline.get_or_insert_with(|| Deadline::start(clock));
-    }
-
-    pub(super) fn handle_answer(&mut self, clock: ReadClock, answer: &Published) {
-        let oldest = self.oldest();
-        if let Some(pending) = self
-            .window
-            .iter_mut()
-            .find(|pending| pending.ticket.0 == answer.id)
-        {
-            pending
-                .outcome
-                .get_or_insert((answer.outcome, answer.reason));
-        }
-        if self.oldest() != oldest {
-            self.deadline = self.oldest().map(|_| Deadline::start(clock));
-        }
-    }
-
-    fn oldest(&self) -> Option<Ticket> {
-        let unanswered = self.window.iter().find(|pending| pending.outcome.is_none());
-        Some(unanswered?.ticket)
-    }
-
-    pub(super) fn handle_link_ended(&mut self) {
-        self.deadline = None;
-        for pending in &mut self.window {
-            pending.outcome.get_or_insert((OutcomeCode::Unknown, None));
-        }
-    }
-
-    /// The error is the detail of the `goodbye` for a station that has missed its deadline.
-    pub(super) fn handle_timeout(&mut self, clock: ReadClock) -> Result<(), &'static str> {
-        match self
-            .deadline
-            .as_mut()
-            .map(|deadline| deadline.has_passed(clock))
-        {
-            Some(true) => Err("publish_unanswered"),
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        Some(self.deadline?.at)
-    }
-
-    /// Returns outcomes in the order of publishing.
-    pub(super) fn poll_event(&mut self) -> Option<Event<'static>> {
-        let (outcome, refusal) = self.window.first()?.outcome?;
-        let ticket = self.window.remove(0).ticket;
-        Some(Event::Settled {
-            ticket,
-            outcome,
-            refusal,
-        })
     }
 }
 

@@ -26,13 +26,13 @@ pub enum Refusal {
     NoKey(NoKey),
     /// The list of publishers is empty.
     NoSources,
-    /// The link is not established.
+    /// The link is not established. A node that resends needs no link once it knows the time.
     NoStation,
     /// The signer failed.
     Signer,
     /// Topics that begin with `_` are reserved.
     SystemTopic,
-    /// The publication does not fit in a frame.
+    /// The publication does not fit in a frame, or in the buffer for resending.
     TooLarge {
         /// The number of bytes by which it is too long.
         excess: usize,
@@ -41,7 +41,7 @@ pub enum Refusal {
     TooManySubscriptions,
     /// The node has reached its `TOPICS`.
     TooManyTopics,
-    /// Output is unwritten, or four publications are unsettled.
+    /// Output is unwritten, four publications are unsettled, or the buffer for resending is full.
     WouldBlock,
 }
 

@@ -18,6 +18,7 @@ mod limits;
 mod loss_reports;
 mod order;
 mod refusals;
+mod resending;
 mod signature_checks;
 mod sources;
 

@@ -4,5 +4,6 @@ mod device;
 mod limits;
 mod link;
 mod receiving;
+mod resending;
 mod sealed;
 mod seeded;

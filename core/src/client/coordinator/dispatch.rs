@@ -381,7 +381,8 @@ impl Client {
         self.upstream
             .handle_link_ended(self.now, link, ending.reason());
         self.drain_upstream();
-        self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, &stopped.unanswered));
+        let (unanswered, unsent) = (&stopped.unanswered, stopped.unsent);
+        self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, unanswered, unsent));
         self.records.remove_link(self.now, link);
         self.remove_call_link(link);
         true

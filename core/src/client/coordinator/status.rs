@@ -4,12 +4,18 @@ use super::Client;
 use crate::client::{ClientStatus, GroupStatus, SubscriptionStatus};
 use crate::code::DiagnosticCode;
 use crate::limits::MemoryReport;
-use crate::{GroupId, LinkId, NodeId, SubscriptionId};
+use crate::{Duration, GroupId, LinkId, NodeId, SubscriptionId};
 
 impl Client {
     /// The client's identity.
     pub fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// How long the client resends a publication at most. `None` without
+    /// [`ClientConfig::resend_for`](crate::ClientConfig::resend_for).
+    pub fn resends_for(&self) -> Option<Duration> {
+        self.config.resend_for
     }
 
     /// The proven identity of a link's station. `None` during the handshake.

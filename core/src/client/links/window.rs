@@ -41,6 +41,10 @@ impl PublishWindow {
         self.has_backlog |= self.len() >= BACKLOG;
     }
 
+    pub(super) fn contains(&self, id: u64) -> bool {
+        self.position(id).is_some()
+    }
+
     fn position(&self, id: u64) -> Option<usize> {
         match self.unanswered.front()?.0 == id {
             true => Some(0),

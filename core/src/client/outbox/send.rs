@@ -5,9 +5,8 @@
 use alloc::vec::Vec;
 
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
-use super::unsettled::Unsettled;
+use super::unsettled::{Resend, Unsettled};
 use super::{Outbox, SendContext};
-use crate::Ticket;
 use crate::action::Outcome;
 use crate::client::config::Batches;
 use crate::client::types::LinkLoad;
@@ -16,7 +15,8 @@ use crate::error::Refusal;
 use crate::request::Publish;
 use crate::sequences::SequenceNumber;
 use crate::time::Now;
-use crate::wire::{Body, Draft, Route};
+use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
+use crate::{Ticket, resend};
 
 /// The largest payload to which `ClientLimits::batch_window` applies.
 const SMALL_PAYLOAD: usize = 16 * 1024;
@@ -62,7 +62,14 @@ impl Outbox {
                 false => limits.publish_window,
             };
         let busiest = self.loads.iter().map(|load| load.unanswered).max();
-        if busiest.ok_or(Refusal::NoStation)? >= window || self.len() >= limits.tickets {
+        if busiest.is_none() && cx.config.resend_for.is_none() {
+            return Err(Refusal::NoStation);
+        }
+        let must_wait = self.must_wait(cx, number.epoch);
+        if busiest.unwrap_or(0) >= window
+            || self.len() >= limits.tickets
+            || must_wait && self.len() >= limits.publish_window
+        {
             return Err(Refusal::WouldBlock);
         }
         number.check()?;
@@ -77,13 +84,35 @@ impl Outbox {
         {
             self.announce(cx, &started);
         }
-        Ok(self.send(cx, Unsettled::new(cx.now.mono, outgoing, request.publisher)))
+        let unsettled = self.track(cx, request, outgoing);
+        Ok(self.send(cx, unsettled, must_wait))
+    }
+
+    /// Whether a resending client must queue a new publication of this sequence, because none of
+    /// the chosen links can take it in order.
+    fn must_wait(&self, cx: &SendContext<'_>, epoch: u64) -> bool {
+        let is_paused = |load: &LinkLoad| self.pauses.contains(load.link, epoch);
+        cx.config.resend_for.is_some()
+            && (self.loads.iter().all(is_paused) || self.would_overtake(epoch))
+    }
+
+    fn track(&mut self, cx: &SendContext<'_>, request: &Publish, outgoing: Outgoing) -> Unsettled {
+        self.last_rank += 1;
+        let resend = cx.config.resend_for.map(|resend_for| {
+            let duration = resend::duration(resend_for, request.ttl_ms().ok().flatten());
+            Resend {
+                rank: self.last_rank,
+                until: cx.now.mono.saturating_add(duration),
+            }
+        });
+        Unsettled::new(cx.now.mono, outgoing, request.publisher, resend)
     }
 
     /// Chooses one link for an anycast, and otherwise up to `replication_factor`.
     pub(super) fn choose_links(&mut self, cx: &SendContext<'_>, request: &Publish) {
         let (links, copies) = (&mut self.loads, cx.config.replication_factor);
         cx.links.by_load(links);
+        self.pauses.sort(links);
         // The full window of an unresponsive station must not block the other stations.
         let window = cx.config.limits.publish_window;
         let counts = |load: &LinkLoad| !load.is_unresponsive || load.unanswered < window;
@@ -103,9 +132,10 @@ impl Outbox {
                 .next_kept(wall, request.realm, &request.topic)
             && let Ok(outgoing) = self.encode(cx, request, number, None, false)
         {
-            let mut unsettled = Unsettled::new(cx.now.mono, outgoing, None);
+            let mut unsettled = self.track(cx, request, outgoing);
             unsettled.is_announcement = true;
-            self.send(cx, unsettled);
+            let must_wait = self.must_wait(cx, number.epoch);
+            self.send(cx, unsettled, must_wait);
         } else {
             self.announcements_dropped += 1;
         }
@@ -137,12 +167,12 @@ impl Outbox {
             Some(_) => draft.sealed_object_len(signer.profile()),
             None => draft.object_len(signer.profile()),
         };
-        let limit = self
-            .loads
-            .iter()
-            .map(|load| load.max_len)
-            .min()
-            .unwrap_or(0) as u32;
+        let limit = match self.loads.iter().map(|load| load.max_len).min() {
+            Some(limit) => limit as u32,
+            None if cx.config.resend_for.is_none() => 0,
+            // `reassign` refuses the publication if the station's limit turns out to be lower.
+            None => cx.config.max_frame.max(DEFAULT_MAX_FRAME) - MAX_HEAD as u32,
+        };
         if len > limit as usize {
             return Err(Refusal::TooLarge { limit });
         }
@@ -176,19 +206,35 @@ impl Outbox {
         })
     }
 
-    /// Queues a publication on the chosen links.
-    fn send(&mut self, cx: &mut SendContext<'_>, mut unsettled: Unsettled) -> Ticket {
-        self.unsettled.insert_with(|ticket| {
+    /// Queues a publication on the chosen links. If it `must_wait`, `reassign` finds its links.
+    fn send(
+        &mut self,
+        cx: &mut SendContext<'_>,
+        mut unsettled: Unsettled,
+        must_wait: bool,
+    ) -> Ticket {
+        let Outgoing { epoch, route, .. } = unsettled.outgoing;
+        let ticket = self.unsettled.insert_with(|ticket| {
             self.timers.insert(unsettled.deadline, ticket);
             if unsettled.outgoing.object.is_none() {
                 self.batch.add(ticket);
             }
             for load in &self.loads {
-                unsettled.add_link(load.link);
-                cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+                if !must_wait && !self.pauses.contains(load.link, epoch) {
+                    unsettled.add_link(load.link);
+                    cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+                }
             }
             unsettled
-        })
+        });
+        if must_wait {
+            let copies = match route {
+                Route::One => 1,
+                _ => cx.config.replication_factor,
+            };
+            (0..copies).for_each(|_| self.request_link(ticket));
+        }
+        ticket
     }
 
     /// Signs the pending batch. If the signer fails, the publications leave their links and settle
@@ -205,8 +251,9 @@ impl Outbox {
                 self.signatures_failed += 1;
                 for link in unsettled.awaiting().collect::<Vec<_>>() {
                     cx.links.withdraw(link, ticket);
-                    unsettled.finish_attempt(link, Outcome::Unknown);
+                    unsettled.handle_answer(link, Outcome::Unknown);
                 }
+                unsettled.decide(Outcome::Unknown);
             }
             unsettled.outgoing.object = object;
         }

@@ -7,7 +7,8 @@ use crate::action::Outcome;
 use crate::client::types::PublishSink;
 use crate::code::PublishRefusal;
 use crate::time::{Duration, Instant};
-use crate::{LinkId, PublisherId};
+use crate::wire::Route;
+use crate::{LinkId, PublisherId, resend};
 
 /// How long a publication waits for the stations' answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,6 +26,18 @@ struct Attempt {
     link: LinkId,
     is_written: bool,
     owes_answer: bool,
+    /// The link's last answer, if that was a passing refusal.
+    refusal: Option<PublishRefusal>,
+    /// Whether the link has got the publication again after a passing refusal.
+    has_returned: bool,
+}
+
+/// What a resending client keeps for a publication.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Resend {
+    /// The position of the publication among all publications of the client.
+    pub(super) rank: u64,
+    pub(super) until: Instant,
 }
 
 #[derive(Debug)]
@@ -36,18 +49,29 @@ pub(super) struct Unsettled {
     /// The default replication factor needs no allocation.
     first_attempts: heapless::Vec<Attempt, 2>,
     more_attempts: Vec<Attempt>,
-    /// The number of lost links that have not been replaced.
+    /// The number of further links that it waits for.
     pub(super) links_needed: usize,
+    pub(super) resend: Option<Resend>,
+    /// Whether resending has ended with a final answer.
+    is_decided: bool,
+    /// Whether a station may have admitted the publication without an answer.
+    is_in_doubt: bool,
     /// The number of transports that have accepted all its bytes.
     written: u8,
-    /// The most informative answer so far.
+    /// The most informative answer so far, apart from passing refusals.
     pub(super) outcome: Outcome,
     created: Instant,
     pub(super) deadline: Instant,
 }
 
 impl Unsettled {
-    pub(super) fn new(now: Instant, outgoing: Outgoing, publisher: Option<PublisherId>) -> Self {
+    pub(super) fn new(
+        now: Instant,
+        outgoing: Outgoing,
+        publisher: Option<PublisherId>,
+        resend: Option<Resend>,
+    ) -> Self {
+        let deadline = now.saturating_add(ANSWER_TIMEOUT);
         Self {
             outgoing,
             publisher,
@@ -55,10 +79,13 @@ impl Unsettled {
             first_attempts: heapless::Vec::new(),
             more_attempts: Vec::new(),
             links_needed: 0,
+            resend,
+            is_decided: false,
+            is_in_doubt: false,
             written: 0,
             outcome: Outcome::Unknown,
             created: now,
-            deadline: now.saturating_add(ANSWER_TIMEOUT),
+            deadline: resend.map_or(deadline, |resend| resend.until.min(deadline)),
         }
     }
 
@@ -75,18 +102,51 @@ impl Unsettled {
     }
 
     pub(super) fn add_link(&mut self, link: LinkId) {
+        if let Some(refused) = self.attempt(link) {
+            (refused.owes_answer, refused.has_returned) = (true, true);
+            return;
+        }
         let attempt = Attempt {
             link,
             is_written: false,
             owes_answer: true,
+            refusal: None,
+            has_returned: false,
         };
         if let Err(attempt) = self.first_attempts.push(attempt) {
             self.more_attempts.push(attempt);
         }
     }
 
+    /// Whether a link has the publication, or has given its final answer.
     pub(super) fn has_tried(&self, link: LinkId) -> bool {
-        self.attempts().any(|attempt| attempt.link == link)
+        self.attempts().any(|attempt| {
+            attempt.link == link && (attempt.owes_answer || attempt.refusal.is_none())
+        })
+    }
+
+    /// Whether the publication must be resent, and is on no link.
+    pub(super) fn is_stranded(&self) -> bool {
+        self.is_resending() && self.awaiting().next().is_none()
+    }
+
+    fn is_resending(&self) -> bool {
+        self.resend.is_some() && !self.is_decided
+    }
+
+    /// A link whose station still holds the sequence, although resending has ended. The station
+    /// would refuse every later publication if this one did not return (WIRE.md section 9.9).
+    pub(super) fn owed_return(&self) -> Option<LinkId> {
+        let is_owed = |attempt: &&Attempt| attempt.refusal.is_some() && !attempt.has_returned;
+        let attempt = self.is_decided.then(|| self.attempts().find(is_owed))??;
+        Some(attempt.link)
+    }
+
+    /// Records that a link has ended, and with it any hold of its station.
+    pub(super) fn waive_return(&mut self, link: LinkId) {
+        if let Some(attempt) = self.attempt(link) {
+            attempt.has_returned = true;
+        }
     }
 
     /// The links that owe an answer.
@@ -105,27 +165,83 @@ impl Unsettled {
         Some(self.written)
     }
 
-    /// Stops waiting for a link. `outcome` is `Unknown` if its station gave no answer.
-    pub(super) fn finish_attempt(&mut self, link: LinkId, outcome: Outcome) {
+    /// Records a link's answer. Returns whether it is a passing refusal that calls for a resend.
+    pub(super) fn handle_answer(&mut self, link: LinkId, outcome: Outcome) -> bool {
+        let may_resend = self.resend.is_some() && self.outgoing.route == Route::All;
+        let passing = match outcome {
+            Outcome::Refused(reason) if may_resend => {
+                resend::is_passing(reason, self.is_in_doubt).then_some(reason)
+            }
+            _ => None,
+        };
         if let Some(attempt) = self.attempt(link) {
-            attempt.owes_answer = false;
+            (attempt.owes_answer, attempt.refusal) = (false, passing);
         }
+        if passing.is_none() {
+            self.decide(outcome);
+        }
+        passing.is_some()
+    }
+
+    /// Ends resending, and keeps the more informative outcome.
+    pub(super) fn decide(&mut self, outcome: Outcome) {
+        self.is_decided = true;
         self.outcome = core::cmp::max_by_key(outcome, self.outcome, rank);
     }
 
-    /// The deadline that the backlogs of its links allow.
-    pub(super) fn extended_deadline(&self, links: &dyn PublishSink) -> Option<Instant> {
+    /// Forgets a link that has ended without an answer. Returns whether another link replaces it.
+    pub(super) fn handle_link_ended(&mut self, link: LinkId, was_sent: bool) -> bool {
+        self.first_attempts.retain(|attempt| attempt.link != link);
+        self.more_attempts.retain(|attempt| attempt.link != link);
+        self.is_in_doubt |= was_sent;
+        // An anycast that may have arrived is never retried.
+        self.outgoing.route == Route::All || self.resend.is_some() && !was_sent
+    }
+
+    /// The time until which the publication may still wait, after its deadline has passed.
+    pub(super) fn extended_deadline(
+        &self,
+        now: Instant,
+        links: &dyn PublishSink,
+    ) -> Option<Instant> {
         let advances = self
             .awaiting()
             .filter_map(|link| links.backlog_advanced_at(link));
-        let deadline = advances.max()?.saturating_add(BACKLOG_ANSWER_TIMEOUT);
-        Some(deadline.min(self.created.saturating_add(BACKLOG_TIMEOUT)))
+        let backlog = advances.max().map(|advanced| {
+            let deadline = advanced.saturating_add(BACKLOG_ANSWER_TIMEOUT);
+            deadline.min(self.created.saturating_add(BACKLOG_TIMEOUT))
+        });
+        // A short duration of resending does not shorten the wait for an answer.
+        let answer = self.awaiting().next();
+        let answer = answer.map(|_| self.created.saturating_add(ANSWER_TIMEOUT));
+        // After one station's answer, a silent one delays the outcome by one step at most.
+        let resend = self.resend.filter(|_| self.is_resending());
+        let resend = resend.map(|resend| resend.until.min(now.saturating_add(ANSWER_TIMEOUT)));
+        backlog.max(answer).max(resend)
     }
 
-    /// After a lost link, a publication that no station has accepted waits for another link.
+    /// After a lost link, a publication that no station has accepted waits for another link. With
+    /// resending, that wait is long, so a final refusal ends it too.
     pub(super) fn is_answered(&self) -> bool {
-        let accepted = matches!(self.outcome, Outcome::Routed { .. } | Outcome::NoSubscriber);
+        let accepted = matches!(self.outcome, Outcome::Routed { .. } | Outcome::NoSubscriber)
+            || self.resend.is_some() && self.is_decided;
         self.awaiting().next().is_none() && (accepted || self.links_needed == 0)
+    }
+
+    /// The outcome to report.
+    pub(super) fn final_outcome(&self) -> Outcome {
+        if self.resend.is_none() || self.outcome == Outcome::Cancelled {
+            return self.outcome;
+        }
+        let passing = self.attempts().filter_map(|attempt| attempt.refusal);
+        let answers = passing.map(Outcome::Refused).chain([self.outcome]);
+        match answers.max_by_key(rank).unwrap_or(self.outcome) {
+            // `Refused` would deny that an unanswered attempt may have been routed.
+            Outcome::Refused(_) if self.is_in_doubt || self.awaiting().next().is_some() => {
+                Outcome::Unknown
+            }
+            best => best,
+        }
     }
 }
 

@@ -83,7 +83,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TO
             }
             Frame::Published(answer) => {
                 self.connection.check_id(answer.id)?;
-                self.outbox
+                self.window
                     .handle_answer(self.connection.clock(self.now.mono), answer);
             }
             Frame::Ping(nonce) => self.connection.handle_ping(nonce),

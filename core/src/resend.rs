@@ -1,0 +1,24 @@
+//! The rules of resending that both kinds of node share (WIRE.md section 9.9).
+
+use core::time::Duration;
+
+use crate::code::PublishRefusal;
+use crate::wire::DEFAULT_TTL_MS;
+
+/// How long a publisher waits after a passing refusal before it tries that link again.
+pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// How long a publication is resent. Its time to live limits the configured duration.
+pub(crate) fn duration(resend_for: Duration, ttl_ms: Option<u32>) -> Duration {
+    let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
+    resend_for.min(Duration::from_millis(ttl_ms.into()))
+}
+
+/// Whether a station may accept the same publication later.
+///
+/// `in_doubt` means that an earlier attempt got no answer. `dedup_full` can then mean that the
+/// station admitted that attempt and has forgotten it.
+pub(crate) fn is_passing(reason: PublishRefusal, in_doubt: bool) -> bool {
+    use PublishRefusal::{DedupFull, Draining, TopicsFull, WindowFull};
+    matches!(reason, Draining | TopicsFull | WindowFull) || reason == DedupFull && !in_doubt
+}
