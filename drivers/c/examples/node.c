@@ -301,7 +301,8 @@ int main(int argc, char **argv) {
     if (getentropy(config.secret_key, 32) != 0 || getentropy(config.entropy, 32) != 0) {
         fail("cannot get random bytes");
     }
-    check(tidings_client_new(&config, node.now, &node.client));
+    uint64_t resend_for_ms = 5 * 60 * 1000;
+    check(tidings_client_new_resending(&config, resend_for_ms, node.now, &node.client));
     explicit_bzero(&config, sizeof config);
     check(tidings_subscribe_open(node.client, node.now, node.realm, argv[4], &node.subscription));
 

@@ -135,6 +135,13 @@ enum TidingsStatus tidings_client_new(const struct TidingsConfig *config,
                                       struct TidingsNow now,
                                       struct TidingsClient **client);
 
+// Creates a client that resends each publication for up to `resend_for_ms`, until a station
+// accepts it or refuses it for good. `tidings_publish` then needs no link. 0 turns resending off.
+enum TidingsStatus tidings_client_new_resending(const struct TidingsConfig *config,
+                                                uint64_t resend_for_ms,
+                                                struct TidingsNow now,
+                                                struct TidingsClient **client);
+
 // Frees a client and wipes its key. The pointer is invalid afterwards. NULL is ignored.
 void tidings_client_free(struct TidingsClient *client);
 

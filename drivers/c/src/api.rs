@@ -20,11 +20,24 @@ pub unsafe extern "C" fn tidings_client_new(
     now: TidingsNow,
     client: Option<&mut MaybeUninit<*mut TidingsClient>>,
 ) -> TidingsStatus {
+    // SAFETY: both functions require the same of their caller.
+    unsafe { tidings_client_new_resending(config, 0, now, client) }
+}
+
+/// Creates a client that resends each publication for up to `resend_for_ms`, until a station
+/// accepts it or refuses it for good. `tidings_publish` then needs no link. 0 turns resending off.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_client_new_resending(
+    config: Option<&TidingsConfig>,
+    resend_for_ms: u64,
+    now: TidingsNow,
+    client: Option<&mut MaybeUninit<*mut TidingsClient>>,
+) -> TidingsStatus {
     guard(|| {
         let (config, client) = config.zip(client).ok_or(NULL)?;
         // SAFETY: the header requires valid pointers.
         let stations = unsafe { array(config.stations, config.station_count)? };
-        let state = State::new(config, stations, now.into())?;
+        let state = State::new(config, stations, resend_for_ms, now.into())?;
         client.write(Box::into_raw(TidingsClient::new(state)));
         Ok(())
     })

@@ -132,7 +132,7 @@ mod tests {
             allow_local: true,
         };
         let client =
-            &mut *TidingsClient::new(State::new(&config, &stations, now.into()).ok().unwrap());
+            &mut *TidingsClient::new(State::new(&config, &stations, 0, now.into()).ok().unwrap());
         assert_eq!(tidings_handle_timeout(Some(client), now), TidingsStatus::Ok);
         assert_eq!(
             call(Some(client), |_| panic!("a bug")),

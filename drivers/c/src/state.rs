@@ -8,8 +8,8 @@ use tidings::code::CloseReason;
 use tidings::crypto::SecretKey;
 use tidings::pump::LinkIo;
 use tidings::{
-    Action, Batches, Binding, Client, ClientConfig, Entropy, Item, LinkEvent, NodeId, Notice, Now,
-    Outcome, Publish, Seed, StationRef, Subscribe, SubscriptionId, Ticket,
+    Action, Batches, Binding, Client, ClientConfig, Duration, Entropy, Item, LinkEvent, NodeId,
+    Notice, Now, Outcome, Publish, Seed, StationRef, Subscribe, SubscriptionId, Ticket,
 };
 
 use crate::failure::{EMPTY, Failure, Result, STALE, TOO_SMALL};
@@ -44,6 +44,7 @@ impl State {
     pub(crate) fn new(
         config: &TidingsConfig,
         stations: &[TidingsNodeId],
+        resend_for_ms: u64,
         now: Now,
     ) -> Result<Self> {
         if config.secret_key == [0; 32] || config.entropy == [0; 32] {
@@ -58,6 +59,9 @@ impl State {
             .allow_local(config.allow_local)
             .last_epoch(config.last_epoch)
             .batches(Batches::Sign);
+        if resend_for_ms > 0 {
+            settings = settings.resend_for(Duration::from_millis(resend_for_ms));
+        }
         for TidingsNodeId { bytes } in stations {
             settings = settings.station((*bytes != [0; 32]).then(|| NodeId::new(*bytes)));
         }

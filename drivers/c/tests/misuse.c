@@ -116,9 +116,23 @@ static void life_of_a_subscription(TidingsClient *client) {
     use_id(client, ended, TIDINGS_STATUS_STALE_ID);
 }
 
+static void resending_needs_no_link_and_ends_in_time(void) {
+    TidingsClient *client;
+    EXPECT(NULL_POINTER, client_new_resending(NULL, 1000, now, &client));
+    EXPECT(OK, client_new_resending(&valid, 1000, now, &client));
+    EXPECT(OK, publish(client, now, "a", "a", one, 1, &id));
+    EXPECT(OK, handle_timeout(client, (TidingsNow){1000000, 1790000001000}));
+    do {
+        EXPECT(OK, poll_action(client, &action));
+    } while (action.kind != TIDINGS_ACTION_KIND_SETTLED);
+    assert(action.id == id && strcmp(action.code, "unknown") == 0);
+    tidings_client_free(client);
+}
+
 int main(void) {
     TidingsClient *client;
     bad_settings();
+    resending_needs_no_link_and_ends_in_time();
     EXPECT(OK, client_new(&valid, now, &client));
     null_pointers(client);
     bad_requests(client);

@@ -2,12 +2,14 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
+use std::time::Duration;
+
 use serde::Serialize;
 use tidings::call::{CallError, Request, ServiceId};
 use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use tidings::{Client, Item, Notice, Now, Publish, RealmId, Sources, Subscribe, SubscriptionId};
 
-use crate::{ClientRef, IncomingCall, NodeError, WaitError};
+use crate::{ClientRef, IncomingCall, NodeError, WaitError, timeouts};
 
 /// The number of items that a subscriber reads between retries of paused links.
 const RETRY_EVERY: u32 = 32;
@@ -143,6 +145,13 @@ pub fn subscribe_to(filter: &str, sources: Sources) -> Result<Subscribe, NodeErr
 pub fn publish_to<T: Serialize + ?Sized>(topic: &str, value: &T) -> Result<Publish, NodeError> {
     let realm = RealmId::of_topic(topic).ok_or(NodeError::NoRealm)?;
     Publish::new(realm, topic, value).map_err(NodeError::Payload)
+}
+
+/// How long a publication waits for room. Resent publications can fill the window for their whole
+/// duration.
+pub fn publish_timeout(node: &impl NodeHandle) -> Duration {
+    let resending = node.with_client(|client, _| client.resends_for());
+    timeouts::PUBLISH + resending.unwrap_or_default()
 }
 
 /// Reads one subscription from the core's queue.

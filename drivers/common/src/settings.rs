@@ -86,6 +86,12 @@ impl NodeSettings {
         Ok(self)
     }
 
+    /// Resends each publication for up to `duration`, until a station accepts it or refuses it for
+    /// good. See [`ClientConfig::resend_for`]. Default: no resending.
+    pub fn resend_for(self, duration: Duration) -> Self {
+        self.configure(|config| config.resend_for(duration))
+    }
+
     /// Sets the key's epoch file, made with [`EpochFile::create`]. Each epoch is stored there
     /// before its first use. Default: none.
     pub fn epoch_file(mut self, path: impl Into<PathBuf>) -> Self {

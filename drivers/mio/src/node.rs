@@ -8,10 +8,9 @@ use tidings::{
     Client, ClientStatus, Group, GroupId, Misuse, NodeId, Now, Outcome, Publish, Refusal, Refused,
     Ticket,
 };
-use tidings_common::requests::{CountWait, NodeHandle};
+use tidings_common::requests::{CountWait, NodeHandle, publish_timeout};
 use tidings_common::{
     EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
-    timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -143,10 +142,14 @@ impl Node {
     /// Publishes and waits for the outcome. It first waits up to 30 s for room in the publish
     /// windows and for group keys. It does not wait for a link: see [`Node::connected`].
     ///
+    /// With [`NodeSettings::resend_for`], it needs no link, and waits for room that much longer.
+    ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
     pub fn publish(&self, mut request: Publish) -> Result<Outcome, Refused<Publish>> {
         let (start, shared) = (Instant::now(), self.shared());
+        // Asking for the timeout takes the lock, so only a refusal pays for that.
+        let mut timeout = None;
         loop {
             // Read the count first, so that no turn between the refusal and the wait is missed.
             let turns = shared.lock().turns;
@@ -154,7 +157,9 @@ impl Node {
                 Ok(pending) => return Ok(pending.wait()),
                 Err(refused) => refused,
             };
-            let left = timeouts::PUBLISH.saturating_sub(start.elapsed());
+            let left = timeout
+                .get_or_insert_with(|| publish_timeout(self))
+                .saturating_sub(start.elapsed());
             let retry = match refused.reason {
                 _ if left.is_zero() => None,
                 // Any turn of the event loop may have made room.

@@ -181,6 +181,12 @@ impl NodeBuilder {
         self.configure(|config| config.replication_factor(links))
     }
 
+    /// Resends each publication for up to `duration`, until a station accepts it or refuses it for
+    /// good. See [`ClientConfig::resend_for`]. Default: no resending.
+    pub fn resend_for(self, duration: Duration) -> Self {
+        self.configure(|config| config.resend_for(duration))
+    }
+
     /// Sets the limits. Default: `ClientLimits::default()`.
     pub fn limits(mut self, limits: ClientLimits) -> Self {
         self.limits = limits;

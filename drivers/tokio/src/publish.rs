@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tidings::{GroupId, Misuse, Outcome, Publish, Refusal, Refused, Ticket};
+use tidings_common::requests::publish_timeout;
 use tidings_common::{Run, keys_pending};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -22,6 +23,9 @@ impl Node {
     /// the publish windows and for group keys. It does not wait for a link: see
     /// [`Node::connected`].
     ///
+    /// With [`resend_for`](crate::NodeBuilder::resend_for), it needs no link, and waits for room
+    /// that much longer.
+    ///
     /// Not cancel safe: a cancelled call may or may not have published. Use [`Node::try_publish`]
     /// if that matters.
     ///
@@ -32,7 +36,7 @@ impl Node {
             Ok(pending) => return Ok(pending.await),
             Err(refused) => refused,
         };
-        let deadline = Instant::now() + PUBLISH_TIMEOUT;
+        let deadline = Instant::now() + publish_timeout(self);
         let mut publish_queue = None;
         loop {
             let waited = match refused.reason {
