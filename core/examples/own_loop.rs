@@ -157,6 +157,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let config = ClientConfig::new(SecretKey::from_seed(random()?))
             .allow_local(true)
             .station(Some(station.machine.id()))
+            .resend_for(Duration::from_secs(300))
             .build()?;
         nodes.push(Driver::new(Client::new(config, seed()?, entropy()?, now)));
     }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 use tidings::{Item, Sources};
-use tidings_mio::{Node, StationServer, StationSettings, generate_key};
+use tidings_mio::{Node, NodeSettings, StationServer, StationSettings, generate_key};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let settings = StationSettings::new(generate_key()?).listen("127.0.0.1:0")?;
     let station = StationServer::start(settings)?;
 
-    let node = Node::connect(&station.address())?;
+    let settings = NodeSettings::new(generate_key()?).station(&station.address())?;
+    let node = Node::start(settings.resend_for(Duration::from_secs(300)))?;
     let mut facts = node.subscribe_to("demo/hello", Sources::Open)?;
     node.publish_to("demo/hello", "hello")?;
     if let Some(Item::Fact(fact)) = facts.next(Duration::from_secs(5)) {
