@@ -146,10 +146,25 @@ fn our_station_passes_over_tcp_and_tls() {
         let report = stdout(&output) + &stderr(&output);
         assert_eq!(
             (output.status.code(), report.matches(" ok\n").count()),
-            (Some(0), 10),
+            (Some(0), 11),
             "{report}"
         );
     }
+}
+
+#[test]
+fn our_station_holds_a_sequence_at_its_topic_limit() {
+    let limits = folder("topics").join("station.toml");
+    std::fs::write(&limits, "[station.limits]\ntopics = 4\n").unwrap();
+    let station = Station::start(&["--config", limits.to_str().unwrap()]);
+    let output = run(&[
+        "conformance",
+        "--case",
+        "resend",
+        "--station",
+        &station.address,
+    ]);
+    assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! One end of a link, on which a case chooses every byte. It announces no capabilities.
+//! One end of a link, on which a case chooses every byte.
 
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
@@ -28,6 +28,7 @@ impl Connection {
         session: Option<Session>,
         key: &SecretKey,
         role: Role,
+        capabilities: u64,
         timeout: Duration,
     ) -> Checked<Self> {
         stream.set_nonblocking(true)?;
@@ -46,6 +47,7 @@ impl Connection {
 
         let mut settings = LinkSettings::new(key.profile(), key.public_key(), role);
         settings.allow_local = true;
+        settings.capabilities |= capabilities;
         let (clock, nonce) = (Clock::start(), *keyfile::random_seed()?);
         let mut link = match role {
             Role::Station => Link::accept(clock.now().mono, settings, binding, nonce)?,

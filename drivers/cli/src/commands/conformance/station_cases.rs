@@ -7,6 +7,7 @@ use std::time::Duration;
 use tidings::RunId;
 use tidings::code::{CloseReason, SubscribeRefusal};
 use tidings::crypto::SecretKey;
+use tidings::wire::capability::RESEND;
 use tidings::wire::cbor::Writer;
 use tidings::wire::{Frame, Position, Publish, ResumeOutcome, Role, Route, Subscribe, Subscribed};
 use tidings_common::StationAddress;
@@ -29,7 +30,11 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("unknown_position", unknown_position),
     ("unknown_frame", unknown_frame),
     ("invalid_frame", invalid_frame),
+    ("resend", resend),
 ];
+
+/// The most topics that the case `resend` opens to reach the station's limit.
+const MAX_TOPICS: u64 = 32;
 
 fn in_order(rig: &mut Rig) -> Checked {
     let mut reader = rig.subscribe(None)?;
@@ -132,6 +137,39 @@ fn invalid_frame(rig: &mut Rig) -> Checked {
         })
 }
 
+/// Only a passing refusal holds a resending node's sequence, and only until a publication returns.
+///
+/// A forgery shows whether a sequence is held, because a hold comes before the signature check.
+fn resend(rig: &mut Rig) -> Checked {
+    let (publisher, key) = dial(&rig.address, RESEND, rig.timeout)?;
+    let base = rig.facts.topic.clone();
+    let _reader = rig.subscribe_to(&format!("{base}/*"), None)?;
+    (rig.publisher, rig.facts) = (publisher, Facts::new(key, base.clone()));
+    for topic in 0..MAX_TOPICS {
+        rig.facts.topic = format!("{base}/{topic}");
+        for seq in [1, 2] {
+            rig.queue(&rig.facts.flawed(seq, Flaw::Altered)?);
+            rig.expect_answer(&["signature_invalid"])?;
+        }
+        rig.queue(&rig.facts.genuine(3)?);
+        let answer = rig.answer(&["routed", "topics_full", "dedup_full"])?;
+        if answer == "routed" {
+            continue;
+        }
+        for (seq, expected) in [
+            (4, answer),
+            (5, answer),
+            (3, "signature_invalid"),
+            (6, "signature_invalid"),
+        ] {
+            rig.queue(&rig.facts.flawed(seq, Flaw::Altered)?);
+            rig.expect_answer(&[expected])?;
+        }
+        break;
+    }
+    Ok(())
+}
+
 fn queue_bare_frame(connection: &mut Connection, frame_type: &str) {
     let mut body = Vec::new();
     let mut writer = Writer::new(&mut body);
@@ -166,7 +204,7 @@ impl Rig {
     pub(super) fn new(text: &str, timeout: Duration) -> Result<Self, Failure> {
         let address = StationAddress::parse(text)
             .map_err(|error| Failure::usage(format!("cannot test the station: {error}")))?;
-        let (publisher, key) = dial(&address, timeout).map_err(|error| {
+        let (publisher, key) = dial(&address, 0, timeout).map_err(|error| {
             let next = "check the address, and that the station accepts any node";
             Failure::new(
                 Exit::NoStation,
@@ -185,7 +223,7 @@ impl Rig {
 
     /// Connects a new node and asks for a subscription.
     fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
-        let (mut connection, _) = dial(&self.address, self.timeout)?;
+        let (mut connection, _) = dial(&self.address, 0, self.timeout)?;
         connection.queue(&Frame::Subscribe(Subscribe {
             id: 1,
             realm: facts::realm(),
@@ -223,13 +261,17 @@ impl Rig {
 
     /// Expects one of these outcomes or refusal reasons for the last publication.
     fn expect_answer(&mut self, codes: &[&str]) -> Checked {
+        self.answer(codes).map(drop)
+    }
+
+    /// Like `expect_answer`, and returns the code that arrived.
+    fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
         self.publisher
             .expect(&codes.join(" or "), |frame| match frame {
                 Frame::Published(answer) if answer.id == self.last_id => {
                     let outcome = answer.outcome.text();
-                    codes
-                        .contains(&answer.reason.map_or(outcome, |reason| reason.text()))
-                        .then_some(())
+                    let code = answer.reason.map_or(outcome, |reason| reason.text());
+                    codes.contains(&code).then_some(code)
                 }
                 _ => None,
             })
@@ -264,7 +306,11 @@ impl Rig {
 }
 
 /// Connects with a new key.
-fn dial(address: &StationAddress, timeout: Duration) -> Checked<(Connection, SecretKey)> {
+fn dial(
+    address: &StationAddress,
+    capabilities: u64,
+    timeout: Duration,
+) -> Checked<(Connection, SecretKey)> {
     let (sender, found) = mpsc::channel();
     address.look_up(move |sockets| drop(sender.send(sockets)));
     let mut stream = Err(std::io::ErrorKind::AddrNotAvailable.into());
@@ -275,7 +321,7 @@ fn dial(address: &StationAddress, timeout: Duration) -> Checked<(Connection, Sec
     let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
     let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
     Ok((
-        Connection::open(stream?, session, &key, Role::Node, timeout)?,
+        Connection::open(stream?, session, &key, Role::Node, capabilities, timeout)?,
         key,
     ))
 }

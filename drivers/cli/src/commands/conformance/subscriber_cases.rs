@@ -209,7 +209,7 @@ impl Rig {
             }
         })?;
         let mut connection =
-            Connection::open(stream, None, &self.key, Role::Station, self.timeout)?;
+            Connection::open(stream, None, &self.key, Role::Station, 0, self.timeout)?;
         let wanted = (facts::realm(), TOPIC, resume);
         let expected = format!("a subscription to {TOPIC} with the position {resume:?}");
         let id = connection.expect(&expected, |frame| match frame {
