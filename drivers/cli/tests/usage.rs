@@ -128,6 +128,14 @@ fn no_station_is_exit_3() {
 }
 
 #[test]
+fn the_error_for_an_unreachable_station_names_the_flag_that_waits() {
+    let output = run(&["pub", "demo/x", "--station", "tcp://127.0.0.1:1"]);
+    let log = stderr(&output);
+    assert_eq!(output.status.code(), Some(3), "{log}");
+    assert!(log.contains("wait longer with --wait"), "{log}");
+}
+
+#[test]
 fn a_failed_lookup_is_reported_and_retried() {
     let at = format!("tls://{}@nowhere.invalid:7400", "ab".repeat(32));
     let sub = ["sub", "demo/x", "--from", "open", "--wait", "1s"];

@@ -149,12 +149,12 @@ async fn publish(
         let value = (number, load.count, wall_micros(), padding.as_str());
         let request = Publish::new(realm, TOPIC, &value)
             .map_err(|fault| Failure::usage(format!("cannot publish: {fault}. choose a --size")))?;
-        let Some(sent) = Shutdown::cancels(outbox.send(request)).await else {
+        let Some(sent) = Shutdown::cancels(outbox.send(request, None)).await else {
             break;
         };
         match sent {
             Ok(()) => {}
-            Err(Unsent::NoStation(failure)) => return Err(failure),
+            Err(Unsent::GaveUp(failure)) => return Err(failure),
             Err(Unsent::Refused(reason)) => {
                 let line = format!("cannot publish: {reason}. try a smaller --size");
                 return Err(Failure::usage(line));

@@ -184,7 +184,7 @@ impl Sender<'_> {
                 }
                 Ok(())
             }
-            Err(Unsent::NoStation(failure)) => Err(failure),
+            Err(Unsent::GaveUp(failure)) => Err(failure),
             Err(Unsent::Refused(Refusal::TooLarge { limit })) => self.reject(
                 &format!("it is too large, {} bytes are allowed", count(limit.into())),
                 "split it, or raise max_frame and publication_bytes in the configuration",
@@ -202,11 +202,11 @@ impl Sender<'_> {
     /// Sends a publication, and waits through an outage of the group's distributor.
     async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
         if self.args.seal.pull.grant.is_none() {
-            return Ok(self.outbox.send(request).await);
+            return Ok(self.outbox.send(request, self.current_line).await);
         }
-        let mut wait = KeyWait::new(self.args.node.wait.unwrap_or(node::OUTAGE_TIMEOUT));
+        let mut wait = KeyWait::new(node::outage_timeout(&self.args.node));
         loop {
-            match self.outbox.send(request.clone()).await {
+            match self.outbox.send(request.clone(), self.current_line).await {
                 Err(Unsent::Refused(Refusal::Group { reason, .. })) => {
                     wait.pause(Some(reason)).await?
                 }

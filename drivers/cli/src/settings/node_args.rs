@@ -39,8 +39,8 @@ pub(crate) struct NodeArgs {
     /// distributors at its stations; repeatable
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
-    /// How long to wait for a station [default: 5s at the start, 5m when a publisher loses all
-    /// stations]
+    /// How long to wait for a station, and how long a publisher resends [default: 5s at the start,
+    /// 5m later]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings::code::HandshakeRefusal;
-use tidings::{Group, GroupId, LinkError};
+use tidings::{Group, GroupId, LinkError, LinkState};
 use tidings_tokio::{Node, StaticResolver, TlsFault, WaitError};
 
 use super::failure::start_failure;
@@ -17,16 +17,16 @@ use crate::terminal::stderr::log;
 
 /// The default of `--wait` for the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The default of `--wait` for a publisher that has lost all stations.
-pub(crate) const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
+/// The default of `--wait` for resending, and for a publisher that has lost all stations.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for the links to close after a signal.
 const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
 pub(crate) const SYSTEM_TOPIC: &str =
     "topics that begin with _ belong to the system. choose another";
 
-/// Starts a node that connects to the configured stations. A node that `publishes` with a key file
-/// also records its epochs.
+/// Starts a node that connects to the configured stations. A node that `publishes` resends, and
+/// with a key file it also records its epochs.
 pub(crate) fn start(
     args: &NodeArgs,
     publishes: bool,
@@ -34,6 +34,9 @@ pub(crate) fn start(
 ) -> Result<Node, Failure> {
     let key = keyfile::load_or_generate(args.key.as_deref())?;
     let mut builder = args.file.apply(Node::builder(key)).resolver(resolver);
+    if publishes {
+        builder = builder.resend_for(outage_timeout(args));
+    }
     for (realm, key) in &args.trust {
         builder = builder.trust(*realm, *key);
     }
@@ -126,12 +129,22 @@ pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failur
     Ok(())
 }
 
-/// Waits through an outage of all stations, and logs its start and end.
+/// How long a publisher resends, and waits through an outage.
+pub(crate) fn outage_timeout(args: &NodeArgs) -> Duration {
+    args.wait.unwrap_or(OUTAGE_TIMEOUT)
+}
+
+pub(crate) fn is_connected(node: &Node) -> bool {
+    let links = node.status().links;
+    links.iter().any(|link| link.state == LinkState::Up)
+}
+
+/// Waits through an outage of all stations, if there is one, and logs its start and end.
 pub(crate) async fn reconnected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
-    let (start, timeout) = (
-        tokio::time::Instant::now(),
-        args.wait.unwrap_or(OUTAGE_TIMEOUT),
-    );
+    if is_connected(node) {
+        return Ok(());
+    }
+    let (start, timeout) = (tokio::time::Instant::now(), outage_timeout(args));
     log(format_args!(
         "no station is connected. waiting up to {} for one",
         format::duration(timeout)
@@ -158,9 +171,10 @@ pub(crate) async fn wait_for_station(
         Ok(_) => return Ok(()),
         Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {
             format!(
-                "nothing answered within {}. start a station with {} station",
+                "nothing answered within {}. start a station with {} station{}",
                 format::duration(timeout),
-                format::program()
+                format::program(),
+                args.wait.map_or(", or wait longer with --wait", |_| "")
             )
         }),
         Err(other) => format!("{other}. try again"),

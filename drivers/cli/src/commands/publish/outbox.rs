@@ -1,27 +1,46 @@
 //! Sends publications with back-pressure, and records their outcomes in the ledger.
+//!
+//! The node resends what it has taken. This file gives it no new input during an outage, because
+//! that input would start to expire, and its fate would become unknown.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tidings::{Publish, Refusal};
+use tidings::{Outcome, Publish, Refusal};
 use tidings_tokio::{Node, Pending};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ledger::{Ledger, add_one};
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node::{self, ready};
-use crate::terminal::exit::Failure;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
 
 /// The most publications whose outcomes are not in the ledger yet.
 const MAX_PENDING: usize = 4096;
 /// How long to wait for outstanding outcomes after a signal.
 const SETTLE_AFTER_SIGNAL: Duration = Duration::from_secs(2);
+/// The shortest time between two checks for an outage. A check takes the node's lock.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
+/// The longest time between two such checks while a publication waits.
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why a publication was not sent.
 #[derive(Debug)]
 pub(crate) enum Unsent {
-    NoStation(Failure),
+    /// No station was connected, or none accepted an earlier publication, for the time of `--wait`.
+    GaveUp(Failure),
     Refused(Refusal),
+}
+
+/// A publication that awaits its outcome.
+struct Unsettled {
+    outcome: Pending,
+    /// The line of the input on which it starts.
+    line: Option<u64>,
+    since: Instant,
 }
 
 /// Publications that await their outcomes.
@@ -29,7 +48,12 @@ pub(crate) struct Outbox<'a> {
     node: &'a Node,
     args: &'a NodeArgs,
     ledger: &'a Ledger,
-    pending: VecDeque<Pending>,
+    pending: VecDeque<Unsettled>,
+    next_check: Instant,
+    /// Whether the node has resent a publication in vain for the whole time of `--wait`.
+    has_lapsed: bool,
+    /// The first and the last line of the current run of unknown outcomes.
+    unknown: Option<(u64, u64)>,
 }
 
 impl<'a> Outbox<'a> {
@@ -39,43 +63,106 @@ impl<'a> Outbox<'a> {
             args,
             ledger,
             pending: VecDeque::new(),
+            next_check: Instant::now(),
+            has_lapsed: false,
+            unknown: None,
         }
     }
 
     /// Publishes `request`, waiting for room in the window and through an outage. Cancel safe.
-    pub(crate) async fn send(&mut self, mut request: Publish) -> Result<(), Unsent> {
+    pub(crate) async fn send(
+        &mut self,
+        mut request: Publish,
+        line: Option<u64>,
+    ) -> Result<(), Unsent> {
+        // A lapse while the input was idle does not end the run. The outage may be long over.
+        self.has_lapsed = false;
         loop {
             while ready(self.settle_next()) == Some(true) {}
             if self.pending.len() >= MAX_PENDING {
                 self.settle_next().await;
             }
+            let since = self.wait_for_link().await.map_err(Unsent::GaveUp)?;
             let refused = match self.node.try_publish(request) {
-                Ok(pending) => {
+                Ok(outcome) => {
                     add_one(&self.ledger.published);
-                    self.pending.push_back(pending);
+                    self.pending.push_back(Unsettled {
+                        outcome,
+                        line,
+                        since,
+                    });
                     return Ok(());
                 }
                 Err(refused) => refused,
             };
             match refused.reason {
                 Refusal::WouldBlock | Refusal::GroupPending { .. } => {
-                    self.node.ready_to_publish().await
+                    let room = timeout(MAX_CHECK_INTERVAL, self.node.ready_to_publish());
+                    room.await.ok();
                 }
-                Refusal::NoStation => node::reconnected(self.node, self.args)
-                    .await
-                    .map_err(Unsent::NoStation)?,
+                // Only a node that does not resend refuses this way.
+                Refusal::NoStation => self.next_check = since,
                 other => return Err(Unsent::Refused(other)),
             }
             request = refused.request;
         }
     }
 
-    /// Waits for all outcomes. A signal shortens the wait.
+    /// Waits through an outage, and returns the current time.
+    async fn wait_for_link(&mut self) -> Result<Instant, Failure> {
+        if self.has_lapsed {
+            return Err(self.give_up());
+        }
+        let now = Instant::now();
+        if now < self.next_check {
+            return Ok(now);
+        }
+        node::reconnected(self.node, self.args).await?;
+        let now = Instant::now();
+        self.next_check = now + MIN_CHECK_INTERVAL;
+        Ok(now)
+    }
+
+    fn give_up(&self) -> Failure {
+        // Each later publication would wait for the rest of its own time.
+        for unsettled in &self.pending {
+            unsettled.outcome.cancel().ok();
+        }
+        let exit = match node::is_connected(self.node) {
+            true => self.ledger.exit(),
+            false => Exit::NoStation,
+        };
+        let waited = format::duration(node::outage_timeout(self.args));
+        let next = "check the stations, or resend for longer with --wait";
+        let line = format!("gave up: no station accepted a publication within {waited}. {next}");
+        Failure::new(exit, line)
+    }
+
+    /// Waits for all outcomes, and names the lines that have none. A signal shortens the wait.
     pub(crate) async fn settle_all(&mut self) {
+        let (node, args) = (self.node, self.args);
+        let log_outages = async {
+            sleep(MAX_CHECK_INTERVAL).await;
+            while node::reconnected(node, args).await.is_ok() {
+                sleep(MAX_CHECK_INTERVAL).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = self.settle_unless_stopped() => {}
+            () = log_outages => {}
+        }
+        while let Some(unanswered) = self.pending.pop_front() {
+            self.add_unknown(unanswered.line);
+        }
+        self.log_unknown();
+    }
+
+    async fn settle_unless_stopped(&mut self) {
         let mut all = std::pin::pin!(async { while self.settle_next().await {} });
         if Shutdown::cancels(&mut all).await.is_none() {
             tokio::select! {
-                _ = tokio::time::timeout(SETTLE_AFTER_SIGNAL, all) => {}
+                _ = timeout(SETTLE_AFTER_SIGNAL, all) => {}
                 () = Shutdown::urgent() => {}
             }
         }
@@ -86,8 +173,30 @@ impl<'a> Outbox<'a> {
         let Some(oldest) = self.pending.front_mut() else {
             return false;
         };
-        self.ledger.settle(oldest.await);
+        let (outcome, line, since) = ((&mut oldest.outcome).await, oldest.line, oldest.since);
         self.pending.pop_front();
+        self.ledger.settle(outcome);
+        let is_accepted = matches!(outcome, Outcome::Routed { .. } | Outcome::NoSubscriber);
+        self.has_lapsed |= !is_accepted && since.elapsed() >= node::outage_timeout(self.args);
+        match is_accepted || matches!(outcome, Outcome::Refused(_)) {
+            true => self.log_unknown(),
+            false => self.add_unknown(line),
+        }
         true
+    }
+
+    fn add_unknown(&mut self, line: Option<u64>) {
+        if let Some(line) = line {
+            self.unknown.get_or_insert((line, line)).1 = line;
+        }
+    }
+
+    fn log_unknown(&mut self) {
+        let lines = match self.unknown.take() {
+            Some((first, last)) if first < last => format!("lines {first} to {last}"),
+            Some((only, _)) => format!("line {only}"),
+            None => return,
+        };
+        log(format_args!("{lines} may or may not have arrived"));
     }
 }
