@@ -2,6 +2,7 @@
 //!
 //! - every delivery is authentic, wanted and unique, and every loss is reported;
 //! - timers make progress, paused links can resume and tables stay within their limits;
+//! - resending ends with an outcome for every publication;
 //! - results do not depend on how input is split or when output is drained.
 //!
 //! Guarded scripts add lookups and groups with arbitrary answers. Only admitted publishers are
@@ -64,6 +65,8 @@ fn limits(setup: Options) -> ClientLimits {
 /// Small enough that waiting publications can exhaust their memory limit.
 const MAX_FRAME: u32 = 1024;
 
+const RESEND_FOR: Duration = Duration::from_secs(40);
+
 fn client(setup: Options, limits: ClientLimits) -> Client {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
@@ -73,6 +76,9 @@ fn client(setup: Options, limits: ClientLimits) -> Client {
         .station(None);
     if setup.tight && setup.guarded {
         config = config.max_frame(MAX_FRAME);
+    }
+    if setup.resending {
+        config = config.resend_for(RESEND_FOR);
     }
     let config = config.limits(limits).build().expect("limits of this file");
     let now = Now::new(Instant::ORIGIN, tidings::sim::START);
@@ -110,6 +116,14 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         harness.settle();
     });
     harness.wait(2_000_000, 0);
+    if setup.resending {
+        harness.wait(RESEND_FOR.as_millis() as u64, 0);
+        let unsettled = harness
+            .under
+            .client()
+            .map(|client| client.status().unsettled);
+        assert_eq!(unsettled, Some(0), "resending has no end");
+    }
     harness.balance();
     harness
 }

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::START;
-use tidings::wire::capability::{BATCH, CALLS, CHECKED_POSITIONS, RECORDS};
+use tidings::wire::capability::{BATCH, CALLS, CHECKED_POSITIONS, RECORDS, RESEND};
 use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, Role, next_frame};
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
@@ -87,6 +87,8 @@ pub struct Options {
     pub backbone: bool,
     /// Negotiates batch signatures, records, calls and checked positions.
     pub extended: bool,
+    /// Makes a client resend, and the nodes of a station announce that they do.
+    pub resending: bool,
 }
 
 #[derive(Debug)]
@@ -139,8 +141,9 @@ pub fn compare(
         guarded: matches!(first >> 4, 1 | 4),
         answered: first >> 4 == 4,
         mesh: matches!(first, 0x80..=0x87 | 0xf0..=0xf7),
-        backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7),
-        extended: matches!(first, 0xb0..=0xb7 | 0xe0..=0xe7 | 0xf0..=0xf7),
+        backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7 | 0xd4..=0xd7),
+        extended: matches!(first, 0xb0..=0xb7 | 0xd0..=0xd7 | 0xe0..=0xe7 | 0xf0..=0xf7),
+        resending: matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
     };
     if setup.tight {
         let whole = harness(eager, steps, setup);
@@ -267,6 +270,10 @@ impl<'a> Harness<'a> {
         let bits = match self.setup.extended {
             true => BATCH | RECORDS | CALLS | CHECKED_POSITIONS,
             false => 0,
+        };
+        let bits = match self.setup.resending && !is_station {
+            true => bits | RESEND,
+            false => bits,
         };
         let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);

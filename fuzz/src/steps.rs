@@ -1,6 +1,6 @@
 //! Decodes fuzz input into peer frames and clock changes.
 
-use tidings::code::{CloseReason, OutcomeCode, SkipReason, SubscribeRefusal};
+use tidings::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use tidings::sim::START;
 use tidings::wire::{
     Event, Frame, Goodbye, Position, Progress, Publish, Published, Refused, ResumeOutcome, Route,
@@ -151,13 +151,16 @@ pub fn station(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
         }
         _ => {
             let outcome = [OutcomeCode::Routed, OutcomeCode::NoSubscriber][usize::from(c % 2)];
+            let refuses = harness.setup.resending && c >= 128;
+            let reason = refuses.then(|| PublishRefusal::ALL[usize::from(c % 16)]);
+            let outcome = reason.map_or(outcome, |_| OutcomeCode::Refused);
             let subscribers = u64::from(outcome == OutcomeCode::Routed);
             harness.frame(
                 at,
                 &Frame::Published(Published {
                     id,
                     limit: None,
-                    reason: None,
+                    reason,
                     outcome,
                     subscribers,
                 }),
