@@ -8,7 +8,7 @@ use tidings::{
 };
 
 use crate::common::pubsub::{facts, notices, publish, publish_on, subscribe};
-use crate::common::{TOPIC, ms, open, realm, secs, signer};
+use crate::common::{TOPIC, counter, ms, open, realm, secs, signer};
 
 const LINES: u64 = 500;
 const SEEDS: std::ops::Range<u8> = 0..32;
@@ -141,4 +141,21 @@ fn nothing_overtakes_a_publication_that_the_station_has_refused_for_a_while() {
         world.run(1800);
         world.assert_whole(seed);
     }
+}
+
+#[test]
+fn a_full_window_at_the_station_pauses_a_resending_node_instead_of_refusing_it() {
+    let refusals = |resends| {
+        let mut limits = StationLimits::default();
+        (limits.publish_window, limits.ring_items) = (1, 4);
+        // The seed 3 turns batches off. A burst outruns the reader, which delays the answers.
+        let mut world = World::new(3, resends, limits);
+        (1..=50).for_each(|number| publish(&mut world.net, world.publisher, number).unwrap());
+        world.net.run_for(secs(1));
+        assert_eq!(world.net.settled(world.publisher).len(), 50);
+        let status = world.net.at_station(0).status();
+        counter(&status.counters, "publications_refused")
+    };
+    assert_ne!(refusals(false), 0);
+    assert_eq!(refusals(true), 0);
 }
