@@ -148,7 +148,7 @@ impl Links {
     pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> Option<Stopped> {
         let connection = self.connections.stop(link, ending)?;
         let state = &mut connection.state;
-        // A station can answer a publication that is still queued, which removes it from the window.
+        // A station can answer a queued publication, which removes it from the window.
         let is_unsent = |frame: &QueuedFrame| match frame {
             QueuedFrame::Publish(_, id) => state.unanswered.contains(*id),
             QueuedFrame::Encoded(_) => false,
