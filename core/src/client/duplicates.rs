@@ -1,7 +1,9 @@
 //! Recognises copies of publications that were already accepted.
 //!
 //! A publication is remembered until it expires. When the table is full, an entry is evicted early
-//! if the lanes would recognise a copy by its sequence number.
+//! if the lanes would recognise a copy by its sequence number. A publication that is dated later
+//! than all evicted entries of its sequence is no copy of one. If it reuses a number, its lane
+//! reports the conflict.
 //!
 //! A fast batch-signed stream would fill the table within minutes. Its entries are evicted in that
 //! way much sooner, which keeps the table small enough for the processor's cache.
@@ -18,7 +20,7 @@ use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{Freshness, Lookahead, Object, Publication};
+use crate::wire::{Freshness, Lookahead, NUMBER_LIMIT, Object, Publication};
 
 /// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
 const BURST_TIME: Duration = Duration::from_secs(5);
@@ -28,6 +30,10 @@ const PREFETCHED: usize = 32;
 
 /// The fill level at which readers get a warning, in percent.
 const WARN_AT: u8 = 80;
+
+/// An entry's mark holds the sequence number below `NUMBER_LIMIT`, and the publication's lifetime
+/// above it. The lifetime is rounded down to this unit, so that the longest one fits.
+const LIFETIME_UNIT_MS: u64 = 2000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SequenceKey {
@@ -53,7 +59,8 @@ pub(super) struct Probe {
 #[derive(Debug)]
 pub(super) struct Duplicates {
     dedup: HeapDedup,
-    sequences: Interner<SequenceKey, ()>,
+    /// Each sequence has an upper bound on the `published_at` of its evicted entries.
+    sequences: Interner<SequenceKey, WallMs>,
     /// The latest entries of batch-signed facts, each with the end of its [`BURST_TIME`].
     burst: VecDeque<(Instant, EntryRef)>,
     /// The latest `published_at` of any remembered publication.
@@ -134,24 +141,34 @@ impl Duplicates {
         fingerprint: &Fingerprint,
         covered: impl Fn(&LaneKey, u64, u64) -> bool,
     ) -> bool {
-        let (lane, offer, sequences) = (fact.key, &mut fact.offer, &mut self.sequences);
+        let (lane, offer) = (fact.key, fact.offer);
         let (epoch, signature) = (offer.epoch, fingerprint.signature);
         // No lane tracks an anycast, so its entry is never evicted early.
         let tag = match offer.anycast {
             true => interner::NONE,
-            false => sequences.tag(now, SequenceKey { lane, epoch }, offer.until),
+            false => self
+                .sequences
+                .tag(now, SequenceKey { lane, epoch }, offer.until),
         };
-        offer.copy_possible = sequences.may_be_copy(tag, offer.seq);
+        fact.offer.copy_possible = self.may_be_evicted(tag, fact);
         let entry = NewEntry {
             id: &fingerprint.hash,
             signature,
             until: offer.until,
             tag,
-            seq: offer.seq,
+            seq: mark(fact),
         };
-        let mut evict =
-            |tag, seq| sequences.try_evict(tag, seq, |key, ()| covered(&key.lane, key.epoch, seq));
-        let Ok(entry) = self.dedup.commit_evicting(now, entry, &mut evict) else {
+        let sequences = &mut self.sequences;
+        let mut evict = |tag, mark, until: WallMs| {
+            let (seq, lifetime) = (mark % NUMBER_LIMIT, mark / NUMBER_LIMIT * LIFETIME_UNIT_MS);
+            let evicted =
+                sequences.try_evict(tag, seq, |key, _| covered(&key.lane, key.epoch, seq));
+            if evicted && let Some(newest) = sequences.value_mut(tag) {
+                *newest = until.saturating_sub(lifetime).max(*newest);
+            }
+            evicted
+        };
+        let Ok(entry) = self.dedup.commit_evicting_dated(now, entry, &mut evict) else {
             return false;
         };
         if fact.delivery.is_batched {
@@ -164,12 +181,8 @@ impl Duplicates {
             if self.burst.len() == BURST_ENTRIES
                 && let Some((until, oldest)) = self.burst.pop_front()
                 && now.mono < until
-                && self
-                    .dedup
-                    .entry(oldest)
-                    .is_some_and(|(tag, seq)| evict(tag, seq))
             {
-                self.dedup.forget_entry(oldest);
+                self.dedup.evict_if(oldest, evict);
             }
             self.burst
                 .push_back((now.mono.saturating_add(BURST_TIME), entry));
@@ -181,8 +194,13 @@ impl Duplicates {
     /// Whether the entry of an earlier copy of this fact may have been evicted early.
     pub(super) fn may_be_copy(&self, fact: &Fact) -> bool {
         let (lane, epoch) = (fact.key, fact.offer.epoch);
-        let sequence = SequenceKey { lane, epoch };
-        !fact.offer.anycast && self.sequences.may_be_copy_in(&sequence, fact.offer.seq)
+        let tag = self.sequences.find(&SequenceKey { lane, epoch });
+        !fact.offer.anycast && self.may_be_evicted(tag, fact)
+    }
+
+    fn may_be_evicted(&self, tag: u32, fact: &Fact) -> bool {
+        self.sequences.may_be_copy(tag, fact.offer.seq)
+            && self.sequences.value(tag) >= Some(&fact.delivery.published_at())
     }
 
     /// Forgets a publication that no reader received, so that a later copy gets another chance.
@@ -224,4 +242,11 @@ impl Duplicates {
         report.add("dedup", dedup.len(), dedup.capacity(), bytes);
         report.add("numberings", tags.len(), tags.capacity(), tags.memory());
     }
+}
+
+/// What an entry stores besides its expiry. See [`LIFETIME_UNIT_MS`].
+fn mark(fact: &Fact) -> u64 {
+    let lifetime = fact.offer.until.since(fact.delivery.published_at());
+    let units = lifetime.unsigned_abs() / LIFETIME_UNIT_MS;
+    fact.offer.seq + units.min(u64::MAX / NUMBER_LIMIT) * NUMBER_LIMIT
 }

@@ -174,6 +174,10 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     /// The owner's value for a sequence.
+    pub(crate) fn value(&self, tag: u32) -> Option<&P> {
+        self.get(tag).map(|entry| &entry.value)
+    }
+
     pub(crate) fn value_mut(&mut self, tag: u32) -> Option<&mut P> {
         self.get_mut(tag).map(|entry| &mut entry.value)
     }
@@ -184,11 +188,9 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
             .is_some_and(|entry| seq <= entry.evicted_up_to)
     }
 
-    /// Like `may_be_copy`, for a sequence that may have no tag. It adds no entry.
-    pub(crate) fn may_be_copy_in(&self, key: &K, seq: u64) -> bool {
-        self.slots
-            .find(key)
-            .is_some_and(|at| self.may_be_copy(self.tag_at(at), seq))
+    /// The tag of a sequence, or [`NONE`]. It adds no entry.
+    pub(crate) fn find(&self, key: &K) -> u32 {
+        self.slots.find(key).map_or(NONE, |at| self.tag_at(at))
     }
 
     /// Records the early eviction of `seq` if `covered` permits it. Returns whether it did.

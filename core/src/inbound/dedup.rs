@@ -352,6 +352,20 @@ where
         budget: usize,
         mut covered: impl FnMut(u32, u64) -> bool,
     ) -> usize {
+        self.make_room_dated(now, full, signature, budget, |tag, seq, _| {
+            covered(tag, seq)
+        })
+    }
+
+    /// Like [`make_room`](Self::make_room), but `covered` also gets the entry's expiry.
+    fn make_room_dated(
+        &mut self,
+        now: Now,
+        full: DedupFull,
+        signature: SignatureKey,
+        budget: usize,
+        mut covered: impl FnMut(u32, u64, WallMs) -> bool,
+    ) -> usize {
         let before = self.len;
         self.expire(now, budget);
         let own = (full == DedupFull::Share).then(|| self.shares.of(signature.0));
@@ -362,7 +376,7 @@ where
             let slot = &self.slots.as_ref()[self.evict_cursor];
             let (tag, seq, key) = (slot.tag, slot.seq, slot.keys[BY_SIGNATURE]);
             let eligible = own.is_none_or(|own| self.shares.of(key) == own);
-            if slot.holds_entry() && eligible && covered(tag, seq) {
+            if slot.holds_entry() && eligible && covered(tag, seq, slot.until) {
                 self.remove(self.evict_cursor as u32);
             }
             self.evict_cursor += 1;

@@ -20,8 +20,16 @@ fn reader(batches: Batches, verification: Verification) -> Node {
 }
 
 fn batch(seqs: RangeInclusive<u64>) -> Vec<Vec<u8>> {
+    batch_made_at(0, seqs)
+}
+
+fn batch_made_at(millis: u64, seqs: RangeInclusive<u64>) -> Vec<Vec<u8>> {
     let tbs = |seq| {
-        let single = Fact::numbered(seq).sign(&signer(7));
+        let fact = Fact {
+            published_at: at(millis).wall,
+            ..Fact::numbered(seq)
+        };
+        let single = fact.sign(&signer(7));
         Object::parse(&single).expect("an object").tbs.to_vec()
     };
     let members: Vec<_> = seqs.map(tbs).collect();
@@ -232,6 +240,18 @@ fn a_fast_stream_keeps_few_entries_and_its_old_copies_stay_duplicates() {
         (node.words().len(), node.faults(ObjectFault::Duplicate)),
         (0, 100)
     );
+}
+
+#[test]
+fn a_number_that_is_reused_after_a_fast_stream_is_a_conflict() {
+    let mut node = reader(Batches::Accept, Verification::Here);
+    for n in 0..166 {
+        send(&mut node, &batch(100 * n + 1..=100 * n + 100));
+        assert_eq!(node.words().len(), 100);
+    }
+    send(&mut node, &batch_made_at(1, 1..=100));
+    node.time(at(20_000));
+    assert_eq!(node.words(), ["conflict 1..100 100"]);
 }
 
 #[test]

@@ -151,3 +151,26 @@ fn a_copy_of_an_evicted_entry_is_no_conflict() {
     node.time(at(20_000));
     assert_eq!(node.words(), Vec::<String>::new());
 }
+
+#[test]
+fn a_fact_that_is_newer_than_all_evicted_entries_is_a_conflict_whatever_its_ttl() {
+    for (ttl_ms, reused_ttl_ms) in [(None, None), (None, Some(1000)), (Some(3_600_000), None)] {
+        let mut limits = ClientLimits::default();
+        limits.order_max_buffer = 4;
+        limits.dedup_entries = 8;
+        let mut node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, open());
+        let fact = |seq, millis, ttl_ms| Fact {
+            published_at: at(millis).wall,
+            ttl_ms,
+            ..Fact::numbered(seq)
+        };
+        // The second round consists of copies.
+        for seq in (1..=20).chain(1..=20) {
+            node.fact(at(30), 0, fact(seq, seq, ttl_ms));
+        }
+        assert_eq!(node.words().len(), 20);
+        node.fact(at(30), 0, fact(3, 21, reused_ttl_ms));
+        node.time(at(20_000));
+        assert_eq!(node.words(), ["conflict 3..3 1"]);
+    }
+}

@@ -40,6 +40,16 @@ impl HeapDedup {
         new: NewEntry<'_>,
         mut covered: impl FnMut(u32, u64) -> bool,
     ) -> Result<EntryRef, DedupFull> {
+        self.commit_evicting_dated(now, new, |tag, seq, _| covered(tag, seq))
+    }
+
+    /// Like `commit_evicting`, but `covered` also gets the entry's expiry.
+    pub(crate) fn commit_evicting_dated(
+        &mut self,
+        now: Now,
+        new: NewEntry<'_>,
+        mut covered: impl FnMut(u32, u64, WallMs) -> bool,
+    ) -> Result<EntryRef, DedupFull> {
         const SLOTS_PER_SEARCH: usize = 4096;
         /// A publisher at its quota holds a quarter of the slots, so it earns twice what it needs.
         const CREDIT_PER_COMMIT: usize = 8;
@@ -57,7 +67,21 @@ impl HeapDedup {
                     .checked_sub(SLOTS_PER_SEARCH)
                     .ok_or(full)?;
             }
-            self.make_room(now, full, new.signature, SLOTS_PER_SEARCH, &mut covered);
+            self.make_room_dated(now, full, new.signature, SLOTS_PER_SEARCH, &mut covered);
+        }
+    }
+
+    /// Evicts one entry if `covered(tag, seq, expiry)` permits it.
+    pub(crate) fn evict_if(
+        &mut self,
+        entry: EntryRef,
+        covered: impl FnOnce(u32, u64, WallMs) -> bool,
+    ) {
+        if self
+            .slot(entry)
+            .is_some_and(|slot| covered(slot.tag, slot.seq, slot.until))
+        {
+            self.remove(entry.index);
         }
     }
 
