@@ -83,13 +83,10 @@ pub enum Notice {
     Gap {
         /// The start of the window. Everything the station accepted earlier was received.
         ///
-        /// It can be early by one round trip plus the time this node was not reading. It is 0 if
-        /// the wall clock was set back after the resumed position was saved. In a mesh it is
-        /// earlier still, by the lag of the slowest peer and up to 11 s.
-        ///
-        /// It can be late in one case. A process that is stopped for less than 11 s, while both
-        /// clocks run and no timer is due, cannot detect the stop. The start may then be late by
-        /// the length of the stop.
+        /// The node cannot know how long a station's frames were in transit, so the start can be
+        /// early by about one probe interval. In a mesh it is earlier still, by the lag of the
+        /// slowest peer. It is 0 if the wall clock was set back after the resumed position was
+        /// saved.
         from: WallMs,
         /// The end of the window.
         to: WallMs,

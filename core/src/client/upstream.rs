@@ -319,7 +319,7 @@ impl Upstream {
         let (requested_at, predecessor) = (request.pending.take()?, request.predecessor.take());
         subscription.restart_timer(from.link, from.clock);
         subscription.refusals.remove(&from.link);
-        let since = core::cmp::max_by_key(requested_at, from.sent_despite_stall(now), |at| at.mono);
+        let since = core::cmp::max_by_key(requested_at, from.sent_after, |at| at.mono);
         let accepted = Accepted::from_frame(from.link, from.peer, since, frame);
         let continuity = &mut subscription.continuity;
         let event = match predecessor {
@@ -404,7 +404,7 @@ impl Upstream {
         let subscription = self.subscriptions.get_mut(id)?;
         subscription.continuity.carrier(from.link)?;
         subscription.restart_timer(from.link, from.clock);
-        let skip = Skip::from_frame(now, from.sent_despite_stall(now), frame);
+        let skip = Skip::from_frame(now, from.sent_after, frame);
         self.skip(now, id, from.link, &skip);
         Some(())
     }

@@ -8,11 +8,7 @@ mod table;
 use alloc::vec::Vec;
 
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
-#[cfg(feature = "sim")]
-pub(crate) use super::transit::PROMPT;
-pub(crate) use super::transit::SILENT;
 use super::transit::TransitTime;
-pub(crate) use super::transit::{BlindTime, prompt};
 use crate::action::Intake;
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
@@ -93,11 +89,12 @@ pub(crate) struct Connection<T> {
     deadline: Option<Instant>,
     since: Now,
     transit: TransitTime,
+    last_received: Option<Now>,
     /// The total length of finished pauses. A silent peer adds nothing here, so a peer cannot
     /// extend its own deadlines.
     paused_total: Duration,
-    /// The start of the current pause, and the blind time that `transit` had counted by then.
-    paused_since: Option<(Instant, u64)>,
+    /// The start of the current pause.
+    paused_since: Option<Instant>,
 }
 
 impl<T> Connection<T> {
@@ -113,6 +110,7 @@ impl<T> Connection<T> {
             deadline: None,
             since: now,
             transit: TransitTime::new(now),
+            last_received: None,
             paused_total: Duration::ZERO,
             paused_since: None,
         };
@@ -147,7 +145,7 @@ impl<T> Connection<T> {
         let buffered = input.len();
         match next_frame(input, self.link.frame_cap())? {
             FrameSplit::Frame { body, taken } => {
-                self.transit.frame_received(now);
+                self.last_received = Some(now);
                 self.link.handle_partial(now.mono, false);
                 Ok(NextFrame::Frame { body, taken })
             }
@@ -178,7 +176,7 @@ impl<T> Connection<T> {
         };
         self.queue_link_frames();
         if self.link.is_up() {
-            self.transit.established(now);
+            self.transit = TransitTime::new(now);
             self.since = now;
             self.was_established = true;
         }
@@ -189,12 +187,9 @@ impl<T> Connection<T> {
     pub(crate) fn pause(&mut self, now: Now, paused: bool) {
         self.link.handle_paused(now.mono, paused);
         if paused {
-            let blind = self.transit.blind_running();
-            self.paused_since.get_or_insert((now.mono, blind));
-        } else if let Some((since, blind)) = self.paused_since.take() {
-            let length = now.mono.saturating_since(since);
-            self.paused_total += length;
-            self.transit.add_pause(blind, length);
+            self.paused_since.get_or_insert(now.mono);
+        } else if let Some(since) = self.paused_since.take() {
+            self.paused_total += now.mono.saturating_since(since);
         }
     }
 
@@ -204,19 +199,19 @@ impl<T> Connection<T> {
 
     /// The total time for which reading has been paused.
     pub(crate) fn paused_time(&self, now: Instant) -> Duration {
-        let since = self.paused_since.map_or(now, |(since, _)| since);
+        let since = self.paused_since.unwrap_or(now);
         self.paused_total
             .saturating_add(now.saturating_since(since))
     }
 
     /// The earliest time at which the peer can have sent the data that arrives now.
-    pub(crate) fn sent_after(&self, now: Now) -> Now {
-        self.transit.sent_after(now)
+    pub(crate) fn sent_after(&self) -> Now {
+        self.transit.sent_after()
     }
 
     /// When the last frame arrived.
     pub(crate) fn last_received(&self) -> Option<Now> {
-        self.transit.last_received()
+        self.last_received
     }
 
     /// When the handshake completed. Until then, when it began.

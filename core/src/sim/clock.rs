@@ -64,11 +64,6 @@ impl Clock {
         self.asleep.is_some()
     }
 
-    /// Returns the start of the current suspend, and whether it stops the monotonic clock.
-    pub(super) fn asleep(&self) -> Option<(Instant, bool)> {
-        self.asleep
-    }
-
     pub(super) fn sleep(&mut self, true_time: Instant, mono_stands: bool) {
         self.asleep.get_or_insert((true_time, mono_stands));
     }

@@ -4,7 +4,6 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::frame_log::Record;
-use super::timing_bounds::Moment;
 use crate::pump::LinkIo;
 use crate::{Duration, Instant, Rng, StationRef};
 
@@ -62,8 +61,6 @@ pub(super) struct Pipe {
     pub(super) waiting: Vec<u8>,
     /// Whether the reader is paused.
     pub(super) paused: bool,
-    /// The start of the pause.
-    pub(super) paused_at: Option<Moment>,
     /// Whether the writer is blocked by the buffer limit.
     pub(super) blocked: bool,
     /// The time since which the writer has had unsent data.

@@ -1,5 +1,6 @@
 //! Adds commits, publisher handles, persisted epochs and long station suspends to one seed in ten.
-//! A separate random stream leaves the base plan unchanged.
+//! One other seed in forty gets a rising delay. A separate random stream leaves the base plan
+//! unchanged.
 
 use alloc::vec::Vec;
 
@@ -29,6 +30,9 @@ const HELD: [u64; 2] = [60_000, 150_000];
 impl ExtraFaults {
     pub(super) fn draw(plan: &Plan) -> Self {
         let mut extra = Self::default();
+        if plan.seed % 40 == 35 {
+            extra.draw_rising_delay(plan, &mut rng(plan.seed, "rising delay"));
+        }
         if !matches!(plan.seed % 20, 0 | 7) {
             return extra;
         }
@@ -137,6 +141,42 @@ impl ExtraFaults {
         );
         self.push(at + 1500, Op::Burst(burst(10)));
         self.calm = self.calm.max(Instant::from_millis(at + 2500));
+    }
+
+    /// Raises the delay to a subscriber between two probes, and restarts the station soon after its
+    /// first `progress` has arrived. The facts in transit are lost.
+    fn draw_rising_delay(&mut self, plan: &Plan, draw: &mut Rng) {
+        let first = plan.acts.iter().find_map(|act| match act.op {
+            Op::Subscribe { wanted, .. } => Some((act.at.as_micros() / 1000, wanted)),
+            _ => None,
+        });
+        let Some((subscribed, SubscriptionPlan { node, filter, .. })) = first else {
+            return;
+        };
+        let stations = &plan.nodes[node].stations;
+        let station = stations[draw.below(stations.len() as u64) as usize];
+        let delay = draw.between(1000, 3000);
+        let crash = subscribed + 10_000 + delay + draw.between(0, 1000);
+        let burst = Burst {
+            node: (node + 1) % plan.nodes.len(),
+            topic: filter % plan.topics.count(),
+            count: 40,
+            every: Duration::from_millis((crash - subscribed - 5000) / 40),
+            size: 8,
+            one: false,
+            ttl: None,
+        };
+        self.push(subscribed + 5000, Op::Burst(burst));
+        let stretch = Op::Stretch {
+            node,
+            station,
+            lasts: Duration::from_secs(8),
+            delay: Duration::from_millis(delay),
+        };
+        self.push(subscribed + draw.between(6000, 9000), stretch);
+        let lasts = Duration::from_millis(draw.between(1, 1000));
+        self.push(crash, Op::CrashStation { station, lasts });
+        self.calm = Instant::from_millis(crash + 4000);
     }
 
     /// Suspends a station for a minute or more.

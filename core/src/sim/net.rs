@@ -23,7 +23,6 @@ use super::lookups::Lookups;
 use super::plan::Topics;
 use super::sabotage::Saboteur;
 use super::scripted::ScriptedStation;
-use super::timing_bounds::Moment;
 use super::{Habit, Options};
 use crate::code::CloseReason;
 use crate::crypto::Profile;
@@ -66,18 +65,8 @@ pub(super) enum Observation {
         since: Instant,
         note: FrameSummary,
     },
-    /// A machine resumed reading after a pause.
-    ReadResumed {
-        conn: usize,
-        side: usize,
-        since: Moment,
-    },
-    /// A machine's clocks show a suspend of at least `sure` and at most `most`.
-    Suspended {
-        host: usize,
-        most: Duration,
-        sure: Duration,
-    },
+    /// A client was suspended, or its wall clock was stepped.
+    Suspended { host: usize },
     /// A connection is up at both ends.
     Up { conn: usize },
     /// One end of a connection closed.
@@ -482,7 +471,6 @@ impl Net {
         let lies = self.saboteur.deadline_stands();
         let now = host.clock.now(true_time);
         host.wakeups += 1;
-        host.touched = true_time;
         for turn in 0.. {
             let still = lies || host.due().is_some_and(|at| at <= true_time);
             if turn > 0 && !still {

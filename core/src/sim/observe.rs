@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use super::Habit;
-use super::connection::CLIENT;
 use super::frame_log::number_of;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;
@@ -11,7 +10,6 @@ use super::keys::Keys;
 use super::net::{Kind, Observation};
 use super::plan::SubscriptionPlan;
 use super::run::{End, Run, StreamItem, Sub};
-use super::timing_bounds::Moment;
 use super::trace::Name;
 use crate::code::EndReason;
 use crate::notice::{Item, Notice};
@@ -30,8 +28,7 @@ impl Run {
             match *seen {
                 Observation::Up { conn } => {
                     let hosts = self.net.connections[conn].hosts;
-                    let here = self.net.now_of(hosts[CLIENT]);
-                    self.oracle.up(Moment::new(now, here), conn, hosts);
+                    self.oracle.up(conn, hosts);
                 }
                 Observation::Settled {
                     host,
@@ -57,14 +54,13 @@ impl Run {
                     }
                 }
                 Observation::Received { conn, side, .. }
-                | Observation::ReadResumed { conn, side, .. }
                 | Observation::Wrote { conn, side, .. }
                 | Observation::Ended { conn, side, .. }
                 | Observation::Fault { conn, side, .. } => {
                     let host = self.net.connections[conn].hosts[side];
                     self.oracle.record(now, self.net.now_of(host), *seen);
                 }
-                Observation::Suspended { host, .. } => {
+                Observation::Suspended { host } => {
                     self.oracle.record(now, self.net.now_of(host), *seen)
                 }
             }

@@ -8,7 +8,7 @@ use super::connection::{CLIENT, STATION};
 use super::frame_log::{Fact, FrameSummary};
 use super::held_subscription::HeldSubscription;
 use super::net::Observation;
-use super::timing_bounds::{Moment, TimeBounds, TransitBounds};
+use super::timing_bounds::{TimeBounds, TransitBounds};
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use crate::wire::ResumeOutcome;
 use crate::{Instant, LinkError, Now, Outcome, Ticket, WallMs};
@@ -39,8 +39,6 @@ pub(super) struct ClientRun {
     pub(super) arrivals: BTreeMap<u32, Instant>,
     /// Publications that may have arrived earlier, for a stream that lagged out.
     pub(super) unsure: BTreeSet<u32>,
-    /// The largest unavoidable overestimate of a frame's send time, in microseconds.
-    pub(super) transit: u64,
     /// The greatest epoch persisted before this run.
     pub(super) floor: u64,
     /// When each `published` frame arrived.
@@ -229,14 +227,13 @@ impl Oracle {
     }
 
     /// A connection is up between two hosts.
-    pub(super) fn up(&mut self, now: Moment, conn: usize, hosts: [usize; 2]) {
+    pub(super) fn up(&mut self, conn: usize, hosts: [usize; 2]) {
         if self.lines.len() <= conn {
             self.lines.resize(conn + 1, ConnectionRecord::default());
         }
         self.lines[conn] = ConnectionRecord {
             client_run: self.current[hosts[CLIENT]],
             run: self.current[hosts[STATION]],
-            transit: TransitBounds::up(now),
             ..ConnectionRecord::default()
         };
     }
@@ -275,14 +272,13 @@ impl Oracle {
     /// Records an observation. `now` is the true time, and `here` is the affected host's time.
     pub(super) fn record(&mut self, now: Instant, here: Now, seen: Observation) {
         self.order += 1;
-        let moment = Moment::new(now, here);
         match seen {
             Observation::Wrote {
                 conn,
                 side: CLIENT,
                 since,
                 note: FrameSummary::Ping(nonce),
-            } => self.lines[conn].transit.on_ping(moment, since, nonce),
+            } => self.lines[conn].transit.on_ping(now, since, nonce),
             Observation::Wrote {
                 conn,
                 side,
@@ -296,24 +292,18 @@ impl Oracle {
                 written,
                 note,
             } => match side {
-                CLIENT => self.client_received(moment, conn, written, note),
+                CLIENT => self.client_received(now, conn, written, note),
                 _ => self.station_received(now, here.wall, conn, note),
             },
             Observation::Ended { conn, side, reason } => self.ended(now, conn, side, reason),
-            Observation::ReadResumed {
-                conn,
-                side: CLIENT,
-                since,
-            } => self.lines[conn].transit.on_pause(since, moment),
-            Observation::Suspended { host, most, sure } => {
+            Observation::Suspended { host } => {
                 let client_run = self.current[host];
                 let lines = self
                     .lines
                     .iter_mut()
                     .filter(|line| line.client_run == client_run);
-                lines.for_each(|line| line.transit.on_suspend(now, most, sure));
+                lines.for_each(|line| line.transit.on_suspend(now));
             }
-            Observation::ReadResumed { .. } => {}
             Observation::Up { .. } | Observation::Settled { .. } | Observation::Readable { .. } => {
             }
             // A suspended host causes this. It is not a protocol violation.
@@ -451,33 +441,17 @@ impl Oracle {
         Expected::Admitted
     }
 
-    fn client_received(
-        &mut self,
-        moment: Moment,
-        conn: usize,
-        written: Instant,
-        note: FrameSummary,
-    ) {
-        let now = moment.true_time;
+    fn client_received(&mut self, now: Instant, conn: usize, written: Instant, note: FrameSummary) {
         let line = &mut self.lines[conn];
         let client_run = line.client_run;
-        line.transit.on_frame(moment);
-        let said = line.transit.send_time(moment, written);
-        if let FrameSummary::Progress { .. }
-        | FrameSummary::Skipped { .. }
-        | FrameSummary::Subscribed { .. } = note
-        {
-            let late = said.high.saturating_since(written).as_micros() as u64;
-            let latest = &mut self.client_runs[client_run].transit;
-            *latest = late.max(*latest);
-        }
+        let said = line.transit.send_time(written);
         let hold = |id| line.asked.get(&id).copied();
         match note {
             FrameSummary::Handshake => {
                 line.established = now;
-                line.transit.on_handshake(moment);
+                line.transit.on_handshake(now);
             }
-            FrameSummary::Pong(nonce) => line.transit.on_pong(moment, nonce),
+            FrameSummary::Pong(nonce) => line.transit.on_pong(nonce),
             FrameSummary::Published {
                 id,
                 outcome,

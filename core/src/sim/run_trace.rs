@@ -27,7 +27,6 @@ impl Run {
                 ..
             }
             | Observation::Suspended { .. }
-            | Observation::ReadResumed { .. }
             | Observation::Wrote { .. } => {}
             Observation::Received {
                 conn, side, note, ..
@@ -117,7 +116,6 @@ impl Run {
                 hash.word(u64::from(reason.number()));
             }
             Observation::Suspended { .. }
-            | Observation::ReadResumed { .. }
             | Observation::Up { .. }
             | Observation::Wrote { .. }
             | Observation::Readable { .. }

@@ -194,7 +194,6 @@ impl Run {
             ended: None,
             arrivals: BTreeMap::new(),
             unsure: BTreeSet::new(),
-            transit: 0,
             answered_at: alloc::vec::Vec::new(),
             floor,
         });

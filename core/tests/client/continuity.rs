@@ -48,8 +48,10 @@ impl NodeWithStations {
         Self::of_meshes(&vec![MESH; stations])
     }
 
+    /// The node probes every second, so its windows start at the second of the last `progress`.
     fn of_meshes(meshes: &[[u8; 32]]) -> Self {
-        Self::with(ClientConfig::new(signer(1)), meshes)
+        let config = ClientConfig::new(signer(1)).probe_every(common::secs(1));
+        Self::with(config, meshes)
     }
 
     fn with(config: ClientConfig, meshes: &[[u8; 32]]) -> Self {

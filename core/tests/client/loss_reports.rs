@@ -157,6 +157,9 @@ fn after_the_wall_stepped_back_progress_counts_by_the_new_wall() {
     let mut node = Node::new(1, open());
     let hour = 3_600_000;
     let back = |now: Now| Now::new(now.mono, now.wall.saturating_sub(hour));
+    // The step causes a probe, whose answer dates the later frames.
+    while node.client.handle_timeout(back(at(10_000))) == tidings::Turn::More {}
+    node.links[0].heed(&mut node.client, back(at(10_000)));
     progress(&mut node, back(at(10_000)), 0, 2000);
     let far = &node.links[0];
     down(&mut node.client, far, back(at(20_000)));

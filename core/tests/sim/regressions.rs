@@ -503,3 +503,11 @@ fn regression_seeds_pass() {
         );
     }
 }
+
+/// The delay to a subscriber rises between two probes, and its station restarts after a `progress`.
+#[test]
+fn a_gap_starts_no_later_than_the_last_progress_was_sent() {
+    assert_eq!(drawn(75), 0x78aa_84b6_5da8_a980);
+    let outcome = run(75, &Options::default());
+    assert!(outcome.broken.is_empty(), "{:?}", outcome.broken);
+}

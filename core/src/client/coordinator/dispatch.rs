@@ -12,7 +12,7 @@ use crate::client::upstream::{Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
-use crate::link::connection::{BlindTime, Ending, NextFrame, prompt, slept};
+use crate::link::connection::{Ending, NextFrame, slept};
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now, soonest};
@@ -277,7 +277,7 @@ impl Client {
                 station: connection.state.station,
                 peer,
                 clock: ReadClock::of(connection, self.now.mono),
-                sent_after: connection.sent_after(self.now),
+                sent_after: connection.sent_after(),
             };
             let expected = self.upstream.handle_frame(self.now, id, &from, frame);
             self.reports.unasked_frames += u64::from(!expected);
@@ -402,13 +402,7 @@ impl Client {
     pub(super) fn advance_clock(&mut self, now: Now) -> Now {
         let (before, now) = (self.now, now.after(self.now));
         self.now = now;
-        if now == before || prompt(before, now) {
-            return now;
-        }
-        if let Some(blind) = BlindTime::between(before, now, || self.poll_timeout()) {
-            self.links.connections.add_blind_time(blind);
-        }
-        if slept(before, now, || self.poll_timeout()) {
+        if now != before && slept(before, now, || self.poll_timeout()) {
             self.report(DiagnosticCode::ClockJumped, None, "");
             self.links.connections.probe_all(now, &mut self.actions);
             for id in self.groups.ids() {

@@ -2,9 +2,8 @@
 
 use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
-use crate::link::connection::SILENT;
 use crate::time::Now;
-use crate::wire::capability::{CHECKED_POSITIONS, MESH};
+use crate::wire::capability::CHECKED_POSITIONS;
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.
@@ -36,20 +35,4 @@ pub(crate) struct Sender<'a> {
     /// The earliest time at which the station can have sent the frame.
     pub(crate) sent_after: Now,
     pub(crate) clock: ReadClock,
-}
-
-impl Sender<'_> {
-    /// The earliest time at which a frame was sent. In a mesh, it allows for an unnoticed stall.
-    ///
-    /// A window that starts too late could appear covered by another station, which hides the loss.
-    pub(super) fn sent_despite_stall(&self, now: Now) -> Now {
-        let stall = now.before(SILENT);
-        match self.peer.capabilities & MESH {
-            0 => self.sent_after,
-            _ => Now::new(
-                stall.mono.min(self.sent_after.mono),
-                stall.wall.min(self.sent_after.wall),
-            ),
-        }
-    }
 }

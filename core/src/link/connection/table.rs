@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use super::{BlindTime, Connection, Ending, NextFrame};
+use super::{Connection, Ending, NextFrame};
 use crate::action::{Action, Intake, Ready};
 use crate::code::CloseReason;
 use crate::collections::arena::Arena;
@@ -184,7 +184,7 @@ impl<T: PendingOutput> Connections<T> {
             Frame::Ping(nonce) => connection.answer(&Frame::Pong(nonce)),
             Frame::Pong(nonce) => {
                 if connection.link.handle_pong(now, nonce) {
-                    connection.transit.probe_answered(now);
+                    connection.transit.probe_answered();
                 } else {
                     self.counts.stray_pongs += 1;
                 }
@@ -274,13 +274,6 @@ impl<T: PendingOutput> Connections<T> {
         connection.queue_probe(now);
         self.refresh(link, actions);
         None
-    }
-
-    /// Records time in which the process could not read any connection.
-    pub(crate) fn add_blind_time(&mut self, blind: BlindTime) {
-        for (_, connection) in self.iter_mut() {
-            connection.transit.add_blind_time(blind);
-        }
     }
 
     /// Probes every peer at once, because the process was suspended.

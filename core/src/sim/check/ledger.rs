@@ -318,10 +318,9 @@ impl Run {
     pub(super) fn windows(&self, sub: usize, sorted: &StreamSummary<'_>) -> Vec<(i64, i64)> {
         let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
         let clock = &self.net.hosts[client_run.host].clock;
-        let transit = (client_run.transit / 1000) as i64 + 2;
         let window = |at: Instant, from: WallMs, to: WallMs| {
             let (from, to) = (clock.true_range(from, at).0, clock.true_range(to, at).1);
-            (from.saturating_sub(transit), to.saturating_add(2))
+            (from.saturating_sub(2), to.saturating_add(2))
         };
         let mut windows = Vec::new();
         let mut interrupted = None;

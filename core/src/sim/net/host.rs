@@ -38,8 +38,6 @@ pub(in crate::sim) struct Host {
     /// The number of timer wake-ups. `inputs` counts all other calls.
     pub(in crate::sim) wakeups: u64,
     pub(in crate::sim) inputs: u64,
-    /// The time of the last input that advanced the machine's clock, excluding commands.
-    pub(in crate::sim) touched: Instant,
 }
 
 impl Host {
@@ -58,7 +56,6 @@ impl Host {
             dirty: true,
             wakeups: 0,
             inputs: 0,
-            touched: Instant::ORIGIN,
         }
     }
 

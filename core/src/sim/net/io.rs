@@ -10,7 +10,6 @@ use crate::sim::batches::forged_copy;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
 use crate::sim::frame_log::{FrameSummary, Record, summarize};
 use crate::sim::lookups::LookupSubject;
-use crate::sim::timing_bounds::Moment;
 use crate::wire::{FrameSplit, next_frame};
 use crate::{
     Answer, AskId, Binding, Duration, Intake, LinkEvent, LinkId, Question, StationRef, VerifyJob,
@@ -102,7 +101,6 @@ impl Net {
                 let _given_up = client.answer(now, ask, answer);
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = true_time;
             }
         }
         while let Some((ask, answer, about)) = self.lookups.answer(true_time, index) {
@@ -113,7 +111,6 @@ impl Net {
                 }
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = true_time;
             }
         }
         while host.asks.front().is_some_and(|(at, ..)| *at <= true_time)
@@ -124,7 +121,6 @@ impl Net {
                 let _given_up = client.answer(now, ask, Answer::Verified(job.run()));
                 host.dirty = true;
                 host.inputs += 1;
-                host.touched = true_time;
             }
         }
     }
@@ -206,7 +202,6 @@ impl Net {
         let dialler = &mut self.hosts[hosts[CLIENT]];
         dialler.dirty = true;
         dialler.inputs += 1;
-        dialler.touched = self.now;
         let (Some(dialler), Some(accepted)) = (dialler.machine(), accepted) else {
             return self.fail_dial(hosts[CLIENT], station);
         };
@@ -271,7 +266,6 @@ impl Net {
         let now = self.now_of(host);
         self.hosts[host].dirty = true;
         self.hosts[host].inputs += 1;
-        self.hosts[host].touched = self.now;
         if let (Some(link), Some(machine)) = (link, self.hosts[host].machine()) {
             let told = machine.handle_link(now, LinkEvent::Down { link, reason });
             debug_assert!(told.is_ok(), "the link was up");
@@ -347,7 +341,6 @@ impl Net {
             self.trace.bytes(&bytes);
             io.wrote(machine, now, bytes.len());
             host.dirty = true;
-            host.touched = self.now;
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
                 let mut at = 0;
@@ -465,19 +458,6 @@ impl Net {
         }
         let taken = before - (io.input().len() + pipe.waiting.len());
         pipe.taken += taken as u64;
-        // The pause ends when the machine consumes bytes or is ready to.
-        if (taken > 0 || !pipe.paused)
-            && let Some(since) = pipe.paused_at.take()
-            && self.watch.is_some()
-        {
-            let conn = index;
-            self.seen
-                .push(Observation::ReadResumed { conn, side, since });
-        }
-        if pipe.paused {
-            let moment = Moment::new(self.now, now);
-            pipe.paused_at.get_or_insert(moment);
-        }
         while pipe
             .records
             .front()
@@ -494,7 +474,6 @@ impl Net {
         }
         host.dirty = true;
         host.inputs += 1;
-        host.touched = self.now;
         let unblocked = core::mem::take(&mut pipe.blocked);
         if let Some(error) = failed {
             self.failed_input += 1;

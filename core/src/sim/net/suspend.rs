@@ -3,9 +3,7 @@
 use core::cmp::Reverse;
 
 use super::{EventKind, Kind, Net, Observation};
-use crate::link::connection::PROMPT;
 use crate::sim::connection::STATION;
-use crate::{Duration, Instant};
 
 impl Net {
     /// Suspends a host.
@@ -15,11 +13,11 @@ impl Net {
 
     /// Resumes a suspended host and delivers everything that arrived meanwhile.
     pub(in crate::sim) fn wake(&mut self, index: usize) {
-        let Some((since, stood)) = self.hosts[index].clock.asleep() else {
+        if !self.hosts[index].clock.is_asleep() {
             return;
-        };
+        }
         self.hosts[index].clock.wake(self.now);
-        self.observe_suspend(index, since, stood);
+        self.observe_suspend(index);
         let host = &mut self.hosts[index];
         host.dirty = true;
         let connections = host.connections.clone();
@@ -37,39 +35,15 @@ impl Net {
         }
     }
 
-    /// Records how much of a suspend the machine can detect. It sees a stopped monotonic clock or
-    /// an overdue timer. With an overdue timer, the suspend may date from its last input.
-    fn observe_suspend(&mut self, host: usize, since: Instant, stood: bool) {
-        let (now, slept) = (self.now, self.now.saturating_since(since));
-        let found = &self.hosts[host];
-        if self.watch.is_none() || !matches!(found.kind, Some(Kind::Client(_))) {
-            return;
-        }
-        let rounding = Duration::from_millis(1);
-        let late = |due: Instant| now.saturating_since(due) > PROMPT;
-        let (sees, most) = match stood {
-            true => (slept > PROMPT + rounding, slept + PROMPT + rounding),
-            false if slept > PROMPT && found.due().is_some_and(late) => {
-                (true, now.saturating_since(found.touched))
-            }
-            false => (false, Duration::ZERO),
-        };
-        let sure = if sees {
-            slept - rounding
-        } else {
-            Duration::ZERO
-        };
-        self.seen.push(Observation::Suspended { host, most, sure });
-    }
-
-    /// Steps a host's wall clock. The machine mistakes a forward step for a suspend.
+    /// Steps a host's wall clock. The machine may mistake the step for a suspend.
     pub(in crate::sim) fn step_host(&mut self, host: usize, millis: i64) {
         self.hosts[host].clock.step_wall(self.now, millis);
-        let client = matches!(self.hosts[host].kind, Some(Kind::Client(_)));
-        if client && self.watch.is_some() {
-            let forward = Duration::from_millis(millis.max(0).unsigned_abs());
-            let (most, sure) = (forward + PROMPT, Duration::ZERO);
-            self.seen.push(Observation::Suspended { host, most, sure });
+        self.observe_suspend(host);
+    }
+
+    fn observe_suspend(&mut self, host: usize) {
+        if self.watch.is_some() && matches!(self.hosts[host].kind, Some(Kind::Client(_))) {
+            self.seen.push(Observation::Suspended { host });
         }
     }
 }

@@ -148,8 +148,8 @@ fn facts_behind_a_gap_are_not_committed() {
 #[test]
 fn a_failed_resume_reports_a_gap_since_the_commit() {
     let mut node = NodeWithStations::new(1);
-    let stream = committing(&mut node);
     node.time(5);
+    let stream = committing(&mut node);
     node.event(0, 1);
     node.progress(0, 0);
     let fact = take(&mut node, stream);
@@ -207,8 +207,8 @@ fn a_commit_from_the_future_gives_a_gap_without_a_start() {
 #[test]
 fn a_resumed_run_reports_only_the_end_of_its_interruption() {
     let mut node = NodeWithStations::new(1);
-    let stream = committing(&mut node);
     node.time(5);
+    let stream = committing(&mut node);
     node.event(0, 1);
     node.progress(0, 0);
     let fact = take(&mut node, stream);

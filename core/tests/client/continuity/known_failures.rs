@@ -86,7 +86,7 @@ fn carrying_is_a_property_of_all_links() {
     // (b) Both end: one interruption, one gap.
     node.time(10_000);
     node.progress(0, 0);
-    node.time(10_100);
+    node.time(11_000);
     node.progress(1, 0);
     node.down(0, CloseReason::Io);
     node.down(1, CloseReason::LivenessLost);
@@ -97,8 +97,8 @@ fn carrying_is_a_property_of_all_links() {
     node.expired(1);
     let words = node.words(stream);
     let wanted = [
-        "interrupted 10100 liveness_lost",
-        "gap 10100..20000 expired",
+        "interrupted 11000 liveness_lost",
+        "gap 11000..20000 expired",
     ];
     assert_eq!(words, wanted);
     // (c) A link ends that never served it.

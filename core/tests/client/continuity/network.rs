@@ -130,3 +130,28 @@ fn a_replay_that_is_cut_again_and_again_delivers_each_once() {
         .filter(|word| word.starts_with("gap") || word.starts_with("skipped"));
     assert_eq!(gaps.count(), 0, "{words:?}");
 }
+
+#[test]
+fn a_window_covers_a_fact_in_transit_although_the_delay_has_risen_since_the_last_probe() {
+    // In one of these runs, the second fact is routed just after a `progress`.
+    for routed_after in (1000..13_000).step_by(200) {
+        let (mut pubsub, stream) = subscribed(5, 100);
+        pubsub.net.run_for(secs(3));
+        pubsub.net.delay(pubsub.reader, 0, secs(3));
+        pubsub.publish(1);
+        pubsub.net.run_for(ms(routed_after));
+        let routed = pubsub.net.now().wall;
+        pubsub.publish(2);
+        pubsub.net.run_for(ms(2950));
+        pubsub.cut(0);
+        pubsub.net.run_for(ms(10));
+        let items = pubsub.items(stream);
+        let [Item::Fact(_), Item::Notice(notice)] = &items[..] else {
+            panic!("{items:?}");
+        };
+        let Notice::Interrupted { from, .. } = **notice else {
+            panic!("{notice:?}");
+        };
+        assert!(from <= routed, "{} ms too late", from.since(routed));
+    }
+}

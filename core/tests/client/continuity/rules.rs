@@ -90,7 +90,7 @@ fn an_interruption_begins_at_the_furthest_progress_of_any_carrier_in_the_mesh() 
 }
 
 #[test]
-fn an_interruption_without_progress_begins_at_the_acceptance() {
+fn an_interruption_without_progress_begins_at_the_request() {
     let mut node = NodeWithStations::new(1);
     node.time(700);
     let stream = node.subscribe();
@@ -99,7 +99,7 @@ fn an_interruption_without_progress_begins_at_the_acceptance() {
     node.time(5000);
     node.event(0, 1);
     node.down(0, CloseReason::Io);
-    assert_eq!(node.words(stream), ["1", "interrupted 900 io"]);
+    assert_eq!(node.words(stream), ["1", "interrupted 700 io"]);
 }
 
 #[test]

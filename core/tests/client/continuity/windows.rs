@@ -3,39 +3,31 @@
 use tidings::code::CloseReason;
 use tidings::inbound::queue::OnFull;
 use tidings::wire::{Frame, Phase, Progress};
-use tidings::{Intake, LinkEvent, Now, SubscriptionId, Turn};
+use tidings::{ClientConfig, Intake, LinkEvent, Now, SubscriptionId, Turn};
 
 use super::{MESH, NodeWithStations};
 use crate::common::{Fact, at, items, move_to, open, signer};
 
 const OTHER: [u8; 32] = [78; 32];
 
+/// A node with one station, which it probes every 30 seconds.
+fn node() -> NodeWithStations {
+    NodeWithStations::with(ClientConfig::new(signer(1)), &[MESH])
+}
+
 #[test]
-fn a_window_starts_one_round_trip_before_the_last_progress() {
-    let mut node = NodeWithStations::new(1);
-    let stream = node.subscribed();
-    for tens in 1..=2 {
-        node.time(tens * 10_000);
-        node.progress(0, 0);
-    }
-    node.time(29_900);
-    while node.client.handle_timeout(at(30_000)) == Turn::More {}
-    let far = node.stations[0].far.as_mut().expect("a link");
-    far.answers = false;
-    let wrote = far.read(&mut node.client, at(30_000));
-    let wrote = wrote
-        .iter()
-        .find_map(|body| match Frame::decode(body, Phase::Established) {
-            Ok(Frame::Ping(nonce)) => Some(*nonce),
-            _ => None,
-        });
-    let nonce = wrote.expect("a probe");
-    let taken = far.frame(&mut node.client, at(30_040), &Frame::Pong(&nonce));
-    assert_eq!(taken, Ok(Intake::Open));
-    node.time(40_000);
-    node.progress(0, 0);
-    node.down(0, CloseReason::Io);
-    assert_eq!(node.words(stream), ["interrupted 39960 io"]);
+fn a_window_starts_at_the_last_probe_that_was_answered_before_the_last_progress() {
+    let mut slow = Slow::new();
+    slow.takes(30_000);
+    slow.pong(30_040);
+    slow.progress(40_000);
+    assert_eq!(slow.begins(), "interrupted 30000 io");
+    // An answer says nothing about the frames before it.
+    let mut slow = Slow::new();
+    slow.takes(30_000);
+    slow.progress(30_020);
+    slow.pong(30_040);
+    assert_eq!(slow.begins(), "interrupted 0 io");
 }
 
 /// A subscription at time 30,000, when the first probe is due. Probes are answered only on request.
@@ -50,7 +42,7 @@ struct Slow {
 
 impl Slow {
     fn new() -> Self {
-        let mut node = NodeWithStations::new(1);
+        let mut node = node();
         let stream = node.subscribed();
         for heard in [10_000, 20_000, 29_900] {
             node.time(heard);
@@ -129,7 +121,7 @@ impl Slow {
 
 /// The delay of the station's frames keeps growing.
 #[test]
-fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
+fn an_unanswered_probe_does_not_move_the_window() {
     let slow = || {
         let mut slow = Slow::new();
         slow.takes(30_000);
@@ -145,14 +137,14 @@ fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
             slow.takes(60_000);
         }
         slow.progress(61_000);
-        assert_eq!(slow.begins(), "interrupted 30000 io");
+        assert_eq!(slow.begins(), "interrupted 0 io");
     }
     // The second answer gives a bound for the second probe only.
     let mut slow = slow();
     slow.takes(60_000);
     slow.pong(61_500);
     slow.progress(62_000);
-    assert_eq!(slow.begins(), "interrupted 60500 io");
+    assert_eq!(slow.begins(), "interrupted 60000 io");
 }
 
 /// The transport writes in pieces, or the driver reports the writes late.
@@ -160,25 +152,16 @@ fn a_probe_that_is_not_answered_counts_on_when_the_next_one_is_asked() {
 fn a_probes_time_counts_from_when_it_was_handed_out() {
     let mut slow = Slow::new();
     slow.progress(39_000);
-    assert_eq!(slow.begins(), "interrupted 30000 io");
-    let mut slow = Slow::new();
-    slow.progress(39_000);
-    slow.progress(48_000);
-    slow.takes(50_000);
-    slow.progress(50_005);
-    assert_eq!(slow.begins(), "interrupted 30000 io");
-    let mut slow = Slow::new();
-    slow.progress(39_000);
     slow.progress(48_000);
     slow.takes(50_000);
     slow.pong(50_010);
     slow.progress(50_020);
-    assert_eq!(slow.begins(), "interrupted 30010 io");
+    assert_eq!(slow.begins(), "interrupted 30000 io");
 }
 
 /// A subscription that gets a `progress` after 15 seconds of silence.
 fn after_a_silence() -> (NodeWithStations, SubscriptionId) {
-    let mut node = NodeWithStations::new(1);
+    let mut node = node();
     let stream = node.subscribed();
     node.time(10_000);
     node.progress(0, 0);
@@ -187,13 +170,12 @@ fn after_a_silence() -> (NodeWithStations, SubscriptionId) {
     (node, stream)
 }
 
-/// A station sends a frame every 10 seconds. A longer silence means a delay of unknown length.
 #[test]
-fn a_frame_after_a_silence_may_date_from_its_start() {
+fn a_frame_before_the_first_probe_may_date_from_the_handshake() {
     let (mut node, stream) = after_a_silence();
     node.time(26_000);
     node.down(0, CloseReason::Io);
-    assert_eq!(node.words(stream), ["interrupted 10000 io"]);
+    assert_eq!(node.words(stream), ["interrupted 0 io"]);
 }
 
 #[test]
@@ -203,12 +185,12 @@ fn an_answered_probe_bounds_the_age_of_later_frames() {
     node.time(33_000);
     node.progress(0, 0);
     node.down(0, CloseReason::Io);
-    assert_eq!(node.words(stream), ["interrupted 33000 io"]);
+    assert_eq!(node.words(stream), ["interrupted 30000 io"]);
 }
 
 #[test]
 fn a_frame_after_a_pause_may_date_from_its_start() {
-    let mut node = NodeWithStations::new(1);
+    let mut node = node();
     let request = open().on_full(OnFull::Pause).queue_capacity(1);
     let stream = node.client.subscribe(at(0), request).expect("a stream");
     node.accept(0);
@@ -238,12 +220,11 @@ fn a_frame_after_a_pause_may_date_from_its_start() {
 /// A suspend of 3 seconds triggers no probe. The monotonic clock stops, or runs past the timer at
 /// 30,000.
 #[test]
-fn a_short_suspend_widens_the_window() {
-    // In the second case, a probe has also been unanswered for a second.
-    for (stood, last) in [(3000, 29_000), (0, 28_000)] {
+fn a_frame_after_a_short_suspend_may_date_from_before_it() {
+    for stood in [3000, 0] {
         let awake = |ms: u64| Now::new(at(ms - stood).mono, at(ms).wall);
-        for (read, said) in [(31_000, 28_000), (32_000, last)] {
-            let mut node = NodeWithStations::new(1);
+        for read in [31_000, 32_000] {
+            let mut node = node();
             let stream = node.subscribed();
             for heard in [9000, 18_000, 27_000] {
                 node.time(heard);
@@ -264,7 +245,7 @@ fn a_short_suspend_widens_the_window() {
             let down = LinkEvent::Down { link, reason };
             let told = node.client.handle_link(awake(read + 1), down);
             assert!(told.is_ok());
-            let wanted = format!("interrupted {said} io");
+            let wanted = "interrupted 0 io";
             assert_eq!(node.words(stream), [wanted], "mono stood for {stood}");
         }
     }

@@ -159,7 +159,8 @@ fn a_subscriber_that_moves_takes_the_open_hole_along() {
 fn a_second_carrier_covers_the_end_of_the_first() {
     let mut mesh = MeshNet::new(3);
     let reader = mesh.reader(&[1, 2]);
-    mesh.run(30_000);
+    // The `progress` after the first probe shows that the station is past the other's acceptance.
+    mesh.run(40_000);
     mesh.cut(reader.0, 1);
     publish_and_wait(&mut mesh, 1);
     mesh.run(200_000);
@@ -199,7 +200,7 @@ fn a_dropped_claim_gives_gaps_until_it_fits() {
     let first = mesh.subscribe(host, "other");
     let reader = mesh.reader(&[1]);
     let lost = publish_and_wait(&mut mesh, 1);
-    // The claim is repeated every 10 s, and each window starts 11 s early, so two of them overlap.
+    // The claim is repeated every 10 s, and both windows reach back to the handshake.
     assert_eq!(mesh.gaps_over(reader, lost), ["peer_interrupted"; 2]);
     assert_eq!(mesh.words(first), NOTHING);
     assert!(mesh.reports.contains(&(0, "too_many_claims")));
