@@ -284,24 +284,13 @@ impl Checker<'_> {
                 return None;
             };
             // Ages are rounded to milliseconds.
-            let window =
-                from.since(START) - 2 - self.longest_transit_ms(sub, *at)..=to.since(START) + 2;
+            let window = from.since(START) - 2..=to.since(START) + 2;
             let mut times = made
                 .admitted
                 .iter()
                 .map(|(_, at)| (at.as_micros() / 1000) as i64);
             times.any(|time| window.contains(&time)).then_some(*at)
         })
-    }
-
-    /// Returns how late a gap at `at` may begin on a backbone.
-    ///
-    /// This excuses a known fault of the client. It dates a gap from the arrival of a station's
-    /// frames, so a frame that was held up makes the window begin too late.
-    fn longest_transit_ms(&self, sub: &Sub, at: Instant) -> i64 {
-        let earlier = sub.transits.iter().filter(|(arrived, _)| *arrived <= at);
-        let longest = earlier.map(|(_, transit)| transit.as_millis() as i64).max();
-        longest.filter(|_| self.scenario.backbone).unwrap_or(0)
     }
 
     /// Checks the number of subscriptions that got a publication.

@@ -14,7 +14,7 @@ use crate::sim::net::{Net, Observation};
 use crate::sim::trace::{Name, Trace, describe_frame, describe_notice, hash_frame};
 use crate::sim::{Fault, Tally};
 use crate::wire::ResumeOutcome;
-use crate::{Duration, Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
+use crate::{Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
 
 #[derive(Debug)]
 pub(super) struct Publication {
@@ -52,8 +52,6 @@ pub(super) struct Sub {
     pub(super) started: Option<Instant>,
     /// When each answer to a failed resume was written, and when it arrived.
     pub(super) expired: Vec<(Instant, Instant)>,
-    /// When each `subscribed`, `progress` and `skipped` arrived, and how long it was in transit.
-    pub(super) transits: Vec<(Instant, Duration)>,
     pub(super) items: Vec<(Instant, Item)>,
     pub(super) hash: Hash,
 }
@@ -186,7 +184,6 @@ impl History {
                 if let Some(sub) = self.wire_ids.get(&(conn, id)) {
                     let sub = &mut self.subs[*sub];
                     sub.accepted.get_or_insert(written);
-                    sub.transits.push((now, now.saturating_since(written)));
                     match resume {
                         ResumeOutcome::None => sub.started = sub.started.max(Some(written)),
                         ResumeOutcome::Expired { .. } => sub.expired.push((written, now)),
@@ -194,14 +191,6 @@ impl History {
                     }
                 }
             }
-            (
-                Name::Node(_),
-                FrameSummary::Progress { id, .. } | FrameSummary::Skipped { id, .. },
-            ) => {
-                if let Some(sub) = self.wire_ids.get(&(conn, id)) {
-                    let transit = now.saturating_since(written);
-                    self.subs[*sub].transits.push((now, transit));
-                }
             }
             _ => {}
         }

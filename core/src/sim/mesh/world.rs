@@ -441,7 +441,6 @@ impl<'a> World<'a> {
             ended: None,
             started: None,
             expired: Vec::new(),
-            transits: Vec::new(),
             items: Vec::new(),
             hash: Hash::default(),
         });
