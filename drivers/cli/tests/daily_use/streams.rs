@@ -37,16 +37,23 @@ fn a_stalled_standard_error_stops_neither_the_work_nor_the_end() {
 }
 
 #[test]
-fn a_signal_ends_a_subscriber_whose_pipe_is_full() {
+fn a_signal_at_a_full_pipe_is_a_loss_unless_the_next_run_repeats_the_facts() {
     let site = Site::new();
     let line = "x".repeat(999) + "\n";
-    for flags in ["--count 70", "--count 200", "--resume positions"] {
+    for (flags, publish_flags, code) in [
+        ("--count 70", "", 1),
+        ("--count 200", "", 1),
+        ("--resume positions", "", 0),
+        ("--resume anycast", "--one", 1),
+    ] {
         let (reader, writer) = pipe().unwrap();
         let sub = site.sub_with(flags, |command| command.stdout(writer));
-        site.publish("", line.repeat(200)).exits(0);
+        site.publish(publish_flags, line.repeat(200)).exits(0);
         wait_until(|| ioctl_fionread(&reader).unwrap() > 32_000);
         // A shutdown that had to be forced would exit with 1 and print no ledger.
-        sub.stops("-TERM", 0).logged("silently lost: 0");
+        sub.stops("-TERM", code)
+            .logged("did not take")
+            .logged("silently lost: 0");
         assert_eq!(
             read_to_string(reader).unwrap().len() % line.len(),
             0,

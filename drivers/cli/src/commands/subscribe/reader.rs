@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
-use tidings::{Item, Notice, Sources};
+use tidings::{Delivery, Item, Notice, Sources};
 use tidings_common::CheckpointFile;
 use tidings_tokio::{Node, Subscription};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -44,6 +44,8 @@ pub(super) struct Reader<'a> {
     audit: Audit,
     position_file: Option<CheckpointFile>,
     checkpoints: Checkpoints,
+    /// The output offset after the last fact that no later run repeats.
+    unrepeatable_until: u64,
     next_save: Instant,
     /// Whether the position before the first fact still has to be saved.
     needs_start: bool,
@@ -84,6 +86,7 @@ impl<'a> Reader<'a> {
             needs_start: position_file.is_some(),
             position_file,
             checkpoints: Checkpoints::default(),
+            unrepeatable_until: 0,
             next_save: Instant::now(),
             carriers: 0,
             refused_by_station: false,
@@ -105,6 +108,8 @@ impl<'a> Reader<'a> {
             self.drain_output().await
         });
         self.audit_unsealed();
+        // A reader that has exited wants no more output.
+        let discarded = self.completed() < self.unrepeatable_until && !self.output.is_closed();
         self.log_unread();
         let unsealed = node::counter(&node.status().counters, "clear_refused");
         let (ledger, lost) = self
@@ -119,7 +124,7 @@ impl<'a> Reader<'a> {
             status.carriers == 0 && status.refused == Some(SubscribeRefusal::NotAllowed)
         });
         let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
-        Ok(match (lost, refused) {
+        Ok(match (lost || discarded, refused) {
             (true, _) => Exit::Lost,
             (false, true) => Exit::Refused,
             (false, false) => Exit::Done,
@@ -202,6 +207,9 @@ impl<'a> Reader<'a> {
             Item::Fact(fact) => {
                 self.audit.fact(&fact);
                 self.printer.fact(self.output.buffer(), &fact);
+                if !self.is_repeatable(&fact) {
+                    self.unrepeatable_until = self.output.produced();
+                }
             }
             Item::Notice(notice) => {
                 self.refused_by_station |= matches!(*notice, Notice::SubscriptionRefused { .. });
@@ -221,6 +229,11 @@ impl<'a> Reader<'a> {
             }
             _ => {}
         }
+    }
+
+    /// Whether the next run gets a fact that this run does not complete.
+    fn is_repeatable(&self, fact: &Delivery) -> bool {
+        self.args.resume.is_some() && !fact.anycast()
     }
 
     /// Records the positions after the items handled so far. Returns false if the core requires
@@ -279,7 +292,8 @@ impl<'a> Reader<'a> {
     /// Handles the items that were queued when the node closed.
     fn take_remaining(&mut self) {
         // With `--resume`, facts after the last checkpoint belong to the next run.
-        let wants_facts = self.args.resume.is_none() && !self.output.is_closed();
+        let is_open = !self.output.is_closed();
+        let wants_facts = self.args.resume.is_none() && is_open;
         while let Some(item) = ready(self.subscription.next()).flatten() {
             let printing = wants_facts && !self.count_reached();
             let wanted = match &item {
@@ -291,6 +305,7 @@ impl<'a> Reader<'a> {
                     }
                     _ => printing,
                 },
+                Item::Fact(fact) => is_open && !self.is_repeatable(fact) && !self.count_reached(),
                 _ => printing,
             };
             if wanted {
@@ -345,6 +360,9 @@ impl<'a> Reader<'a> {
         let unread = self.output.produced() - self.completed();
         if unread > 0 {
             let fate = match self.args.resume {
+                Some(_) if self.completed() < self.unrepeatable_until => {
+                    "the next run repeats them, except for the anycast facts"
+                }
                 Some(_) => "the next run repeats them",
                 None => "they are discarded; --resume FILE would repeat them",
             };
