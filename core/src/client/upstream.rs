@@ -86,6 +86,8 @@ struct UpstreamSubscription {
     filter: String,
     readers: Vec<SubscriptionId>,
     continuity: Carriers,
+    /// The mesh that last accepted the subscription, for each configured station.
+    meshes: Vec<Option<[u8; 32]>>,
     requests: BTreeMap<LinkId, Request>,
     refusals: BTreeMap<LinkId, UpstreamRefusal>,
     /// Rotates anycast publications among the readers.
@@ -205,6 +207,7 @@ impl Upstream {
             filter: request.filter.clone(),
             readers: vec![reader],
             continuity,
+            meshes: vec![None; self.stations],
             requests: BTreeMap::new(),
 
             refusals: BTreeMap::new(),
@@ -326,6 +329,14 @@ impl Upstream {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
             None => continuity.handle_accepted(now, accepted),
         };
+        let meshes = &mut subscription.meshes;
+        let previous = meshes
+            .get_mut(usize::from(from.station.0))
+            .and_then(|mesh| mesh.replace(accepted.mesh));
+        // An earlier run's mesh may return at any station that has not accepted yet.
+        let event = continuity.forget_replaced(now, event, |mesh| {
+            !meshes.contains(&Some(*mesh)) && (previous == Some(*mesh) || !meshes.contains(&None))
+        });
         if let Some(mesh) = &backbone {
             continuity.forget_covered(mesh);
         }
@@ -566,6 +577,7 @@ impl Upstream {
             2 * s.filter.capacity()
                 + s.readers.capacity() * size_of::<SubscriptionId>()
                 + s.continuity.memory()
+                + size_of_val(&*s.meshes)
                 + (s.requests.len() + s.refusals.len()) * 128
         });
         each.sum::<usize>() + self.subscriptions.memory()

@@ -16,6 +16,7 @@
 //! - A mesh that is lost while another one carries causes a gap two minutes after its last carrier
 //!   ended. The gap ends where the mesh is covered again. If the mesh returns later and cannot
 //!   replay, a second gap covers the rest.
+//! - A client does not wait for a mesh if other meshes answer at all of its addresses.
 //! - Positions imported from an earlier run open an interruption without `Interrupted`. It shows in
 //!   the status, its end is reported, and it holds back no facts.
 //!
@@ -26,6 +27,8 @@
 mod backbone;
 mod carrier;
 mod frames;
+#[cfg(feature = "alloc")]
+mod replaced;
 
 use crate::NodeId;
 use crate::code::{CloseReason, GapReason};

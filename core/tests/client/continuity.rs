@@ -4,6 +4,7 @@ mod backbone;
 mod commits;
 mod known_failures;
 mod network;
+mod replaced;
 mod replays;
 mod rules;
 mod windows;
@@ -19,6 +20,7 @@ use crate::common::{self, Fact, Far, at, items, move_to, open, signer};
 
 /// A scripted station and its view of the node.
 struct StationScript {
+    key: u64,
     mesh: [u8; 32],
     far: Option<Far>,
     run: u8,
@@ -56,7 +58,8 @@ impl NodeWithStations {
 
     fn with(config: ClientConfig, meshes: &[[u8; 32]]) -> Self {
         let config = meshes.iter().fold(config, |config, _| config.station(None));
-        let there = |mesh: &[u8; 32]| StationScript {
+        let there = |(mesh, key): (&[u8; 32], u64)| StationScript {
+            key,
             mesh: *mesh,
             far: None,
             run: 1,
@@ -66,7 +69,7 @@ impl NodeWithStations {
         };
         let mut node = Self {
             client: common::probing_client(config),
-            stations: meshes.iter().map(there).collect(),
+            stations: meshes.iter().zip(100..).map(there).collect(),
             dials: Vec::new(),
             closed: Vec::new(),
             now: 0,
@@ -133,7 +136,7 @@ impl NodeWithStations {
     fn connect(&mut self, n: usize) {
         let (now, station) = (self.now(), StationRef(n as u16));
         self.dials.retain(|dialled| *dialled != station);
-        let key = signer(100 + n as u64);
+        let key = signer(self.stations[n].key);
         let mesh = self.stations[n].mesh;
         let far = Far::answer_as(&mut self.client, now, key, station, |settings| {
             settings.mesh = Some(mesh);
