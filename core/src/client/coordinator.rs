@@ -92,7 +92,11 @@ impl Client {
         let (mut actions, mut tables) = (Actions::new(), seed.fork("tables"));
         Self {
             links: Links::new(now, &config, seed, &mut actions),
-            upstream: Upstream::new(config.stations.len(), seed.fork("asking")),
+            upstream: Upstream::new(
+                config.stations.len(),
+                config.probe_every,
+                seed.fork("asking"),
+            ),
             duplicates: Duplicates::new(limits, &mut tables),
             checks: SignatureChecks::new(&config, &mut tables),
             admission: Admission::new(limits, &mut seed.fork("sources")),

@@ -17,7 +17,7 @@ use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::deadlines::Deadlines;
 use crate::inbound::continuity::{Accepted, Advance, Carrier, Continuity, ContinuityEvent, Skip};
-use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
+use crate::link::answer_timer::{AnswerTimer, ReadClock, station_timeout};
 use crate::link::backoff::Backoff;
 use crate::notice::Notice;
 use crate::request::Subscribe;
@@ -115,11 +115,13 @@ pub(super) struct Upstream {
     events: VecDeque<(UpstreamId, UpstreamEvent)>,
     /// The number of configured stations.
     stations: usize,
+    /// How long a station may owe a frame.
+    timeout: Duration,
     jitter: Rng,
 }
 
 impl Upstream {
-    pub(super) fn new(stations: usize, jitter: Rng) -> Self {
+    pub(super) fn new(stations: usize, probe_every: Duration, jitter: Rng) -> Self {
         Self {
             subscriptions: Arena::default(),
             by_filter: BTreeMap::new(),
@@ -128,6 +130,7 @@ impl Upstream {
             timers: Deadlines::default(),
             events: VecDeque::new(),
             stations,
+            timeout: station_timeout(probe_every),
             jitter,
         }
     }
@@ -276,7 +279,7 @@ impl Upstream {
         };
         subscription.requests.insert(link, state);
         self.by_request.insert((link, request), id);
-        let deadline = now.mono.saturating_add(STATION_TIMEOUT);
+        let deadline = now.mono.saturating_add(self.timeout);
         self.timers.insert(deadline, Timer::Answer(link, request));
         Some(Frame::Subscribe(wire::Subscribe {
             id: request,
@@ -551,7 +554,7 @@ impl Upstream {
             Timer::Answer(link, request) => {
                 let id = self.find(link, request)?;
                 let state = self.subscriptions.get_mut(id)?.requests.get_mut(&link)?;
-                if let Some(next) = state.timer.check(clock(link)?, due, STATION_TIMEOUT) {
+                if let Some(next) = state.timer.check(clock(link)?, due, self.timeout) {
                     self.timers.insert(next, Timer::Answer(link, request));
                 } else {
                     let detail = match state.pending {

@@ -156,7 +156,7 @@ fn a_subscription_that_is_not_answered_in_thirty_seconds_ends_the_link() {
 fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read() {
     let (publisher, now) = (common::signer(1), common::at(0));
     let config = ClientConfig::new(common::signer(2)).station(None);
-    let mut client = common::client(config);
+    let mut client = common::probing_client(config);
     let far = &mut common::Far::answer(&mut client, now, common::signer(101), StationRef(0));
     let request = Subscribe::new(common::realm(), common::TOPIC, Sources::Open);
     let request = request.on_full(OnFull::Pause).queue_capacity(1);

@@ -262,3 +262,15 @@ fn no_publication_waits_longer_than_a_minute() {
     assert_eq!(outcomes[..14], [Outcome::NoSubscriber; 14]);
     assert_eq!(outcomes[15..], [Outcome::Unknown; 5]);
 }
+
+#[test]
+fn a_subscription_may_be_silent_for_the_probe_interval_and_at_least_30_seconds() {
+    for (probe, deadline) in [(5, 30_000), (100, 100_000)] {
+        for kind in [FrameKind::Subscribed, FrameKind::Progress] {
+            let mut rig = Rig::with(1, |config| config.probe_every(Duration::from_secs(probe)));
+            rig.script(withhold(FrameKind::Progress).withhold(kind));
+            rig.subscribe(subscription());
+            rig.assert_closes_after(deadline);
+        }
+    }
+}

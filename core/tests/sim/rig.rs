@@ -22,13 +22,17 @@ pub(crate) struct Rig {
 
 impl Rig {
     pub(crate) fn new(stations: u64) -> Self {
+        Self::with(stations, |config| config)
+    }
+
+    pub(crate) fn with(stations: u64, adjust: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         let mut net = Net::new(1);
         let add = |key| {
             let config = move || StationConfig::new(fake_signer(key));
             net.scripted_station(ScriptedStation::new(config, net.now()).expect("valid"))
         };
         let stations: Vec<usize> = (0..stations).map(add).collect();
-        net.client(ClientConfig::new(fake_signer(99)), &stations);
+        net.client(adjust(ClientConfig::new(fake_signer(99))), &stations);
         net.run_for(Duration::from_secs(1));
         Self { net }
     }

@@ -23,8 +23,18 @@ pub(crate) fn client(
     seed: [u8; 32],
     now: Now,
 ) -> Result<Client> {
+    probing_client(config.probe_every(PROBE_EVERY_MAX), stations, seed, now)
+}
+
+/// Like `client`, with the probe interval of `config`. A long one extends the station's deadlines.
+pub(crate) fn probing_client(
+    config: ClientConfig,
+    stations: u8,
+    seed: [u8; 32],
+    now: Now,
+) -> Result<Client> {
     let config = (0..stations).fold(config, |config, _| config.station(None));
-    let config = config.allow_local(true).probe_every(PROBE_EVERY_MAX);
+    let config = config.allow_local(true);
     let entropy = Entropy::from_hardware([8; 32]);
     Ok(Client::new(config.build()?, Seed::new(seed), entropy, now))
 }

@@ -11,7 +11,7 @@ use crate::publish_rig::request;
 pub(crate) fn run(entry: &Value) -> Result<Value> {
     let config = &entry["config"];
     let (realm, filter) = (RealmId::new(config.array("realm")?), config.text("filter")?);
-    let mut client = peer::client(ClientConfig::new(key(1)), 1, [3; 32], at(0))?;
+    let mut client = peer::probing_client(ClientConfig::new(key(1)), 1, [3; 32], at(0))?;
     client.subscribe(at(0), Subscribe::new(realm, filter, Sources::Open))?;
     let (mut station, mut frames) = (None, 0);
     entry.each_step(|step| {
