@@ -562,6 +562,11 @@ impl Link {
         nonce
     }
 
+    #[cfg(feature = "alloc")]
+    pub(crate) const fn probe_every(&self) -> Duration {
+        self.keepalive.every()
+    }
+
     fn write_timeout(&self) -> Duration {
         self.keepalive
             .every()

@@ -282,7 +282,12 @@ impl Links {
         let (link, connection) =
             connections.find(|(_, c)| c.state.unanswered.poll_timeout() == due)?;
         let clock = ReadClock::of(connection, now.mono);
-        if !connection.state.unanswered.handle_timeout(clock) {
+        let probe_every = connection.link.probe_every();
+        if !connection
+            .state
+            .unanswered
+            .handle_timeout(clock, probe_every)
+        {
             return None;
         }
         self.unresponsive.insert(connection.state.station);

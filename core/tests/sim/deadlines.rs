@@ -274,3 +274,13 @@ fn a_subscription_may_be_silent_for_the_probe_interval_and_at_least_30_seconds()
         }
     }
 }
+
+#[test]
+fn a_publication_may_be_unanswered_for_the_probe_interval_and_at_least_30_seconds() {
+    for (probe, deadline) in [(5, 30_000), (100, 100_000)] {
+        let mut rig = Rig::with(1, |config| config.probe_every(Duration::from_secs(probe)));
+        rig.script(withhold(FrameKind::Published));
+        rig.publish();
+        rig.assert_closes_after(deadline);
+    }
+}

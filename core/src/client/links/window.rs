@@ -6,7 +6,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::Ticket;
-use crate::link::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
+use crate::link::answer_timer::{AnswerTimer, ReadClock, station_timeout};
 use crate::time::{Duration, Instant};
 
 /// How long the oldest publication may wait before the client prefers other links.
@@ -107,7 +107,7 @@ impl PublishWindow {
     }
 
     /// Runs the check that is due, and returns whether the link must end.
-    pub(super) fn handle_timeout(&mut self, clock: ReadClock) -> bool {
+    pub(super) fn handle_timeout(&mut self, clock: ReadClock, probe_every: Duration) -> bool {
         self.timer = self.timer.and_then(|(mut timer, due)| {
             if !self.is_overdue
                 && let Some(next) = timer.check(clock, due, OVERDUE_AFTER)
@@ -115,7 +115,7 @@ impl PublishWindow {
                 return Some((timer, next));
             }
             self.is_overdue = true;
-            let next = timer.check(clock, due, STATION_TIMEOUT)?;
+            let next = timer.check(clock, due, station_timeout(probe_every))?;
             Some((timer, next))
         });
         self.timer.is_none()
