@@ -33,6 +33,19 @@ pub struct Delivery {
     pub(crate) place: u64,
     /// Boxed to keep the common unsealed delivery cheap to move.
     seal: Option<Box<Sealed>>,
+    /// Set if the publication arrived unsealed while its group's policy was unknown.
+    pub(crate) policy_check: Option<PolicyCheck>,
+}
+
+/// Whether a group's seal policy allows an unsealed publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PolicyCheck {
+    /// The first keys, which bring the policy, have not arrived.
+    Pending,
+    Allowed,
+    Refused,
+    /// The request for the first keys has failed.
+    Failed(UnopenedReason),
 }
 
 /// The decryption state of a sealed publication.
@@ -88,6 +101,7 @@ impl Delivery {
             late: false,
             place: 0,
             seal,
+            policy_check: None,
             bytes: Arc::from(bytes),
         }
     }
@@ -189,7 +203,13 @@ impl Delivery {
 
     /// Returns the reason and the key id if the payload is still encrypted.
     pub(crate) fn unopened(&self) -> Option<(UnopenedReason, [u8; 8])> {
-        let seal = self.seal.as_ref()?;
+        let Some(seal) = &self.seal else {
+            return match self.policy_check? {
+                PolicyCheck::Allowed | PolicyCheck::Refused => None,
+                PolicyCheck::Pending => Some((UnopenedReason::NoGroup, [0; 8])),
+                PolicyCheck::Failed(reason) => Some((reason, [0; 8])),
+            };
+        };
         match seal.state {
             SealState::Opened(_) => None,
             SealState::Closed => Some((UnopenedReason::NoGroup, seal.key_id)),
@@ -198,9 +218,20 @@ impl Delivery {
     }
 
     pub(crate) fn set_unopened(&mut self, reason: UnopenedReason) {
-        if let Some(seal) = &mut self.seal {
-            seal.state = SealState::Unopened(reason);
+        match &mut self.seal {
+            Some(seal) => seal.state = SealState::Unopened(reason),
+            None => self.policy_check = Some(PolicyCheck::Failed(reason)),
         }
+    }
+
+    /// Whether the publication arrived in need of its group's key or policy.
+    pub(crate) fn needs_group(&self) -> bool {
+        self.sealed() || self.policy_check.is_some()
+    }
+
+    /// Whether the publication still needs its group's key or policy.
+    pub(crate) fn awaits_group(&self) -> bool {
+        self.sealed_under().is_some() || self.policy_check == Some(PolicyCheck::Pending)
     }
 
     /// Decrypts the payload into a new buffer.

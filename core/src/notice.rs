@@ -156,6 +156,9 @@ pub enum Notice {
         of: SequenceId,
     },
     /// A sealed publication could not be decrypted. Each one gets its own notice.
+    ///
+    /// An unsealed publication in a joined group gets this notice too if the node could not fetch
+    /// the group's policy. Its `seal_key_id` is all zeros.
     Unopened {
         /// The affected sequence.
         of: SequenceId,

@@ -16,7 +16,7 @@ use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
 use crate::crypto::{Profile, Subkey};
 use crate::deadlines::Deadlines;
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, PolicyCheck};
 use crate::distributor::{Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
@@ -35,7 +35,7 @@ struct JoinedGroup {
     group: Group,
     keyring: HeapKeyring,
     timer: Option<Instant>,
-    /// The lanes whose next fact waits for a key.
+    /// The lanes whose next fact waits for a key or for the policy.
     waiting: BTreeSet<LaneRef>,
     /// The keyring's failure count when the lanes were last woken.
     seen_failures: u64,
@@ -306,11 +306,48 @@ impl Groups {
 
     /// Whether a fact lacks the seal that its group requires.
     pub(super) fn lacks_seal(&self, fact: &Delivery) -> bool {
-        if self.by_prefix.is_empty() || fact.sealed_under().is_some() {
-            return false;
+        self.check_policy(fact) == PolicyCheck::Refused
+    }
+
+    /// Applies the seal policy of the group that covers a fact, as far as it is known.
+    pub(super) fn check_policy(&self, fact: &Delivery) -> PolicyCheck {
+        if self.by_prefix.is_empty() || fact.sealed() {
+            return PolicyCheck::Allowed;
         }
         let covering = self.covering(&fact.realm(), fact.topic());
-        covering.and_then(|id| self.joined.get(id)?.keyring.policy()) == Some(SealPolicy::Required)
+        match covering.and_then(|id| Some(self.joined.get(id)?.keyring.policy())) {
+            Some(None) => PolicyCheck::Pending,
+            Some(Some(SealPolicy::Required)) => PolicyCheck::Refused,
+            _ => PolicyCheck::Allowed,
+        }
+    }
+
+    /// Applies the policy to an unsealed fact that arrived before it. Returns false if `lane` still
+    /// has to wait.
+    pub(super) fn await_policy(
+        &mut self,
+        lane: LaneRef,
+        fact: &mut Delivery,
+    ) -> Result<bool, UnopenedReason> {
+        let (check, id) = (
+            self.check_policy(fact),
+            self.covering(&fact.realm(), fact.topic()),
+        );
+        let joined = id
+            .and_then(|id| self.joined.get_mut(id))
+            .ok_or(UnopenedReason::NoGroup)?;
+        if check != PolicyCheck::Pending {
+            fact.policy_check = Some(check);
+            return Ok(true);
+        }
+        if !joined.keyring.is_pending() {
+            return Err(joined
+                .keyring
+                .failed()
+                .unwrap_or(UnopenedReason::NoDistributor));
+        }
+        joined.waiting.insert(lane);
+        Ok(false)
     }
 
     /// Records the number of a fact that was refused for lack of a seal.

@@ -2,7 +2,7 @@
 
 use crate::StationRef;
 use crate::action::Action;
-use crate::code::DiagnosticCode;
+use crate::code::{DiagnosticCode, ObjectFault};
 use crate::diagnostic::{Diagnostics, FaultCounts};
 use crate::notice::Notice;
 use crate::time::{Instant, Now};
@@ -44,6 +44,14 @@ impl Reports {
             _ => return None,
         };
         self.record(now, code, None, reason)
+    }
+
+    /// Like `record`, for a fact that `readers` subscriptions refused for lack of a seal.
+    pub(super) fn record_unsealed(&mut self, now: Now, readers: usize) -> Option<Action> {
+        let fault = ObjectFault::ClearRefused;
+        self.faults.add(fault);
+        self.unsealed += readers as u64;
+        self.record(now, DiagnosticCode::ClearRefused, None, fault.text())
     }
 
     pub(super) fn total(&self, code: DiagnosticCode) -> u64 {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::topics::Topics;
 use super::types::{Fact, LaneKey};
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, PolicyCheck};
 use crate::inbound::lane::{Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
 use crate::notice::{Item, Notice, SequenceId};
 use crate::time::{Duration, Instant, Now};
@@ -18,7 +18,7 @@ pub(super) struct ActiveLane {
     pub(super) bytes: usize,
     /// The value of `bytes` when the budget was last updated.
     pub(super) charged: usize,
-    /// The number of facts in the machine that arrived sealed.
+    /// The number of facts in the machine that arrived sealed, or before their seal policy.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
@@ -48,7 +48,7 @@ impl ActiveLane {
         let result = self.machine.offer(now, fact.offer, fact.delivery.clone());
         if matches!(result, OfferResult::Taken) {
             self.bytes += fact.delivery.weight();
-            self.sealed += usize::from(fact.delivery.sealed());
+            self.sealed += usize::from(fact.delivery.needs_group());
         }
         result
     }
@@ -80,20 +80,24 @@ impl ActiveLane {
         self.machine.handle_timeout(Now::new(later, now.wall));
     }
 
-    /// The next item, if it is a fact that still has to be decrypted.
+    /// The next item, if it is a fact that still has to be decrypted or checked for its seal.
     pub(super) fn sealed_front(&mut self) -> Option<&mut Delivery> {
         if self.sealed == 0 {
             return None;
         }
         let front = self.machine.front()?.item;
-        front.sealed_under().is_some().then_some(front)
+        front.awaits_group().then_some(front)
     }
 
+    /// Takes the next item. Returns `None` also for a fact that the seal policy has refused.
     pub(super) fn poll(&mut self, key: &LaneKey, topics: &Topics) -> Option<Item> {
         let item = self.machine.poll()?;
         if let LaneItem::Fact { item, .. } = &item {
             self.bytes -= item.weight();
-            self.sealed -= usize::from(item.sealed());
+            self.sealed -= usize::from(item.needs_group());
+            if item.policy_check == Some(PolicyCheck::Refused) {
+                return None;
+            }
         }
         Some(stream_item(key, topics, item))
     }

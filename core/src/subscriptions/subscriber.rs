@@ -169,7 +169,7 @@ impl Subscriber {
     /// Delivers a fact that has nothing to wait for without activating its lane. Returns whether
     /// it did.
     fn deliver_directly(&mut self, cx: &mut Context<'_>, id: LaneId, fact: &Fact) -> bool {
-        let is_direct = !fact.delivery.sealed()
+        let is_direct = !fact.delivery.needs_group()
             && !self.stream.is_full()
             && !cx.host.is_replaying(self.id)
             && self.lanes.advance(cx.now, id, fact);
@@ -257,7 +257,7 @@ impl Subscriber {
                 return;
             }
             let Some(item) = lane.poll(key, &cx.shared.topics) else {
-                return;
+                continue;
             };
             self.stream.push(cx, item);
         }

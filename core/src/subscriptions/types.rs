@@ -30,8 +30,9 @@ pub(crate) trait Host {
     /// Requests the key of a sealed fact before the fact is due for delivery.
     fn prefetch_key(&mut self, group: GroupId, delivery: &Delivery);
 
-    /// Decrypts a sealed fact or marks it as unopened. Returns false while the key is pending. The
-    /// owner then wakes `lane` when the request ends.
+    /// Decrypts a sealed fact, applies the seal policy to an unsealed one, or marks the fact as
+    /// unopened. Returns false while the keys are pending. The owner then wakes `lane` when the
+    /// request ends.
     fn open(&mut self, group: Option<GroupId>, lane: LaneRef, delivery: &mut Delivery) -> bool;
 
     /// Whether a station is replaying publications to the subscription.

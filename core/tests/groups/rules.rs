@@ -9,7 +9,7 @@ use tidings::{
     Subscribe, WallMs,
 };
 
-use super::member::{Member, R, key_id, keys, sealed, told};
+use super::member::{Member, R, key_id, keys, refusal, sealed, told};
 use crate::common::{Fact, at, counter, items, open, realm, signer};
 
 #[test]
@@ -37,6 +37,49 @@ fn an_unsealed_fact_is_refused_everywhere_and_leaves_no_gap() {
     assert_eq!(member.node.faults(ObjectFault::ClearRefused), 1);
     assert_eq!(member.node.faults(ObjectFault::Duplicate), 1);
     assert_eq!(member.node.client.reported(DiagnosticCode::ClearRefused), 1);
+}
+
+#[test]
+fn an_unsealed_fact_waits_for_the_first_policy() {
+    let failed = refusal(UnopenedReason::NotAuthorized);
+    let unopened = [1, 2, 3].map(|seq| format!("unopened {seq} not_authorized"));
+    for (answer, expected, refused) in [
+        (keys(SealPolicy::Required, &[0]), "2".to_owned(), 2),
+        (keys(SealPolicy::Preferred, &[0]), "1,2,3".to_owned(), 0),
+        (failed, unopened.join(","), 0),
+    ] {
+        let mut member = Member::joining(|group| open().group(group));
+        member.node.seq(at(1), 0, 1);
+        member.seq(at(2), 2, 0);
+        member.node.seq(at(3), 0, 3);
+        member.node.time(at(5000));
+        assert_eq!(member.words(), [""; 0]);
+        assert_eq!(
+            member.answer(at(5000), KeySelector::Current, answer),
+            Ok(())
+        );
+        assert_eq!(member.words().join(","), expected);
+        let status = member.node.client.status();
+        assert_eq!(counter(&status.counters, "clear_refused"), refused);
+    }
+}
+
+#[test]
+fn an_unsealed_fact_is_never_delivered_without_a_policy() {
+    let mut member = Member::joining(|group| open().group(group));
+    member.node.seq(at(1), 0, 1);
+    member.node.time(at(15_000));
+    member.node.seq(at(15_001), 0, 2);
+    let unopened = ["unopened 1 no_distributor", "unopened 2 no_distributor"];
+    assert_eq!(member.words(), unopened);
+    // The retry has begun.
+    member.node.time(at(16_000));
+    member.node.seq(at(16_001), 0, 3);
+    assert_eq!(
+        member.node.client.leave_group(at(16_002), member.group),
+        Ok(())
+    );
+    assert_eq!(member.words(), ["unopened 3 no_group"]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::client::signature_checks::SignatureChecks;
 use crate::client::types::{Actions, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, PolicyCheck};
 use crate::subscriptions::types::Host;
 use crate::time::{Now, WallMs};
 use crate::{GroupId, SubscriptionId};
@@ -55,7 +55,15 @@ impl Host for ClientHost<'_> {
     }
 
     fn open(&mut self, group: Option<GroupId>, lane: LaneRef, fact: &mut Delivery) -> bool {
-        let opened = self.groups.open(self.now, group, lane, fact, self.actions);
+        let opened = match fact.sealed() {
+            true => self.groups.open(self.now, group, lane, fact, self.actions),
+            false => self.groups.await_policy(lane, fact),
+        };
+        if fact.policy_check == Some(PolicyCheck::Refused) {
+            self.groups.record_unsealed(fact);
+            self.actions
+                .extend(self.reports.record_unsealed(self.now, 1));
+        }
         opened.unwrap_or_else(|reason| {
             fact.set_unopened(reason);
             self.report(DiagnosticCode::EventUnopened, reason.text());

@@ -16,8 +16,8 @@ use crate::action::{Action, Question};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::duplicates::Probe;
 use crate::client::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
-use crate::code::{DiagnosticCode, DropReason, ObjectFault};
-use crate::delivery::Delivery;
+use crate::code::{DropReason, ObjectFault};
+use crate::delivery::{Delivery, PolicyCheck};
 use crate::wire::{Freshness, Lookahead, Object, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId};
 
@@ -371,15 +371,26 @@ impl Client {
 
     /// Passes an admitted fact to the lanes of its readers, unless it lacks a required seal.
     fn deliver(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
-        if self.groups.lacks_seal(&fact.delivery) {
-            let fault = ObjectFault::ClearRefused;
-            self.groups.record_unsealed(&fact.delivery);
-            self.reports.faults.add(fault);
-            self.reports.unsealed += readers.len() as u64;
-            self.report(DiagnosticCode::ClearRefused, None, fault.text());
-            self.discard(fact, readers, None);
-            return Fate::Handled;
+        match self.groups.check_policy(&fact.delivery) {
+            PolicyCheck::Allowed => self.offer(fact, readers),
+            PolicyCheck::Refused => {
+                self.groups.record_unsealed(&fact.delivery);
+                self.actions
+                    .extend(self.reports.record_unsealed(self.now, readers.len()));
+                self.discard(fact, readers, None);
+                Fate::Handled
+            }
+            // The fact keeps its place in its lanes, as a sealed one does without its key.
+            pending => {
+                let mut fact = fact.clone();
+                fact.delivery.policy_check = Some(pending);
+                self.offer(&fact, readers)
+            }
         }
+    }
+
+    #[inline]
+    fn offer(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
         self.with_subscriptions(|all, host| {
             let fates = readers.iter().map(|id| match all.offer(host, *id, fact) {
                 true => Fate::Handled,
