@@ -348,7 +348,7 @@ impl Books {
                     reason,
                 } => {
                     let name = (of.publisher, of.topic.clone(), *seq, *seal_key_id);
-                    let named = |sent: &&Sent| sent.name().as_ref() == Some(&name);
+                    let named = |sent: &&Sent| sent.name() == name;
                     let sent: Vec<&Sent> = self.genuine.values().filter(named).collect();
                     let exact =
                         (self.at_once && self.roomy).then_some((now, self.latest.as_millis()));
@@ -374,11 +374,14 @@ impl Books {
         };
         let mut unopened = reader.unopened.clone();
         let mut silent: [Vec<&Sent>; 3] = Default::default();
-        for (sent, at) in &reader.expected {
+        // An unsealed publication has the name of one sealed in period 0, but more excuses.
+        let mut expected: Vec<_> = reader.expected.iter().collect();
+        expected.sort_by_key(|(sent, _)| sent.seal.is_none());
+        for (sent, at) in expected {
             if reader.seen.contains(&sent.hash) || reader.was_skipped(sent) {
                 continue;
             }
-            let told = sent.name().and_then(|name| unopened.get_mut(&name));
+            let told = unopened.get_mut(&sent.name());
             if let Some(told) = told.filter(|told| **told > 0) {
                 *told -= 1;
                 continue;

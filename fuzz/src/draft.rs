@@ -26,9 +26,9 @@ pub struct Sent {
 
 impl Sent {
     /// The fields that identify this publication in an `Unopened` notice.
-    pub fn name(&self) -> Option<Name> {
-        let key_id = keys::id_of(self.seal?.period);
-        Some((self.publisher, self.topic.to_owned(), self.seq, key_id))
+    pub fn name(&self) -> Name {
+        let key_id = self.seal.map_or([0; 8], |seal| keys::id_of(seal.period));
+        (self.publisher, self.topic.to_owned(), self.seq, key_id)
     }
 }
 

@@ -206,6 +206,9 @@ impl Trust {
         reason: UnopenedReason,
         held: Option<(Now, u64)>,
     ) {
+        if sent.iter().any(|sent| self.may_lack_policy(sent, reason)) {
+            return;
+        }
         let mut seals = sent.iter().filter_map(|sent| sent.seal);
         match (reason, reader.group) {
             (reason, Some(group)) if self.groups[group].denied.contains(&reason) => {}
@@ -234,6 +237,18 @@ impl Trust {
                 }
             }
         }
+    }
+
+    /// Whether `sent` is unsealed, and `reason` can have kept the client from its group's policy.
+    fn may_lack_policy(&self, sent: &Sent, reason: UnopenedReason) -> bool {
+        let under = (0..PREFIXES.len()).filter(|group| is_under(sent.topic, *group));
+        let mut groups = under.map(|group| &self.groups[group]);
+        sent.seal.is_none()
+            && groups.any(|group| {
+                group.denied.contains(&reason)
+                    || reason == UnopenedReason::NoDistributor
+                    || reason == UnopenedReason::NoGroup && group.was_left
+            })
     }
 
     /// Returns whether a refused publisher, and whether a missing seal, can explain a missing
