@@ -16,6 +16,7 @@ mod stream;
 mod subscriber;
 mod topics;
 pub(crate) mod types;
+mod withheld;
 
 use alloc::vec::Vec;
 

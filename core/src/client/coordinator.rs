@@ -221,6 +221,10 @@ impl Client {
     /// a missing one. It may also repeat facts if the lanes exceed the size limit of the format,
     /// which WIRE.md section 11 defines.
     ///
+    /// The positions stay before facts that were `Unopened` as `not_authorized` or `not_a_member`,
+    /// until those expire. A later run with a new grant gets them, and repeats their publisher's
+    /// later facts on that topic.
+    ///
     /// # Errors
     /// `DeadHandle`, `NotCommitting` or `NotCommittable`. After `NotCommittable`, take more items
     /// and retry: late facts and `Dropped`, `Conflict`, `Lagged` and `Resynced` notices must be

@@ -184,6 +184,11 @@ impl<'a> LanePositions<'a> {
                 _ => return,
             },
         };
+        self.move_before(sequence, seq);
+    }
+
+    /// Moves a position back to just before `seq`.
+    pub(super) fn move_before(&mut self, sequence: Sequence<'a>, seq: u64) {
         if let Some(lane) = self.lanes.get_mut(&sequence) {
             lane.seq = lane.seq.min(seq.saturating_sub(1));
         }

@@ -12,6 +12,7 @@ use super::lanes::Lanes;
 use super::shared::{Context, Shared};
 use super::stream::Stream;
 use super::types::{Fact, LaneId, StationOffset};
+use super::withheld::Withheld;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::delivery::Delivery;
 use crate::error::Misuse;
@@ -69,6 +70,7 @@ pub(crate) struct Subscriber {
     blocked: VecDeque<LaneId>,
     /// Present if the application commits positions.
     checkpoints: Option<Box<Checkpoints>>,
+    withheld: Withheld,
     pub(super) refused: Option<SubscribeRefusal>,
     superseded: u64,
 }
@@ -92,6 +94,7 @@ impl Subscriber {
             discarded: DiscardedNumbers::default(),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
+            withheld: Withheld::default(),
             refused: None,
             superseded: 0,
         }
@@ -252,9 +255,13 @@ impl Subscriber {
             // An overflowed stream only counts its items, so they need no key.
             if let Some(sealed) = lane.sealed_front()
                 && !self.stream.has_overflowed()
-                && !cx.host.open(self.group, reference, sealed)
             {
-                return;
+                if !cx.host.open(self.group, reference, sealed) {
+                    return;
+                }
+                if self.checkpoints.is_some() {
+                    self.withheld.insert(sealed);
+                }
             }
             let Some(item) = lane.poll(key, &cx.shared.topics) else {
                 continue;
@@ -370,8 +377,12 @@ impl Subscriber {
 
     /// Records the station offsets, provided that everything before them has reached the queue.
     fn checkpoint(&mut self, cx: &Context<'_>) {
-        if let Some(checkpoints) = &mut self.checkpoints
-            && !self.stream.is_closed()
+        let Some(checkpoints) = &mut self.checkpoints else {
+            return;
+        };
+        self.withheld.expire(cx.now.wall);
+        if !self.stream.is_closed()
+            && self.withheld.is_empty()
             && !self.lanes.holds_facts()
             && self.blocked.is_empty()
             && !self.stream.has_unreported_loss()
@@ -417,6 +428,7 @@ impl Subscriber {
         }
         let mut lanes = self.lanes.positions(checkpoints, &cx.shared.topics);
         queue.held().for_each(|item| lanes.exclude(item));
+        self.withheld.exclude_from(&mut lanes);
         Ok(Positions::new(lanes.finish(), stations).encode())
     }
 
@@ -443,6 +455,7 @@ impl Subscriber {
     pub(super) fn memory(&self) -> usize {
         self.stream.memory()
             + self.discarded.memory()
+            + self.withheld.memory()
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
             + self.checkpoints.as_ref().map_or(0, |c| c.memory())

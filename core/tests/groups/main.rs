@@ -1,6 +1,7 @@
 //! Sealed groups: sealing, decryption, and the calls that fetch keys from a distributor.
 
 mod calls;
+mod commits;
 #[path = "../common/mod.rs"]
 mod common;
 mod distributor;
