@@ -232,6 +232,11 @@ impl Subscriptions {
         self.update(host, id, |s, cx| s.discard(cx, fact, reason)) == Some(true)
     }
 
+    /// Like `discard`, for a fact whose publisher the subscription's sources refuse.
+    pub(crate) fn refuse(&mut self, host: &mut dyn Host, id: SubscriptionId, fact: &Fact) -> bool {
+        self.update(host, id, |s, cx| s.refuse(cx, fact)) == Some(true)
+    }
+
     /// Like `discard`, for an unverified publication. Its claimed number has no effect on any lane,
     /// so that a forgery cannot hide a gap.
     pub(crate) fn report_drop(

@@ -184,6 +184,20 @@ impl Subscriber {
         is_direct
     }
 
+    /// Handles a fact whose publisher the sources refuse. Returns false if a copy of the fact is
+    /// already accounted for.
+    ///
+    /// A publisher with a lane was admitted before. Its number stays missing, so the lane reports
+    /// it as `Skipped` if the publisher is admitted again.
+    pub(super) fn refuse(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let Offer { epoch, seq, .. } = fact.offer;
+        if !self.lanes.contains(&fact.key) || self.lanes.covers(&fact.key, epoch, seq) {
+            return self.discard(cx, fact, None);
+        }
+        self.stream.drops.settle(fact.id);
+        true
+    }
+
     /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.
     /// Returns false if a copy of the fact is already accounted for.
     pub(super) fn discard(

@@ -428,7 +428,11 @@ impl Client {
 
     fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
         for id in readers {
-            if self.with_subscriptions(|all, host| all.discard(host, *id, fact, rejection.loss())) {
+            let is_new = self.with_subscriptions(|all, host| match rejection.loss() {
+                None => all.refuse(host, *id, fact),
+                loss => all.discard(host, *id, fact, loss),
+            });
+            if is_new {
                 self.admission.count(*id, rejection);
             }
         }

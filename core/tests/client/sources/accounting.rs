@@ -4,7 +4,7 @@
 use tidings::code::DropReason;
 use tidings::inbound::verdicts::SourceAnswer;
 
-use super::lookup_node::{LookupNode, admitted, refused};
+use super::lookup_node::{LookupNode, admitted, refused, until};
 use crate::common::{Fact, Node, at, open, signer};
 
 /// A time so long after the subscription began that a new sequence is expected from number 1.
@@ -126,6 +126,20 @@ fn refused_facts_are_not_skipped_but_a_lost_one_between_them_is() {
         resolve(&mut reader, 11_000, admitted());
         assert_eq!(reader.later(LATER + 13_000), expected);
     }
+}
+
+#[test]
+fn facts_that_are_refused_between_two_admissions_are_skipped() {
+    let mut reader = LookupNode::new();
+    send(&mut reader, 0, [1, 2]);
+    resolve(&mut reader, 0, until(LATER + 1000));
+    send(&mut reader, 1000, [3, 4]);
+    resolve(&mut reader, 1000, refused());
+    send(&mut reader, 2000, [5]);
+    assert_eq!(reader.later(LATER + 11_000), ["1", "2"]);
+    send(&mut reader, 11_000, [6]);
+    resolve(&mut reader, 11_000, admitted());
+    assert_eq!(reader.later(LATER + 13_000), ["skipped 3..5", "6"]);
 }
 
 #[test]

@@ -93,8 +93,11 @@ fn a_fact_refused_after_its_lookup_is_remembered() {
 }
 
 #[test]
-fn a_lane_does_not_wait_for_a_refused_or_dropped_fact() {
-    for answer in [refused(), SourceAnswer::Unknown] {
+fn a_lane_passes_a_dropped_fact_and_reports_a_refused_one_as_skipped() {
+    for (answer, at_once, later) in [
+        (SourceAnswer::Unknown, &["3"][..], &[][..]),
+        (refused(), &[], &["skipped 2..2", "3"]),
+    ] {
         let mut reader = LookupNode::new();
         reader.fact(0, 1);
         let ask = reader.one();
@@ -105,8 +108,8 @@ fn a_lane_does_not_wait_for_a_refused_or_dropped_fact() {
         reader.fact(6051, 2);
         assert_eq!((reader.words(), reader.asked()), (vec!["1".into()], vec![]));
         reader.told(6060, refresh, answer);
-        // The lane neither waits for 2 nor reports it as skipped.
-        assert_eq!(reader.words(), ["3"], "{answer:?}");
+        assert_eq!(reader.words(), at_once, "{answer:?}");
+        assert_eq!(reader.later(6260), later, "{answer:?}");
     }
 }
 

@@ -134,7 +134,11 @@ fn a_fact_is_verified_if_a_lane_may_wait_for_it() {
     assert_eq!(reader.node.faults(ObjectFault::SignatureInvalid), 1);
     assert_eq!(reader.words(), ["1"]);
     reader.fact(6053, 2);
-    assert_eq!(reader.words(), ["3"], "admitted when it came");
+    assert_eq!(
+        reader.later(6260),
+        ["skipped 2..2", "3"],
+        "admitted when it came"
+    );
 }
 
 /// The same rule applies to anycast, and only one reader counts each drop.

@@ -172,7 +172,7 @@ fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
 }
 
 #[test]
-fn facts_refused_between_two_memberships_are_not_silently_lost() {
+fn facts_refused_between_two_memberships_are_reported_as_skipped() {
     let realm = Realm::new();
     let (site, (_station, at)) = (&realm.site, realm.station(""));
     let bob = site.keygen("bob.key");
@@ -197,8 +197,9 @@ fn facts_refused_between_two_memberships_are_not_silently_lost() {
         reader = reader.awaits(text);
     }
     reader
-        .stops("-TERM", 0)
-        .logged("holes presumed refused 1,")
+        .stops("-TERM", 1)
+        .logged("skipped")
+        .logged("refused by source 1, missing 1,")
         .logged("silently lost: 0");
 }
 

@@ -42,18 +42,9 @@ pub(crate) struct Audit {
     unopened: u64,
     conflicts: u64,
     interruptions: u64,
-    /// Whether a publisher can be refused for a while and then admitted again.
-    verdicts_change: bool,
 }
 
 impl Audit {
-    pub(crate) fn new(verdicts_change: bool) -> Self {
-        Self {
-            verdicts_change,
-            ..Self::default()
-        }
-    }
-
     /// A fact was delivered.
     pub(crate) fn fact(&mut self, fact: &Delivery) {
         self.delivered += 1;
@@ -177,18 +168,11 @@ impl Audit {
                 sum.saturating_add(lane.missing)
             });
         let refused = status.map_or(0, |status| status.source_refused);
-        // The core does not say which numbers it has refused, so these holes stay in the ledger.
-        let presumed = if self.verdicts_change {
-            refused.min(self.silently_lost())
-        } else {
-            0
-        };
-        let silent = self.silently_lost() - presumed;
+        let silent = self.silently_lost();
         let figures = [
             ("late", self.late),
             ("superseded", status.map_or(0, |status| status.superseded)),
             ("refused by source", refused),
-            ("holes presumed refused", presumed),
             ("refused in the clear", clear_refused),
             ("interruptions", self.interruptions),
             ("missing", missing),

@@ -6,12 +6,12 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
-use tidings::{Delivery, Item, Notice, Sources};
+use tidings::{Delivery, Item, Notice};
 use tidings_common::CheckpointFile;
 use tidings_tokio::{Node, Subscription};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::args::{self, SubArgs};
+use super::args::SubArgs;
 use super::audit::Audit;
 use super::checkpoints::Checkpoints;
 use super::output::Output;
@@ -72,17 +72,13 @@ impl<'a> Reader<'a> {
         subscription: Subscription,
         position_file: Option<CheckpointFile>,
     ) -> Self {
-        let looks_up = matches!(
-            args::sources(&args.from),
-            Ok(Sources::Members | Sources::Org(_))
-        );
         Self {
             args,
             node,
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output: Output::start(),
-            audit: Audit::new(looks_up && !args.node.trust.is_empty()),
+            audit: Audit::default(),
             needs_start: position_file.is_some(),
             position_file,
             checkpoints: Checkpoints::default(),
