@@ -146,6 +146,8 @@ def schedules(f):
     trace("of_expired_keys", [(0, join), (0, give(0)), (1, want(9)), (2, refuse("period_expired", id_of(9))), (3, opens(9)), (4, want(9, 2))])
     trace("of_keys_refused", [(0, join), (0, give(0))] + [step for at in (1, 2, 3, 4) for step in ((at, want(9)), (at, refuse("membership_unknown", id_of(9))), (at, opens(9)))] + [(5, renew), (6, opens(9, 2))])
     trace("of_a_share", [(0, join), (0, give(0))] + [(n, want(10 + n)) for n in range(1, 6)] + [(7, opens(14)), (8, want(20, 2)), (R, want(30)), (R + 1, want(31))])
+    trace("of_a_share_that_failed", [(0, join), (0, give(0))] + [(1, want(n)) for n in (11, 12, 13)] + [step for n in (11, 12, 13) for step in ((2, opens(14)), (2, refuse("unknown_period", id_of(n))))] + [(3, opens(14))])
+    trace("of_a_replay_over_four_periods", [(0, join), (0, give(4))] + [(1, opens(n)) for n in range(4)] + [(2, give(0, which=id_of(0))), (3, opens(3)), (4, give(3, which=id_of(3))), (5, opens(3))], wall=4 * R)
     trace("of_a_full_memory", [(0, join), (0, give(0))] + [(n, want(10 + n, n)) for n in range(1, 5)] + [(15_005, want(20, 9)), (R + 5, want(21, 9))], pulls=2)
     trace("of_first_answers", [(0, join), (1, want(0)), (1, opens(0)), (1, opens(9)), (2, give(0)), (2, opens(0)), (2, opens(9)), (3, refuse("no_distributor", id_of(9))), (4, opens(9))])
     trace("of_a_first_refusal", [(0, join), (1, opens(0)), (2, refuse("not_authorized")), (2, opens(0)), (3, seal), (4, renew), (5, give(0)), (5, opens(0)), (6, renew)])

@@ -177,7 +177,12 @@ class Keyring:
         known = self.known(given["id"])
         if known is not None:
             return "waiting" if known["state"] == "asked" else known["reason"]
-        return "waiting" if self.ask(given["id"], given["by"]) else "unknown_period"
+        return "waiting" if self.ask(given["id"], given["by"]) or self.may_get_room(given["by"]) else "unknown_period"
+
+    def may_get_room(self, by):
+        """Whether the answer to a pending request can free what is full: the publisher's quota, or else the table."""
+        own = [pull for pull in self.pulls if pull["by"] == by and pull["counts"] > self.mono]
+        return any(pull["state"] == "asked" for pull in (own if len(own) >= K.keys_per_publisher else self.pulls))
 
     def seal(self, _):
         good = [one for one in self.live() if one["issued_at"] <= self.wall < one["publish_until"] and self.mono < self.left(one, one["publish_until"])]
@@ -218,7 +223,8 @@ class Keyring:
         order = K.keys_policies.split()
         self.policy = max(policy, self.policy or policy, key=order.index)
         if which != "current":
-            self.settle(which, state="given")
+            self.settle(which, state="free")
+            self.pulls = [pull for pull in self.pulls if pull["state"] != "free"]
             return "given"
         self.asks = [ask for ask in self.asks if ask != "current"]
         self.rotation = periods[0]["publish_until"] - periods[0]["issued_at"]

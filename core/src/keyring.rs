@@ -19,7 +19,7 @@ pub use self::answer::{
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
 use self::periods::{MergeResult, PeriodStatus, Periods};
-use self::requests::{KeyRequests, RequestStatus};
+use self::requests::{Attempt, KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
 pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
 use crate::NodeId;
@@ -63,7 +63,8 @@ pub enum KeyLookup<'k> {
     },
     /// The key is unavailable, and the publication should not wait for it.
     Unopened(UnopenedReason),
-    /// A request for the key is pending.
+    /// A request for the key is pending, or waits for other requests to end. Look the key up again
+    /// when any request has ended.
     Waiting,
 }
 
@@ -281,8 +282,8 @@ where
             RequestStatus::Pending => None,
             RequestStatus::Denied(reason) | RequestStatus::Failed(reason) => Some(reason),
             RequestStatus::Unknown => match self.request_by_id(now, id, publisher) {
-                true => None,
-                false => Some(UnopenedReason::UnknownPeriod),
+                Attempt::Queued | Attempt::Postponed => None,
+                Attempt::Refused => Some(UnopenedReason::UnknownPeriod),
             },
         }
     }
@@ -292,14 +293,15 @@ where
         self.joined && self.policy.is_some()
     }
 
-    fn request_by_id(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> bool {
+    fn request_by_id(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> Attempt {
         let rotation = Duration::from_millis(self.rotation_ms);
         let asked = self
             .requests
             .ask(now, *id, publisher, rotation, PULL_PATIENCE);
         match asked {
-            true => self.stats.pulls += 1,
-            false => self.stats.over_budget += 1,
+            Attempt::Queued => self.stats.pulls += 1,
+            Attempt::Postponed => (),
+            Attempt::Refused => self.stats.over_budget += 1,
         }
         self.update_deadlines();
         asked
@@ -352,6 +354,7 @@ where
             self.update_deadlines();
             return Err(fault);
         }
+        let evicted_before = self.stats.evicted;
         for period in periods {
             match self.periods.merge(now, period) {
                 MergeResult::New { evicted } => {
@@ -376,7 +379,9 @@ where
                 self.schedule(now);
             }
             KeySelector::One(id) => {
-                self.requests.complete(&id);
+                // Keys that evict each other could otherwise be requested without end.
+                self.requests
+                    .complete(&id, self.stats.evicted == evicted_before);
             }
         }
         self.update_deadlines();

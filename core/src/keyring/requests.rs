@@ -1,6 +1,7 @@
 //! Requests for key periods by id.
 //!
-//! A quota per publisher limits the requests that invented key ids can cause.
+//! A quota per publisher limits the requests that invented key ids can cause. A request that
+//! brings a key does not count.
 
 use core::fmt;
 
@@ -9,7 +10,8 @@ use crate::code::UnopenedReason;
 use crate::collections::TableKey;
 use crate::time::{Duration, Instant, soonest};
 
-/// The maximum number of key ids requested for one publisher per rotation.
+/// The maximum number of one publisher's requests by id that are pending, or have failed in the
+/// current rotation.
 pub const PULLS_PER_PUBLISHER: usize = 3;
 /// How long the keyring caches the answer that a period does not exist.
 pub const REMEMBERED: Duration = Duration::from_secs(65 * 60);
@@ -22,7 +24,7 @@ enum State {
         deadline: Instant,
         sent: bool,
     },
-    /// Finished. The slot still counts towards the publisher's quota.
+    /// Finished without adding a key. The slot still counts towards the publisher's quota.
     Done,
     /// Failed for a reason that may be temporary.
     Failed(UnopenedReason),
@@ -95,6 +97,16 @@ pub(super) enum RequestStatus {
     Unknown,
 }
 
+/// The result of an attempt to request a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    Queued,
+    /// The publisher's quota or the table is full, but a pending request may still make room.
+    Postponed,
+    /// The publisher's quota or the table is full.
+    Refused,
+}
+
 #[derive(Debug)]
 pub(super) struct KeyRequests<U> {
     slots: U,
@@ -129,7 +141,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         status
     }
 
-    /// Queues a request. Returns `false` if the publisher's quota or the table is full.
+    /// Queues a request if there is room for it.
     pub(super) fn ask(
         &mut self,
         now: Instant,
@@ -137,7 +149,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         publisher: &NodeId,
         rotation: Duration,
         timeout: Duration,
-    ) -> bool {
+    ) -> Attempt {
         let publisher = publisher.prefix();
         let mut window = None;
         let (mut used, mut place, mut eviction_rank) = (0, None, None);
@@ -153,8 +165,16 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
                 (eviction_rank, place) = (room, Some(at));
             }
         }
-        let (Some(place), true) = (place, used < PULLS_PER_PUBLISHER) else {
-            return false;
+        let has_quota = used < PULLS_PER_PUBLISHER;
+        let (Some(place), true) = (place, has_quota) else {
+            let may_make_room = |slot: &RequestSlot| {
+                matches!(slot.state, State::Pending { .. })
+                    && (has_quota || slot.publisher == publisher)
+            };
+            return match self.slots.as_ref().iter().any(may_make_room) {
+                true => Attempt::Postponed,
+                false => Attempt::Refused,
+            };
         };
         self.slots.as_mut()[place] = RequestSlot {
             id,
@@ -166,7 +186,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
             },
         };
         self.unsent = true;
-        true
+        Attempt::Queued
     }
 
     /// Returns the next unsent request and its deadline.
@@ -200,9 +220,11 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         slots.any(|slot| slot.id == *id && matches!(slot.state, State::Pending { .. }))
     }
 
-    /// Completes a request. Returns `false` if none was pending.
-    pub(super) fn complete(&mut self, id: &[u8; 8]) -> bool {
-        self.pending(id).map(|state| *state = State::Done).is_some()
+    /// Completes a request. Unless it was `useful`, it still counts towards the quota.
+    pub(super) fn complete(&mut self, id: &[u8; 8], useful: bool) {
+        if let Some(state) = self.pending(id) {
+            *state = if useful { State::Free } else { State::Done };
+        }
     }
 
     /// Fails a request and caches permanent refusals. Returns `false` if none was pending.

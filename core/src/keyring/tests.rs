@@ -278,15 +278,23 @@ fn other_failures_are_not_remembered_but_count() {
 }
 
 #[test]
-fn a_publisher_causes_at_most_three_requests_per_rotation() {
+fn a_publisher_causes_at_most_three_failed_requests_per_rotation() {
     let mut keyring = joined();
     for n in 10..20 {
         keyring.want(at(n), &id(n), &who(1));
     }
     assert_eq!(asks(&mut keyring).len(), 3);
-    assert_eq!(keyring.stats().over_budget, 7);
+    for n in 10..13 {
+        assert_eq!(opens(&mut keyring, at(20), 13), Err(None), "it waits");
+        let (which, reason) = (KeySelector::One(id(n)), UnopenedReason::UnknownPeriod);
+        keyring.handle_refusal(at(20), which, reason).unwrap();
+    }
     let fourth = Err(Some(UnopenedReason::UnknownPeriod));
     assert_eq!(opens(&mut keyring, at(20), 13), fourth);
+    assert_eq!(
+        (asks(&mut keyring).len(), keyring.stats().over_budget),
+        (0, 1)
+    );
     keyring.want(at(20), &id(20), &who(2));
     assert_eq!(
         asks(&mut keyring),
@@ -301,6 +309,23 @@ fn a_publisher_causes_at_most_three_requests_per_rotation() {
         [KeySelector::One(id(30))],
         "a later rotation allows it"
     );
+}
+
+#[test]
+fn a_request_counts_only_if_it_fails_or_its_key_finds_no_room() {
+    for (slots, requests) in [(16, 4), (1, 3)] {
+        let (mut keyring, now) = (keyring(slots, 32), at(4 * R));
+        keyring.join(now);
+        give(&mut keyring, now, &[period(4)]);
+        for n in 0..4 {
+            keyring.want(now, &id(n), &who(1));
+            for which in asks(&mut keyring) {
+                let given = keyring.handle_keys(now, which, SealPolicy::Off, &[period(n)]);
+                assert_eq!(given, Ok(()));
+            }
+        }
+        assert_eq!(keyring.stats().pulls, 1 + requests);
+    }
 }
 
 #[test]

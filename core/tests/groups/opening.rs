@@ -2,10 +2,10 @@
 
 use tidings::code::{ObjectFault, SealPolicy, UnopenedReason};
 use tidings::keyring::KeySelector;
-use tidings::{ClientConfig, ClientLimits, Item, Misuse, Now};
+use tidings::{ClientConfig, ClientLimits, Item, Misuse, Now, Sources, Subscribe};
 
-use super::member::{Member, OPENS, PAST, R, join, key_id, keys, refusal, sealed, told};
-use crate::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, signer};
+use super::member::{Member, OPENS, PAST, PREFIX, R, join, key_id, keys, refusal, sealed, told};
+use crate::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, realm, signer};
 
 #[test]
 fn a_decrypted_fact_names_its_key() {
@@ -98,6 +98,30 @@ fn waiting_facts_share_one_request_and_its_failure() {
     ];
     assert_eq!(member.words(), wanted);
     assert_eq!(member.asks(), []);
+}
+
+#[test]
+fn a_replay_over_many_periods_is_opened_in_every_lane() {
+    let mut member = Member::joining(|group| {
+        Subscribe::new(realm(), format!("{PREFIX}/*"), Sources::Open).group(group)
+    });
+    let first = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
+    assert_eq!(first, Ok(()));
+    let periods = PAST..PAST + 5;
+    for n in periods.clone() {
+        let topic = &format!("{PREFIX}/{n}");
+        let fact = Fact {
+            topic,
+            ..Fact::numbered(1)
+        };
+        member.fact(at(1), fact, n);
+    }
+    assert_eq!(member.asks().len(), 3);
+    for n in periods {
+        let (which, answer) = (KeySelector::One(key_id(n)), keys(SealPolicy::Off, &[n]));
+        assert_eq!(member.answer(at(2), which, answer), Ok(()));
+    }
+    assert_eq!(member.words(), ["1"; 5]);
 }
 
 #[test]

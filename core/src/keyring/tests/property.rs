@@ -140,6 +140,11 @@ impl Model {
         true
     }
 
+    fn awaits_answer(&self, publisher: u8) -> bool {
+        let mut of_it = self.pulls.iter().filter(|pull| pull.1 == publisher);
+        of_it.any(|pull| matches!(pull.3, Pull::Asked(_)))
+    }
+
     fn find(&self, id: u64) -> Option<&Held> {
         self.held.iter().find(|held| held.id == id)
     }
@@ -169,6 +174,7 @@ impl Model {
             Some(Pull::Denied(reason, _) | Pull::Failed(reason)) => Some(reason),
             Some(Pull::Given) | None => match self.ask(id, publisher, mono) {
                 true => None,
+                false if self.awaits_answer(publisher) => None,
                 false => Some(UnopenedReason::UnknownPeriod),
             },
         })
@@ -235,12 +241,13 @@ impl Model {
     fn give_one(&mut self, clocks: Clocks, n: u64) {
         let (from, until) = (START + n * R, START + (n + 1) * R);
         let in_time = from <= clocks.1 + SKEW_MS + R / 3 && clocks.1 <= until + ACCEPT_MS + SKEW_MS;
-        let end = match in_time {
-            true => Pull::Given,
-            false => Pull::Failed(UnopenedReason::NoDistributor),
-        };
-        self.settle(n, end);
-        if in_time {
+        if !in_time {
+            self.settle(n, Pull::Failed(UnopenedReason::NoDistributor));
+        } else {
+            self.asks
+                .retain(|which| *which != KeySelector::One(super::id(n)));
+            self.pulls
+                .retain(|pull| pull.0 != n || !matches!(pull.3, Pull::Asked(_)));
             self.take(clocks, n);
             self.policy = self.policy.max(Some(SealPolicy::Off));
         }
