@@ -356,7 +356,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// The lane's size in bytes, excluding heap memory that items own.
     pub fn memory(&self) -> usize {
-        size_of::<Self>() + self.orders.iter().map(Order::slot_bytes).sum::<usize>()
+        let slots = self.orders.iter().map(Order::slot_bytes).sum::<usize>();
+        size_of::<Self>() + slots + self.notices.memory()
     }
 
     fn judge(&mut self, offer: &Offer, item: T) -> OfferResult<T> {
@@ -542,8 +543,11 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         Self::build([Order::growing(order), Order::growing(order)], config)
     }
 
-    /// Lets at least this many facts per epoch wait for `poll`.
+    /// Lets at least this many facts per epoch wait for `poll`. Each may begin an epoch, so the
+    /// notices get as much room.
     pub(crate) fn raise_capacity(&mut self, facts: usize) {
+        self.notices
+            .allow_overflow(2 * facts.max(self.config.order_max_buffer));
         for order in &mut self.orders {
             order.raise_capacity(facts);
         }

@@ -494,3 +494,22 @@ fn a_waiting_fact_is_reported_if_another_input_expires_its_request() {
     member.node.time(at(15_002));
     assert_eq!(member.asks(), [one]);
 }
+
+#[test]
+fn a_lane_that_waits_for_a_key_keeps_the_facts_of_many_epochs() {
+    let mut member = Member::new(SealPolicy::Required);
+    for run in 0..20 {
+        let fact = Fact {
+            epoch: Some(crate::common::EPOCH + run),
+            ..Fact::numbered(1)
+        };
+        member.fact(at(1 + run), fact, PAST);
+    }
+    let (which, answer) = (
+        KeySelector::One(key_id(PAST)),
+        keys(SealPolicy::Off, &[PAST]),
+    );
+    assert_eq!(member.answer(at(30), which, answer), Ok(()));
+    member.node.time(at(20_000));
+    assert_eq!(member.words().join(" "), ["1"; 20].join(" restarted "));
+}

@@ -9,7 +9,6 @@ use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::code::DropReason;
 use crate::inbound::lane::Mode;
 use crate::notice::Notice;
-use crate::sim::group_keys::GroupKeys;
 use crate::sim::plan::Op;
 use crate::sim::run::{Run, StreamItem};
 use crate::sim::trace::describe_notice;
@@ -100,8 +99,7 @@ impl Run {
                 match reason {
                     DropReason::OutOfDate => self.clocks_may_differ() || self.had_stale(sub),
                     DropReason::BytesFull => {
-                        let small = plan.held_bytes < 1 << 20 || plan.order_max_buffer < 64;
-                        small || self.is_crowded(sub, at)
+                        plan.held_bytes < 1 << 20 || plan.order_max_buffer < 64
                     }
                     DropReason::DedupFull => plan.dedup_entries < 1024,
                     DropReason::LanesFull => plan.lanes < 64,
@@ -147,18 +145,6 @@ impl Run {
             | Notice::Resumed { .. }
             | Notice::Gap { .. } => Ok(()),
         }
-    }
-
-    /// Whether a lane may have run out of room for restart notices while it waited for a key.
-    fn is_crowded(&self, sub: usize, at: Instant) -> bool {
-        let filter = self.subs[sub].wanted.filter;
-        let waits = self.net.group_keys.on && GroupKeys::covers(self.plan.topics.filter(filter));
-        let mut keys = self.plan.nodes.iter().map(|node| node.key);
-        waits
-            && keys.any(|key| {
-                let mut topics = 0..self.plan.topics.count();
-                topics.any(|topic| self.arrived_epochs(sub, key, topic, at).len() > 2)
-            })
     }
 
     /// Whether a publisher may have been silent for ten minutes. The client then forgets it and
