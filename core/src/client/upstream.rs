@@ -341,6 +341,7 @@ impl Upstream {
             !meshes.contains(&Some(*mesh)) && (previous == Some(*mesh) || !meshes.contains(&None))
         });
         if let Some(mesh) = &backbone {
+            continuity.assume_lag(mesh);
             continuity.forget_covered(mesh);
         }
         let start = subscription.continuity.carrier(from.link).map(offset);
@@ -454,7 +455,7 @@ impl Upstream {
     fn skip(&mut self, now: Now, id: UpstreamId, link: LinkId, skip: &Skip) {
         if let Some(subscription) = self.subscriptions.get_mut(id) {
             if let Some(mesh) = subscription.requests.get(&link).and_then(|r| r.backbone) {
-                subscription.continuity.handle_loss(&mesh);
+                subscription.continuity.assume_lag(&mesh);
             }
             let event = subscription.continuity.handle_skipped(now, link, skip);
             self.continuity_changed(id, event);

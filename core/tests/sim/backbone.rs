@@ -50,3 +50,15 @@ fn trace_is_independent_of_read_sizes_and_tracing() {
         assert_eq!(run(seed, &other).trace, plain.trace, "seed {seed}");
     }
 }
+
+#[test]
+fn a_failed_resume_is_a_gap_while_an_unaware_station_carries() {
+    for seed in [198, 1604, 3484, 5875] {
+        assert_eq!(run(seed, &backbone(None)).broken, [], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_station_that_ends_before_its_first_progress_may_have_been_stalled() {
+    assert_eq!(run(11_082, &backbone(None)).broken, []);
+}

@@ -25,21 +25,20 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         accepted: Accepted<L>,
         predecessor: Carrier<L>,
     ) -> Option<ContinuityEvent> {
-        if !accepted.continues(&predecessor) {
-            self.handle_loss(&accepted.mesh);
-        }
         // The station's own slot may hold a gap that this replay does not cover.
         let free = self.slots.as_ref().iter().position(Option::is_none);
         let index = free.or_else(|| self.slot_for(&accepted))?;
+        // A log that has rolled back reuses its offsets, so they compare only since a failed resume.
         let is_replayed = |before: &Carrier<L>, other: &Carrier<L>| {
             before.position.offset <= other.position.offset
+                && before.expired_at <= other.expired_at.max(other.uncovered_from)
         };
         self.accept(now, &accepted, index, Some(predecessor), is_replayed)
     }
 
-    /// Records that one station could not deliver part of the log. The others may not have noticed
-    /// yet, so a carrier that ends before its next `progress` is uncovered from its level on.
-    pub(crate) fn handle_loss(&mut self, mesh: &[u8; 32]) {
+    /// Records that the stations may be behind the log, or may not have noticed a loss in it. A
+    /// carrier that ends before its next `progress` is then uncovered from its level on.
+    pub(crate) fn assume_lag(&mut self, mesh: &[u8; 32]) {
         for carrier in self.slots.as_mut().iter_mut().flatten() {
             carrier.lagging |= carrier.mesh == *mesh;
         }

@@ -81,6 +81,8 @@ pub struct Carrier<L> {
     pub(super) lagging: bool,
     /// The time since which the station has sent, or promised to replay, everything.
     pub(super) covers_since: Instant,
+    /// When a failed resume last made the position start afresh. The origin if none has.
+    pub(super) expired_at: Instant,
     pub(super) replay: Option<Replay>,
     /// The time from which another carrier must cover for this one.
     pub(super) uncovered_from: Instant,
@@ -137,6 +139,10 @@ impl<L> Carrier<L> {
             floor: accepted.since,
             lagging: false,
             covers_since: now.mono,
+            expired_at: match accepted.resume {
+                Resume::Expired => now.mono,
+                _ => Instant::ORIGIN,
+            },
             replay: None,
             uncovered_from: Instant::ORIGIN,
             ended: Instant::ORIGIN,
@@ -162,6 +168,7 @@ impl<L> Carrier<L> {
             floor: level,
             lagging: false,
             covers_since: Instant::ORIGIN,
+            expired_at: Instant::ORIGIN,
             replay: None,
             uncovered_from: Instant::ORIGIN,
             ended,

@@ -195,11 +195,6 @@ impl Checker<'_> {
             }
             owed += 1;
             let reported = crate::soonest(delivered.get(&number).copied(), self.gap_for(sub, made));
-            if reported.is_none()
-                && (self.precedes_silent_expiry(sub, made) || self.precedes_second_start(sub, made))
-            {
-                continue;
-            }
             if reported.is_none_or(|at| deadline.is_some_and(|deadline| at > deadline)) {
                 found.add("ledger", || {
                     format!(
@@ -228,27 +223,6 @@ impl Checker<'_> {
             && !self.may_vanish(stations, made)
     }
 
-    /// Whether a resume failed without a gap after the publication was stored.
-    ///
-    /// This excuses a known fault of the client. It reports no gap for a failed resume while
-    /// another station of the backbone carries the subscription. That station may not have noticed
-    /// yet that the log has changed. The `order` rule still demands a `Skipped`.
-    fn precedes_silent_expiry(&self, sub: &Sub, made: &Publication) -> bool {
-        let is_gap = |item: &Item| match item {
-            Item::Notice(notice) => matches!(**notice, Notice::Gap { .. }),
-            Item::Fact(_) => false,
-        };
-        self.scenario.backbone
-            && self.scenario.nodes[sub.node].stations.len() > 1
-            && sub.expired.iter().any(|(written, arrived)| {
-                made.admitted.iter().any(|(_, at)| at <= written)
-                    && !sub
-                        .items
-                        .iter()
-                        .any(|(at, item)| at == arrived && is_gap(item))
-            })
-    }
-
     /// Whether a rollback may remove a publication without a gap at a node of these stations. The
     /// `order` rule still demands a `Skipped` before the publisher's next publication.
     ///
@@ -260,18 +234,6 @@ impl Checker<'_> {
             witnesses.any(|(by, at)| by == station && !self.disruptions.has_restarted(*by, *at))
         };
         self.scenario.backbone && made.entries.is_empty() && !stations.iter().all(knows)
-    }
-
-    /// Whether only a stalled station can have owed the publication, because it was stored before
-    /// another station accepted the subscription without a resume.
-    ///
-    /// This excuses a known fault of the client. If the stalled station ends the subscription
-    /// before its first `progress`, the client takes it for up to date and reports no gap.
-    fn precedes_second_start(&self, sub: &Sub, made: &Publication) -> bool {
-        let stations = &self.scenario.nodes[sub.node].stations;
-        stations.len() > 1
-            && self.disruptions.has_stalled(stations)
-            && made.admitted.iter().any(|(_, at)| Some(*at) <= sub.started)
     }
 
     /// Returns the time of the first gap whose window contains an admission of the publication.

@@ -126,7 +126,7 @@ impl Disruptions {
     }
 
     /// Whether the external log has stalled for one of these stations.
-    pub(super) fn has_stalled(&self, stations: &[usize]) -> bool {
+    fn has_stalled(&self, stations: &[usize]) -> bool {
         stations
             .iter()
             .any(|station| self.stalled.contains(station))

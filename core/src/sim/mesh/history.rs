@@ -13,7 +13,6 @@ use crate::sim::hash::Hash;
 use crate::sim::net::{Net, Observation};
 use crate::sim::trace::{Name, Trace, describe_frame, describe_notice, hash_frame};
 use crate::sim::{Fault, Tally};
-use crate::wire::ResumeOutcome;
 use crate::{Instant, Item, LinkError, Outcome, SubscriptionId, Ticket};
 
 #[derive(Debug)]
@@ -48,10 +47,6 @@ pub(super) struct Sub {
     /// When a station wrote the first `subscribed` that arrived.
     pub(super) accepted: Option<Instant>,
     pub(super) ended: Option<Instant>,
-    /// When a station last wrote a `subscribed` that started at the end of its log.
-    pub(super) started: Option<Instant>,
-    /// When each answer to a failed resume was written, and when it arrived.
-    pub(super) expired: Vec<(Instant, Instant)>,
     pub(super) items: Vec<(Instant, Item)>,
     pub(super) hash: Hash,
 }
@@ -180,17 +175,10 @@ impl History {
                 }
             }
             (_, FrameSummary::SignSingly { .. }) => self.tally.fault(Fault::TurnedBack, 1),
-            (Name::Node(_), FrameSummary::Subscribed { id, resume, .. }) => {
+            (Name::Node(_), FrameSummary::Subscribed { id, .. }) => {
                 if let Some(sub) = self.wire_ids.get(&(conn, id)) {
-                    let sub = &mut self.subs[*sub];
-                    sub.accepted.get_or_insert(written);
-                    match resume {
-                        ResumeOutcome::None => sub.started = sub.started.max(Some(written)),
-                        ResumeOutcome::Expired { .. } => sub.expired.push((written, now)),
-                        ResumeOutcome::Resumed { .. } => {}
-                    }
+                    self.subs[*sub].accepted.get_or_insert(written);
                 }
-            }
             }
             _ => {}
         }

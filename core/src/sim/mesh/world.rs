@@ -439,8 +439,6 @@ impl<'a> World<'a> {
             id: id.expect("room for every subscription"),
             accepted: None,
             ended: None,
-            started: None,
-            expired: Vec::new(),
             items: Vec::new(),
             hash: Hash::default(),
         });

@@ -1,12 +1,11 @@
 //! What real clients receive from three stations.
 
-use tidings::sim::Net;
-use tidings::sim::{ExternalLog, LogDriver};
+use tidings::sim::{ExternalLog, LogDriver, Net};
 use tidings::{ClientConfig, Item, Notice, Outcome, Subscribe, SubscriptionId};
 
 use super::config;
 use crate::common::pubsub::{facts, notices, publish};
-use crate::common::{ms, open, signer, words};
+use crate::common::{ms, open, realm, signer, words};
 
 const PUBLISHER: usize = 0;
 
@@ -181,7 +180,8 @@ fn a_rollback_is_a_gap_when_two_stations_notice_it_one_after_the_other() {
         cluster.run(1500);
     }
     let words = words(&cluster.items(reader));
-    assert!(words.contains(&"gap".into()), "{words:?}");
+    let gaps = words.iter().filter(|word| *word == "gap").count();
+    assert_eq!(gaps, 1, "{words:?}");
 }
 
 #[test]
