@@ -17,7 +17,7 @@
 //! | `Relay` | anycast publications that the driver carries to a station |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who is admitted to each realm |
-//! | `Rotation` | the anycast pointers in a mesh |
+//! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
 

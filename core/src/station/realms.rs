@@ -70,7 +70,6 @@ struct Realm {
     deadline: Option<Instant>,
     /// The node whose quota this realm counts against. `None` for a pinned realm.
     opened_by: Option<NodeId>,
-    anycast_turn: usize,
 }
 
 impl Realm {
@@ -83,7 +82,6 @@ impl Realm {
             lingering: BTreeSet::new(),
             deadline: None,
             opened_by,
-            anycast_turn: 0,
         }
     }
 
@@ -322,17 +320,6 @@ impl Realms {
         let over = realm.lingering.iter().take_while(|(at, _)| *at <= now);
         let filters: Vec<String> = over.map(|(_, filter)| filter.clone()).collect();
         self.end_interests(id, &filters)
-    }
-
-    /// The subscriptions that match a topic, rotated so that each comes first in turn.
-    pub(super) fn anycast_candidates(&mut self, id: &RealmId, name: &str) -> Vec<CursorId> {
-        let mut candidates = self.subscribers(id, name).unwrap_or_default();
-        if let Some(realm) = self.table.get_mut(id) {
-            realm.anycast_turn = realm.anycast_turn.wrapping_add(1);
-            let first = realm.anycast_turn.checked_rem(candidates.len());
-            candidates.rotate_left(first.unwrap_or(0));
-        }
-        candidates
     }
 
     /// Removes a topic. A matching filter can no longer resume from before `last_offset`.

@@ -1,4 +1,4 @@
-//! The two anycast pointers of each topic in a mesh.
+//! The two anycast pointers of each topic.
 //!
 //! Anycasts from nodes rotate over local subscriptions and peers. Anycasts from peers rotate over
 //! the local subscriptions only. A shared pointer would wrap at the shorter list, so the longer

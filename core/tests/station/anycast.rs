@@ -1,9 +1,11 @@
 //! Anycasts that wait at a station for their subscriber.
 
+use tidings::sim::Net;
 use tidings::wire::{self, Frame};
-use tidings::{StationConfig, StationLimits};
+use tidings::{ClientConfig, Publish, Sources, StationConfig, StationLimits, Subscribe};
 
-use crate::common::{Far, TOPIC, at, counter, signer, station};
+use crate::common::pubsub::{facts, subscribe};
+use crate::common::{Far, TOPIC, at, counter, realm, secs, signer, station};
 
 #[test]
 fn an_anycast_whose_reader_leaves_before_it_was_written_is_a_dead_letter() {
@@ -61,4 +63,25 @@ fn anycasts_that_wait_take_a_bounded_number_of_bytes_at_all_links_together() {
     let told = writer.types(&mut station, at(2));
     let routed = told.iter().filter(|told| told.ends_with(" routed")).count();
     assert!(routed > 0 && routed < 20, "{told:?}");
+}
+
+#[test]
+fn the_workers_of_each_topic_take_turns_when_topics_alternate() {
+    let topics = ["demo/jobs/a", "demo/jobs/b"];
+    let mut net = Net::new(1);
+    let station = net.station(StationConfig::new(signer(1)));
+    let client = |net: &mut Net, key| net.client(ClientConfig::new(signer(key)), &[station]);
+    let publisher = client(&mut net, 2);
+    let workers = [0, 1, 2, 3].map(|n| {
+        let worker = client(&mut net, 3 + n as u64);
+        let request = Subscribe::new(realm(), topics[n / 2], Sources::Open);
+        (worker, subscribe(&mut net, worker, request))
+    });
+    for topic in topics.into_iter().cycle().take(20) {
+        let (now, job) = (net.now(), Publish::new(realm(), topic, &1).unwrap().one());
+        net.at(publisher).publish(now, job).unwrap();
+    }
+    net.run_for(secs(1));
+    let jobs = workers.map(|(worker, id)| facts(&net.items(worker, id)).len());
+    assert_eq!(jobs, [5; 4]);
 }

@@ -66,20 +66,9 @@ impl Station {
         now: Now,
         input: &Submission<'_>,
     ) -> Checked<Destination> {
-        let publication = &input.publication;
-        let result = if let Some(origin) = self.relay_origin(input) {
-            Ok(Destination::Relay(origin))
-        } else if self.mesh.is_empty() {
-            let mut local = self
-                .realms
-                .anycast_candidates(&publication.realm, publication.topic);
-            local.retain(|cursor| self.subscriptions.is_accepted(*cursor));
-            match local.is_empty() {
-                true => Ok(Destination::Nowhere),
-                false => self.choose_local(&local, publication),
-            }
-        } else {
-            self.rotate_in_mesh(now, input)
+        let result = match self.relay_origin(input) {
+            Some(origin) => Ok(Destination::Relay(origin)),
+            None => self.rotate(now, input),
         };
         // An anycast from a peer may be retried, so it is counted when it becomes a dead letter.
         if input.via == Via::Direct && matches!(result, Ok(Destination::Nowhere) | Err(_)) {
@@ -102,7 +91,8 @@ impl Station {
         Ok(Destination::Anycast(link, id))
     }
 
-    fn rotate_in_mesh(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
+    /// Chooses the next subscription or peer of the topic that has room.
+    fn rotate(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
         let (publication, limit) = (&input.publication, self.config.limits.topics);
         let local = self.answered_subscribers(now, input)?;
         let mut peers: Vec<_> = input.active_peers().collect();
