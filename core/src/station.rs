@@ -11,6 +11,7 @@
 //! | `Logs` | each realm's log, and the place of each cursor in it |
 //! | `Duplicates` | the publications that were already admitted |
 //! | `Fallback` | the filters whose readers need single signatures |
+//! | `Holds` | the sequences that wait for a publication to return |
 //! | `Backpressure` | publishers that wait for slow subscribers |
 //! | `AnycastWaits` | publishers that wait for room in an anycast queue |
 //! | `Mesh` | peers, their claims and the publications retained for them |
