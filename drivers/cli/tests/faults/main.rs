@@ -2,7 +2,7 @@
 //! and each test checks that they arrive once and in order.
 //!
 //! To add a fault, start a [`pipeline::Pipeline`], act on its relays or processes, and finish it.
-//! Mark a test that takes longer than 20 s with `#[ignore]`; `.ci/run deep` runs those.
+//! Mark a test that takes longer than 20 s as ignored, with a reason. `.ci/run deep` runs those.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
