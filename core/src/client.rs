@@ -1,7 +1,7 @@
 //! The protocol state of a node.
 //!
-//! [`Client`] coordinates the other modules here. Each of those parts owns its state and its timers,
-//! and knows neither the client nor another part.
+//! [`Client`] coordinates the other modules here. Each of those parts owns its state and its
+//! timers, and knows neither the client nor another part.
 
 mod admission;
 mod calls;

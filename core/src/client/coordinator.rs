@@ -1,8 +1,8 @@
 //! The client itself. It owns the parts, and passes the results of one to the next.
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
-//! incoming publication, and `dispatch` routes frames and timers. `calls`, `distribution`, `records`
-//! and `subscriptions` connect the part of the same name.
+//! incoming publication, and `dispatch` routes frames and timers. `calls`, `distribution`,
+//! `records` and `subscriptions` connect the part of the same name.
 
 mod calls;
 mod dispatch;

@@ -88,7 +88,7 @@ impl ExternalLog {
 pub struct LogDriver {
     /// The last entry that the station has received.
     head: Option<u64>,
-    /// The number that the follower expects. `None` makes the driver follow the log anew.
+    /// The number that the follower expects. `None` makes the driver follow the log again.
     pub next: Option<u64>,
     /// The filters for which the station wants anycast publications.
     pub interests: BTreeSet<String>,

@@ -35,7 +35,7 @@ impl Config {
     /// selects YAML. The encoding is UTF-8, with or without a byte order mark.
     ///
     /// # Errors
-    /// The file cannot be read, has another encoding, or does not parse. The message names the file.
+    /// The file cannot be read, has another encoding, or does not parse. The message names it.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
         let parse = match path.extension() {

@@ -1,7 +1,7 @@
 //! Packs and archives orders with the routes of `orders.yaml`, and continues after a crash.
 //!
 //! Arguments: the configuration, the station's address and the checkpoint file. Each order on
-//! `shop/orders/*` is a number. The archive is whoever subscribes to `shop/archive`.
+//! `shop/orders/*` is a number. The archive is any subscriber of `shop/archive`.
 
 use std::time::Duration;
 

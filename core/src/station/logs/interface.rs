@@ -39,7 +39,7 @@ pub(in crate::station) trait Log {
         wake: &mut dyn FnMut(CursorId),
     ) -> Option<TopicId>;
 
-    /// Places a new cursor after `resume` if the replay would be complete, and otherwise at the end.
+    /// Places a new cursor after `resume` if the replay would be complete, or else at the end.
     ///
     /// `None` means that the log must be read first, and reports the result later.
     fn attach(
