@@ -12,7 +12,6 @@ mod types;
 pub use crate::deprecated::order::*;
 use crate::time::Instant;
 use buffer::ReorderBuffer;
-#[cfg(feature = "alloc")]
 pub(crate) use history::{History, MISSING, Unreported};
 use output::Output;
 pub(crate) use types::EpochSummary;
