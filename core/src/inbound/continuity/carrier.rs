@@ -82,6 +82,10 @@ pub struct Carrier<L> {
     /// The time since which the station has sent, or promised to replay, everything.
     pub(super) covers_since: Instant,
     /// When a failed resume last made the position start afresh. The origin if none has.
+    #[cfg_attr(
+        not(feature = "alloc"),
+        expect(dead_code, reason = "only a client uses a backbone")
+    )]
     pub(super) expired_at: Instant,
     pub(super) replay: Option<Replay>,
     /// The time from which another carrier must cover for this one.
