@@ -243,6 +243,8 @@ pub mod sim;
 #[cfg(feature = "alloc")]
 mod station;
 #[cfg(feature = "alloc")]
+pub mod store;
+#[cfg(feature = "alloc")]
 mod subscriptions;
 pub mod table;
 mod time;

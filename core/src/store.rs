@@ -1,0 +1,215 @@
+//! The interface between a [`Station`] and the store of a kept realm.
+//!
+//! A *store* holds the log of one realm on disk. The crate `tidings-common` has one on SQLite.
+//!
+//! A driver for another store opens it, and passes its [`Contents`] to [`StationConfig::keep`]. It
+//! then carries out each [`Request`] of [`Station::poll_store`], and passes the result to
+//! [`Station::handle_store`]. A realm has at most one unanswered request, and every request needs
+//! an answer.
+//!
+//! A store must detect damage. It never returns a changed entry, and it never omits one silently.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::{Duration, NodeId, RealmId, RunId, WallMs};
+#[cfg(doc)]
+use crate::{Station, StationConfig};
+
+/// How much of a realm a station keeps. The oldest entries go first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Retention {
+    /// The longest time since an entry was stored. Default 24 hours, at least 1 s.
+    pub age: Duration,
+    /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB.
+    pub bytes: u64,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self {
+            age: Duration::from_secs(24 * 60 * 60),
+            bytes: 4 << 30,
+        }
+    }
+}
+
+/// One publication, or one marker of the station.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The entries of a log have consecutive numbers, which start at 1.
+    pub number: u64,
+    /// When the station stored the entry. It never falls from one entry to the next.
+    pub stored_at: WallMs,
+    /// The topic of a publication. A marker has an empty topic, which every filter matches.
+    pub topic: Arc<str>,
+    /// The contents, which only the station interprets.
+    pub bytes: Bytes,
+}
+
+/// The place of a publication among those of its publisher on one topic.
+///
+/// The newest entry of a topic is its *last value*. An entry does not become the last value if the
+/// store has one of the same topic and publisher whose `(epoch, seq)` is at least as great.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rank {
+    /// The publisher.
+    pub publisher: NodeId,
+    /// The epoch.
+    pub epoch: u64,
+    /// The sequence number.
+    pub seq: u64,
+}
+
+/// The entries that a store has: those above `removed`, up to `last`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Extent {
+    /// The number of the newest entry that the retention has removed, or 0.
+    pub removed: u64,
+    /// When that entry was stored, or 0.
+    pub removed_at: WallMs,
+    /// When the oldest remaining entry was stored. `None` if there is none.
+    pub oldest_at: Option<WallMs>,
+    /// The number of the newest entry that was ever committed, or 0.
+    pub last: u64,
+    /// When that entry was stored, or 0.
+    pub last_at: WallMs,
+    /// The size of the store, in bytes.
+    pub bytes: u64,
+}
+
+/// What a store contains when the station starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Contents {
+    /// A random value that the store drew when it was created.
+    pub id: RunId,
+    /// The entries.
+    pub extent: Extent,
+    /// The [`Commit::state`] that was stored last. It is empty in a new store.
+    pub state: Bytes,
+}
+
+/// Work for the store of one realm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Request {
+    /// Answer with [`Event::Committed`].
+    Commit(Commit),
+    /// Answer with [`Event::Located`].
+    Locate(Locate),
+    /// Answer with [`Event::Read`].
+    Read(Read),
+}
+
+/// Appends entries, replaces the state, and removes old entries. Appending and replacing are one
+/// atomic step, which the store syncs to disk before it answers.
+///
+/// A commit without entries and state only applies the retention. After a failure it also tests
+/// whether the store has room again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    /// The entries after [`Extent::last`]. A marker, or a publication without an epoch, has no
+    /// rank. Such a publication always becomes the last value, and a marker never does.
+    pub entries: Vec<(Entry, Option<Rank>)>,
+    /// Bytes that only the station interprets. `None` leaves them unchanged.
+    pub state: Option<Bytes>,
+    /// The store removes the entries that were stored before this time. It may leave some for a
+    /// later commit.
+    pub remove_before: WallMs,
+    /// The store also removes its oldest entries while it is larger than this many bytes.
+    pub max_bytes: u64,
+}
+
+/// Finds the start of a replay, and counts its first publications.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Locate {
+    /// The replay starts after this number, which is at least [`Extent::removed`].
+    pub after: u64,
+    /// It also starts after every entry that was stored before this time.
+    pub since: WallMs,
+    /// The filter whose publications to count. `None` counts nothing.
+    pub filter: Option<Arc<str>>,
+}
+
+/// The start of a replay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Located {
+    /// The replay starts after this number. Around damage, the store errs on the low side.
+    pub after: u64,
+    /// The number of matching publications above `after` and up to `until`. Markers do not count.
+    pub count: u64,
+    /// The number of the last counted publication, or `after` if there is none. The store may stop
+    /// counting early, to bound its work.
+    pub until: u64,
+}
+
+/// Reads the matching entries above `after` and up to `until`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Read {
+    /// At least [`Extent::removed`].
+    pub after: u64,
+    /// Above `after`, and at most [`Extent::last`].
+    pub until: u64,
+    /// A valid filter. `None` matches every entry.
+    pub filter: Option<Arc<str>>,
+    /// Whether to read only the last value of each topic, and no markers. See [`Rank`].
+    pub last_values: bool,
+    /// The page ends with the entry that reaches this many bytes.
+    pub max_bytes: usize,
+}
+
+/// The first part of what a [`Read`] asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page {
+    /// The entries in order.
+    pub entries: Vec<Entry>,
+    /// The number up to which the store has searched. It is above [`Read::after`] and at most
+    /// [`Read::until`]. The store may stop early, to bound its work.
+    pub through: u64,
+    /// Whether the store could not read something that may match. The damage lies before the first
+    /// of `entries`, so a page ends before later damage.
+    pub is_damaged: bool,
+}
+
+/// The result of a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// The result of a [`Commit`].
+    Committed {
+        /// Whether the entries and the state are on disk. If not, the store has none of them, and
+        /// the station uses their numbers again.
+        is_stored: bool,
+        /// The entries that the store has now.
+        extent: Extent,
+    },
+    /// The result of a [`Locate`].
+    Located(Located),
+    /// The result of a [`Read`].
+    Read(Page),
+}
+
+/// The state of a kept realm, for operators.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeptRealm {
+    /// The realm.
+    pub realm: RealmId,
+    /// Its limits.
+    pub retention: Retention,
+    /// Its entries and their size.
+    pub extent: Extent,
+    /// Whether the last commit succeeded. If not, the station refuses the realm's publications.
+    pub is_writable: bool,
+    /// The number of commits that stored entries since the station started.
+    pub commits: u64,
+    /// The time that those commits took in all.
+    pub commit_time: Duration,
+    /// The number of commits that failed.
+    pub failed_commits: u64,
+    /// The number of reads that met damage.
+    pub damaged_reads: u64,
+}
