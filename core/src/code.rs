@@ -4,7 +4,7 @@
 
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::Explained;
-use crate::wire::capability::{FLOW_CONTROL, RECORDS};
+use crate::wire::capability::{FLOW_CONTROL, HISTORY, RECORDS};
 
 /// The description of one code, as `tidings explain` prints it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,6 +145,9 @@ closed_set! {
         Draining = 7, "draining",
             "the station is shutting down",
             "use another station";
+        NotKept = 8, "not_kept",
+            "the subscription asks for history, but the station does not keep the realm",
+            "start the station with `--keep` for this realm, or subscribe without history";
     }
 }
 
@@ -199,6 +202,9 @@ closed_set! {
         NotAllowed = 16, "not_allowed",
             "this station's policy does not let this node publish here",
             "ask the operator";
+        NotStored = 17, "not_stored",
+            "the station cannot write the realm's log",
+            "retry later, or free space on the station's disk";
     }
 }
 
@@ -210,6 +216,7 @@ impl PublishRefusal {
                 Self::DedupFull
             }
             Self::NotAllowed if capabilities & RECORDS == 0 => Self::NotThePublisher,
+            Self::NotStored if capabilities & HISTORY == 0 => Self::Draining,
             known => known,
         }
     }
@@ -317,6 +324,9 @@ closed_set! {
         Ended = 14, "ended",
             "the last item of this stream; table 10.11",
             "nothing";
+        CaughtUp = 15, "caught_up",
+            "the history that the subscription asked for has been delivered",
+            "nothing";
     }
 }
 
@@ -377,6 +387,9 @@ closed_set! {
         VerdictsFull = 12, "verdicts_full",
             "the cache of publisher lookups was full",
             "raise `max_publishers`";
+        LastRefused = 13, "last_refused",
+            "the subscription's sources do not admit the publisher of a topic's last value",
+            "read the topic's history to find an admitted value";
     }
 }
 

@@ -25,6 +25,9 @@ pub struct Delivery {
     expires_at: WallMs,
     has_epoch: bool,
     anycast: bool,
+    /// Whether the publisher set a time to live.
+    pub(crate) has_ttl: bool,
+    pub(crate) historic: bool,
     pub(crate) is_batched: bool,
     via: Via,
     station: StationRef,
@@ -95,6 +98,8 @@ impl Delivery {
             expires_at: publication.expires_at(),
             has_epoch: publication.epoch.is_some(),
             anycast: publication.one,
+            has_ttl: publication.ttl_ms.is_some(),
+            historic: false,
             is_batched: publication.batch.is_some(),
             via,
             station,
@@ -178,6 +183,12 @@ impl Delivery {
     /// Returns whether the publication arrived after its sequence number was skipped.
     pub fn late(&self) -> bool {
         self.late
+    }
+
+    /// Returns whether the publication had expired when it arrived. Only a subscription that asks
+    /// for [history](crate::Subscribe::history) gets such facts.
+    pub fn historic(&self) -> bool {
+        self.historic
     }
 
     /// Returns whether the publication was addressed to a single subscriber.

@@ -131,11 +131,13 @@
 //! reports their use. Reaching a limit causes a refusal, a notice or back-pressure.
 //!
 //! By default a slow reader delays nobody: one [`Notice::Lagged`] replaces its oldest items. With
-//! [`OnFull::Pause`], a full queue pauses the link instead ([`Intake::Paused`]). A link also pauses
+//! [`OnFull::Pause`], the node withholds credit instead, so the backlog stays at the station. The
+//! link pauses ([`Intake::Paused`]) only if the station lacks or ignores credit. A link also pauses
 //! when its peer does not read the answers it asked for.
 //!
 //! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
-//! [`StationLimits::read_bytes`]. It also does so while a publication would overrun a subscriber.
+//! [`StationLimits::read_bytes`]. It may also do so while a publication would overrun a
+//! subscriber.
 //!
 //! # Building blocks
 //!
@@ -202,6 +204,8 @@ pub mod call;
 mod client;
 pub mod code;
 pub mod collections;
+#[cfg(feature = "alloc")]
+mod credit;
 pub mod crypto;
 #[cfg(feature = "alloc")]
 mod deadlines;
@@ -288,11 +292,12 @@ pub use link::Binding;
 #[cfg(feature = "alloc")]
 pub use notice::{Item, Notice, SequenceId};
 #[cfg(feature = "alloc")]
-pub use request::{Group, Publish, Sources, Subscribe, Token};
+pub use request::{Group, Publish, Sources, Start, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
     Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo, RecordWrites,
-    RingWarning, Station, StationConfig, StationLink, StationStatus, TopicInfo, ValidStationConfig,
+    RingWarning, SlowSubscribers, Station, StationConfig, StationLink, StationStatus, TopicInfo,
+    ValidStationConfig,
 };
 pub use time::{Duration, Instant, Now, WallMs, soonest};

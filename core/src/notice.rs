@@ -176,12 +176,16 @@ pub enum Notice {
         /// The fill level in percent.
         fill: u8,
     },
+    /// The stream has had the history that [`Subscribe::history`](crate::Subscribe::history) asked
+    /// for. Such a subscription gets this notice once, and no other subscription gets it.
+    CaughtUp,
 }
 
 impl Notice {
     /// Returns the code from WIRE.md table 10.8.
     pub const fn code(&self) -> NoticeCode {
         match self {
+            Self::CaughtUp => NoticeCode::CaughtUp,
             Self::Conflict { .. } => NoticeCode::Conflict,
             Self::Dropped { .. } => NoticeCode::Dropped,
             Self::Ended { .. } => NoticeCode::Ended,
@@ -241,6 +245,7 @@ impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.code())?;
         match self {
+            Self::CaughtUp => f.write_str("the history has been delivered"),
             Self::Conflict {
                 first, last, count, ..
             } => {

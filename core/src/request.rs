@@ -13,7 +13,7 @@ use crate::error::Refusal;
 use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
-use crate::{GroupId, NodeId, PublisherId, RealmId, topic};
+use crate::{GroupId, NodeId, PublisherId, RealmId, WallMs, topic};
 
 /// The publishers that a subscription accepts. There is deliberately no default.
 ///
@@ -120,6 +120,20 @@ impl Group {
     }
 }
 
+/// Where a subscription starts in the history of a kept realm. See [`Subscribe::history`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Start {
+    /// With the newest publication of each topic.
+    Last,
+    /// With the next publication. This also works at a station that does not keep the realm.
+    Now,
+    /// With the oldest publication that the station has.
+    Oldest,
+    /// With the first publication that the station stored at or after this time.
+    Time(WallMs),
+}
+
 /// A request to subscribe.
 #[derive(Clone, Debug)]
 pub struct Subscribe {
@@ -133,6 +147,7 @@ pub struct Subscribe {
     /// The positions of an earlier run. Empty positions only enable commits.
     pub(crate) resume: Option<Box<Positions>>,
     pub(crate) group: Option<GroupId>,
+    pub(crate) history: Option<Start>,
 }
 
 impl Subscribe {
@@ -150,6 +165,7 @@ impl Subscribe {
             sparse: Vec::new(),
             resume: None,
             group: None,
+            history: None,
         }
     }
 
@@ -171,6 +187,10 @@ impl Subscribe {
     }
 
     /// Sets what happens when the reader's queue is full. Default: `Lag`.
+    ///
+    /// With `Pause`, the node withholds credit, and its other traffic continues. The backlog stays
+    /// at the station. A station that holds the realm in memory makes publishers wait, until the
+    /// reader has taken nothing for 10 s. A replay waits for the reader under every policy.
     #[must_use]
     pub fn on_full(mut self, on_full: OnFull) -> Self {
         self.on_full = on_full;
@@ -203,6 +223,33 @@ impl Subscribe {
     pub fn resume_from(mut self, bytes: &[u8]) -> Result<Self, PositionsFault> {
         self.resume = Some(Box::new(Positions::decode(bytes)?));
         Ok(self)
+    }
+
+    /// Asks for the history of a kept realm from `start`. Live publications follow without a hole
+    /// or a repeat, and [`Notice::CaughtUp`](crate::Notice::CaughtUp) marks the end of the history.
+    ///
+    /// A position from [`resume_from`](Self::resume_from) wins over `start`. The subscription also
+    /// gets publications that have expired since its start, and marks them as
+    /// [`historic`](crate::Delivery::historic). A publication with an explicit time to live is
+    /// never delivered after it has expired.
+    ///
+    /// A station that does not keep the realm refuses every start except [`Start::Now`] and a
+    /// saved position, with `not_kept`.
+    #[must_use]
+    pub fn history(mut self, start: Start) -> Self {
+        self.history = Some(start);
+        self
+    }
+
+    /// Whether the subscription takes events only from a wire subscription of its own, and judges
+    /// their copies itself. Other events would bypass its credit, and its replays would reach others.
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.on_full == OnFull::Pause || self.history.is_some() || self.has_saved_stations()
+    }
+
+    pub(crate) fn has_saved_stations(&self) -> bool {
+        let saved = self.resume.as_ref();
+        saved.is_some_and(|saved| !saved.stations().is_empty())
     }
 
     /// Names publishers without epochs whose numbers increase but are not consecutive. Their facts

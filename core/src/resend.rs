@@ -19,6 +19,7 @@ pub(crate) fn duration(resend_for: Duration, ttl_ms: Option<u32>) -> Duration {
 /// `in_doubt` means that an earlier attempt got no answer. `dedup_full` can then mean that the
 /// station admitted that attempt and has forgotten it.
 pub(crate) fn is_passing(reason: PublishRefusal, in_doubt: bool) -> bool {
-    use PublishRefusal::{DedupFull, Draining, TopicsFull, WindowFull};
-    matches!(reason, Draining | TopicsFull | WindowFull) || reason == DedupFull && !in_doubt
+    use PublishRefusal::{DedupFull, Draining, NotStored, TopicsFull, WindowFull};
+    matches!(reason, Draining | NotStored | TopicsFull | WindowFull)
+        || reason == DedupFull && !in_doubt
 }

@@ -14,6 +14,7 @@
 //! | `Holds` | the sequences that wait for a publication to return |
 //! | `Backpressure` | publishers that wait for slow subscribers |
 //! | `AnycastWaits` | publishers that wait for room in an anycast queue |
+//! | `Parked` | waiting publications whose links are still read |
 //! | `Mesh` | peers, their claims and the publications retained for them |
 //! | `Relay` | anycast publications that the driver carries to a station |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
@@ -35,6 +36,7 @@ mod link_verifier;
 mod links;
 mod logs;
 mod mesh;
+mod parked;
 mod pending;
 mod realms;
 mod records;
@@ -47,7 +49,7 @@ mod status;
 mod subscriptions;
 mod types;
 
-pub use self::config::{StationConfig, ValidStationConfig};
+pub use self::config::{SlowSubscribers, StationConfig, ValidStationConfig};
 pub use self::coordinator::Station;
 pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 pub use self::link_verifier::LinkVerifier;

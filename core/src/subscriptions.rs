@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use self::shared::{Context, Shared, Timer};
 use self::subscriber::Subscriber;
 pub use self::subscriber::SubscriptionStatus;
-use self::types::{Fact, Host, LaneKey, LaneRef, StationOffset, TopicId};
+use self::types::{Backlog, Fact, Host, LaneKey, LaneRef, Scope, StationOffset, TopicId};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::delivery::Delivery;
@@ -43,6 +43,8 @@ pub(crate) struct Subscriptions {
     open: Vec<SubscriptionId>,
     /// The subscriptions with `OnFull::Pause`.
     pausing: Vec<SubscriptionId>,
+    /// The number of exclusive subscriptions.
+    exclusive: usize,
     /// Ended subscriptions that `poll_ended` has not returned yet.
     ended: Vec<SubscriptionId>,
     shared: Shared,
@@ -54,6 +56,7 @@ impl Subscriptions {
             subscribers: Arena::default(),
             open: Vec::new(),
             pausing: Vec::new(),
+            exclusive: 0,
             ended: Vec::new(),
             shared: Shared::new(limits, order_timeout, rng),
         }
@@ -75,6 +78,7 @@ impl Subscriptions {
             .topics
             .add_reader(id, &request.realm, &request.filter);
         self.open.push(id);
+        self.exclusive += usize::from(request.is_exclusive());
         if request.on_full == crate::OnFull::Pause {
             self.pausing.push(id);
         }
@@ -127,7 +131,8 @@ impl Subscriptions {
         }
         let item = self.update(host, id, Subscriber::poll_item)??;
         if matches!(&item, Item::Notice(notice) if matches!(**notice, Notice::Ended { .. })) {
-            self.subscribers.remove(id);
+            let removed = self.subscribers.remove(id);
+            self.exclusive -= usize::from(removed.is_some_and(|s| s.scope.is_some()));
             self.pausing.retain(|pausing| *pausing != id);
         }
         Some(item)
@@ -144,9 +149,29 @@ impl Subscriptions {
             .ok_or(Misuse::DeadHandle)?
     }
 
-    /// Fills `readers` with the subscriptions that match a topic, oldest first. Returns the id of
-    /// the topic if it is in use.
+    /// Fills `readers` with the subscriptions of a scope that match a topic, oldest first. Returns
+    /// the id of the topic if it is in use.
+    #[inline]
     pub(crate) fn matching(
+        &self,
+        scope: Scope,
+        realm: &RealmId,
+        name: &str,
+        readers: &mut Vec<SubscriptionId>,
+    ) -> Option<TopicId> {
+        let topic = self.all_matching(realm, name, readers);
+        if self.exclusive > 0 || scope.is_some() {
+            readers.retain(|id| self.is_in(scope, *id));
+        }
+        topic
+    }
+
+    #[inline]
+    fn is_in(&self, scope: Scope, id: SubscriptionId) -> bool {
+        self.get(id).is_some_and(|s| s.scope == scope)
+    }
+
+    fn all_matching(
         &self,
         realm: &RealmId,
         name: &str,
@@ -169,7 +194,7 @@ impl Subscriptions {
             return topic;
         }
         let (realm, name, mut readers) = (delivery.realm(), delivery.topic(), Vec::new());
-        match self.matching(&realm, name, &mut readers) {
+        match self.all_matching(&realm, name, &mut readers) {
             Some(topic) if self.shared.topics.retain(topic) => topic,
             _ => self.shared.topics.insert(realm, name, readers),
         }
@@ -196,15 +221,19 @@ impl Subscriptions {
             .is_some_and(|s| s.lanes.is_reported(key, epoch, seq))
     }
 
-    /// Whether every reader that `wants` the publisher would recognise a copy by its number alone.
+    /// Whether every reader in a scope that `wants` the publisher would recognise a copy by its
+    /// number alone.
     pub(crate) fn all_cover(
         &self,
-        key: &LaneKey,
+        (scope, key): (Scope, &LaneKey),
         epoch: u64,
         seq: u64,
         wants: impl Fn(SubscriptionId) -> bool,
     ) -> bool {
-        let covers = |id| self.get(id).is_none_or(|s| s.lanes.covers(key, epoch, seq));
+        let covers = |id| {
+            self.get(id)
+                .is_none_or(|s| s.scope != scope || s.lanes.covers(key, epoch, seq))
+        };
         let readers = self.shared.topics.readers(key.topic);
         readers.is_some_and(|readers| readers.iter().all(|id| !wants(*id) || covers(*id)))
     }
@@ -215,7 +244,36 @@ impl Subscriptions {
             self.discard(host, id, fact, Some(DropReason::BytesFull));
             return false;
         }
+        if self.shared.lanes >= self.shared.limits.lanes && self.exclusive > 0 {
+            self.make_room_for_lane(host, id, &fact.key);
+        }
         self.update(host, id, |subscriber, cx| subscriber.offer(cx, fact)) == Some(true)
+    }
+
+    /// Retires a lane of a subscription that asks for history, if `id` needs a new one.
+    #[cold]
+    fn make_room_for_lane(&mut self, host: &mut dyn Host, id: SubscriptionId, key: &LaneKey) {
+        if self.get(id).is_some_and(|s| s.lanes.find(key).is_none()) {
+            let cx = &mut self.shared.context(host);
+            let mut all = self.subscribers.iter_mut();
+            all.any(|(_, s)| s.lanes.reads_history() && s.lanes.retire_oldest(cx));
+        }
+    }
+
+    /// Passes over a fact whose explicit time to live has ended, and counts it once.
+    pub(crate) fn expire(&mut self, host: &mut dyn Host, id: SubscriptionId, fact: &Fact) {
+        self.update(host, id, |s, cx| {
+            s.expired += u64::from(s.discard(cx, fact, None))
+        });
+    }
+
+    pub(crate) fn backlog(&self, now: Instant, id: SubscriptionId) -> Option<Backlog> {
+        Some(self.get(id)?.backlog(now))
+    }
+
+    /// Queues `CaughtUp` unless a lane still has facts. Returns whether it did.
+    pub(crate) fn catch_up(&mut self, host: &mut dyn Host, id: SubscriptionId) -> bool {
+        self.update(host, id, Subscriber::catch_up) != Some(false)
     }
 
     /// Stops a subscription from waiting for a verified fact. With a `reason`, the fact is a loss
@@ -308,7 +366,8 @@ impl Subscriptions {
         });
     }
 
-    /// Pauses the gap timers while a replay is `running`, and restarts them when it has ended.
+    /// Pauses the gap timers while a replay is `running` or credit is used up, and restarts them
+    /// afterwards.
     pub(crate) fn handle_replay(
         &mut self,
         host: &mut dyn Host,
@@ -329,10 +388,16 @@ impl Subscriptions {
         }
     }
 
-    /// The subscriptions whose input must pause until their readers catch up.
-    pub(crate) fn paused(&self) -> impl Iterator<Item = SubscriptionId> {
-        let is_full = |id: &_| self.get(*id).is_some_and(|s| s.stream.queue().is_full());
-        self.pausing.iter().copied().filter(is_full)
+    /// The pausing subscriptions whose queues are full. With each comes whether withholding credit
+    /// still protects it.
+    pub(crate) fn paused(&self) -> impl Iterator<Item = (SubscriptionId, bool)> {
+        self.pausing.iter().filter_map(|id| {
+            let stream = &self.get(*id)?.stream;
+            stream
+                .queue()
+                .is_full()
+                .then(|| (*id, !stream.is_overfull()))
+        })
     }
 
     /// The subscriptions whose input must pause until their readers catch up or a timer fires.

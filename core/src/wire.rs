@@ -29,10 +29,11 @@ pub(crate) use fields::MAX_UNREPORTED;
 #[cfg(feature = "alloc")]
 pub(crate) use frames::plain_event;
 pub use frames::{
-    Challenge, Checkpoint, Connect, Event, FeedOpen, FindRecords, Frame, Goodbye, Hello, Interest,
-    InterestAck, InterestEntries, InterestEntry, MAX_DETAIL, Opener, Phase, Position, Progress,
-    Publish, Published, PutRecord, RecordStored, Records, Refused, ResumeOutcome, Role, Route,
-    Skipped, Subscribe, Subscribed, VERSION, Via,
+    Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
+    Goodbye, Hello, History, Interest, InterestAck, InterestEntries, InterestEntry, MAX_DETAIL,
+    Opener, Pace, Phase, Position, Progress, Publish, Published, PutRecord, RecordStored, Records,
+    Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, SubscribePaced, Subscribed, VERSION,
+    Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,

@@ -1,10 +1,12 @@
 //! The client itself. It owns the parts, and passes the results of one to the next.
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
-//! incoming publication, and `dispatch` routes frames and timers. `calls`, `distribution`,
-//! `records` and `subscriptions` connect the part of the same name.
+//! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
+//! the readers. `calls`, `distribution`, `records` and `subscriptions` connect the part of the same
+//! name.
 
 mod calls;
+mod credit;
 mod dispatch;
 mod distribution;
 mod host;
@@ -68,6 +70,8 @@ pub struct Client {
     sweep_at: Option<Instant>,
     /// A reusable buffer for the readers of an incoming publication.
     readers: Vec<SubscriptionId>,
+    /// Counts the items that readers take, so that not each of them renews credit.
+    taken: usize,
 
     links: Links,
     upstream: Upstream,
@@ -115,6 +119,7 @@ impl Client {
             actions,
             sweep_at: None,
             readers: Vec::new(),
+            taken: 0,
         }
     }
 
@@ -204,8 +209,12 @@ impl Client {
     }
 
     /// Returns the next item of a stream. The handle is invalid after `Ended`.
+    ///
+    /// Taking items grants credit, so a link may have new output afterwards.
     pub fn poll_item(&mut self, subscription: SubscriptionId) -> Option<Item> {
-        let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription))?;
+        let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription));
+        self.handle_taken(subscription, item.is_none());
+        let item = item?;
         if self.subscriptions.get(subscription).is_none() {
             self.upstream.forget(subscription);
             self.admission.forget(subscription);
@@ -459,6 +468,7 @@ impl Client {
             self.end_link(link, Ending::Error(error));
             input.clear();
         }
+        self.renew_all_credit();
         self.links.connections.refresh(link, &mut self.actions);
         result
     }

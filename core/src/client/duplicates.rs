@@ -5,12 +5,14 @@
 //! than all evicted entries of its sequence is no copy of one. If it reuses a number, its lane
 //! reports the conflict.
 //!
+//! Each exclusive subscription judges copies for itself, so the keys of its entries are salted.
+//!
 //! A fast batch-signed stream would fill the table within minutes. Its entries are evicted in that
 //! way much sooner, which keeps the table small enough for the processor's cache.
 
 use alloc::collections::VecDeque;
 
-use super::types::{Fact, Fingerprint, LaneKey};
+use super::types::{Fact, Fingerprint, LaneKey, Salt, Scope};
 use crate::PublicationHash;
 use crate::code::ObjectFault;
 use crate::collections::TableKey;
@@ -37,19 +39,31 @@ const LIFETIME_UNIT_MS: u64 = 2000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SequenceKey {
+    scope: Scope,
     lane: LaneKey,
     epoch: u64,
+}
+
+impl SequenceKey {
+    fn of(fact: &Fact) -> Self {
+        Self {
+            scope: fact.scope,
+            lane: fact.key,
+            epoch: fact.offer.epoch,
+        }
+    }
 }
 
 impl TableKey for SequenceKey {
     fn prefix(&self) -> [u64; 2] {
         let [low, high] = self.lane.prefix();
-        [low, high ^ self.epoch]
+        [low ^ Salt::of(self.scope).0, high ^ self.epoch]
     }
 }
 
 /// The work that [`Duplicates::check_unparsed`] has done for one object.
 pub(super) struct Probe {
+    salt: Salt,
     signature: SignatureKey,
     hash: Option<PublicationHash>,
     /// The expiry time of the entry that was found.
@@ -88,22 +102,26 @@ impl Duplicates {
     pub(super) fn check_unparsed(
         &self,
         freshness: Freshness,
+        salt: Salt,
         object: &Object<'_>,
         ahead: &mut Lookahead<'_>,
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature_id()?;
-        let signature = self.dedup.signature_key(key, &signature);
+        let signature = self.dedup.signature_key(key, &signature).salted(salt.0);
         let (mut found, mut hash) = (self.dedup.expiry_by_signature(signature), None);
         if found.is_none() && self.hash_first {
             let hash = hash.insert(ahead.hash(object.tbs));
-            ahead.neighbours().for_each(|id| self.dedup.prefetch_id(id));
-            found = self.dedup.expiry_by_id(hash);
+            ahead
+                .neighbours()
+                .for_each(|next| self.dedup.prefetch_id(&salt.id(next)));
+            found = self.dedup.expiry_by_id(&salt.id(hash));
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.
         match found.filter(|_| !freshness.is_early(self.newest)) {
             Some(until) if freshness.is_expired(until) => Err(ObjectFault::Expired),
             Some(_) => Err(ObjectFault::Duplicate),
             None => Ok(Probe {
+                salt,
                 signature,
                 hash,
                 found,
@@ -118,18 +136,21 @@ impl Duplicates {
         probe: &Probe,
     ) -> Option<Fingerprint> {
         let hash = probe.hash.unwrap_or_else(|| publication.hash());
-        if probe.found.is_some() || probe.hash.is_none() && self.contains(&hash) {
+        let id = probe.salt.id(&hash);
+        if probe.found.is_some() || probe.hash.is_none() && self.dedup.expiry_by_id(&id).is_some() {
             return None;
         }
         Some(Fingerprint {
             hash,
-            keyed: self.dedup.keyed_hash(&hash),
+            salt: probe.salt,
+            keyed: self.dedup.keyed_hash(&id),
             signature: probe.signature,
         })
     }
 
-    pub(super) fn contains(&self, hash: &PublicationHash) -> bool {
-        self.dedup.expiry_by_id(hash).is_some()
+    pub(super) fn contains(&self, fingerprint: &Fingerprint) -> bool {
+        let id = fingerprint.salt.id(&fingerprint.hash);
+        self.dedup.expiry_by_id(&id).is_some()
     }
 
     /// Remembers a fact and sets its `copy_possible`. Returns false if the table is full.
@@ -139,20 +160,17 @@ impl Duplicates {
         now: Now,
         fact: &mut Fact,
         fingerprint: &Fingerprint,
-        covered: impl Fn(&LaneKey, u64, u64) -> bool,
+        covered: impl Fn((Scope, &LaneKey), u64, u64) -> bool,
     ) -> bool {
-        let (lane, offer) = (fact.key, fact.offer);
-        let (epoch, signature) = (offer.epoch, fingerprint.signature);
+        let (offer, signature) = (fact.offer, fingerprint.signature);
         // No lane tracks an anycast, so its entry is never evicted early.
         let tag = match offer.anycast {
             true => interner::NONE,
-            false => self
-                .sequences
-                .tag(now, SequenceKey { lane, epoch }, offer.until),
+            false => self.sequences.tag(now, SequenceKey::of(fact), offer.until),
         };
         fact.offer.copy_possible = self.may_be_evicted(tag, fact);
         let entry = NewEntry {
-            id: &fingerprint.hash,
+            id: &fingerprint.salt.id(&fingerprint.hash),
             signature,
             until: offer.until,
             tag,
@@ -161,8 +179,9 @@ impl Duplicates {
         let sequences = &mut self.sequences;
         let mut evict = |tag, mark, until: WallMs| {
             let (seq, lifetime) = (mark % NUMBER_LIMIT, mark / NUMBER_LIMIT * LIFETIME_UNIT_MS);
-            let evicted =
-                sequences.try_evict(tag, seq, |key, _| covered(&key.lane, key.epoch, seq));
+            let evicted = sequences.try_evict(tag, seq, |key, _| {
+                covered((key.scope, &key.lane), key.epoch, seq)
+            });
             if evicted && let Some(newest) = sequences.value_mut(tag) {
                 *newest = until.saturating_sub(lifetime).max(*newest);
             }
@@ -193,8 +212,7 @@ impl Duplicates {
 
     /// Whether the entry of an earlier copy of this fact may have been evicted early.
     pub(super) fn may_be_copy(&self, fact: &Fact) -> bool {
-        let (lane, epoch) = (fact.key, fact.offer.epoch);
-        let tag = self.sequences.find(&SequenceKey { lane, epoch });
+        let tag = self.sequences.find(&SequenceKey::of(fact));
         !fact.offer.anycast && self.may_be_evicted(tag, fact)
     }
 
@@ -204,8 +222,9 @@ impl Duplicates {
     }
 
     /// Forgets a publication that no reader received, so that a later copy gets another chance.
-    pub(super) fn forget(&mut self, hash: &PublicationHash) {
-        self.dedup.forget(hash);
+    pub(super) fn forget(&mut self, fact: &Fact) {
+        self.dedup
+            .forget(&Salt::of(fact.scope).id(&fact.delivery.hash()));
     }
 
     /// Warns once when the table is nearly full, and again only after its fill level has halved.

@@ -74,7 +74,12 @@ impl Links {
         };
         let resend = config.resend_for.map_or(0, |_| capability::RESEND);
         let settings = LinkSettings {
-            capabilities: batch | resend | capability::RECORDS | capability::CHECKED_POSITIONS,
+            capabilities: batch
+                | resend
+                | capability::RECORDS
+                | capability::CHECKED_POSITIONS
+                | capability::CREDIT
+                | capability::HISTORY,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,
@@ -194,6 +199,14 @@ impl Links {
             let mut bytes = Vec::new();
             frame.encode_framed(&mut bytes);
             state.queue.push_back(QueuedFrame::Encoded(bytes));
+            self.connections.mark_ready(link, actions);
+        }
+    }
+
+    /// Queues a frame ahead of the publications. The link pauses if its station does not read.
+    pub(super) fn send_urgent(&mut self, link: LinkId, frame: &Frame<'_>, actions: &mut Actions) {
+        if let Some(connection) = self.connections.get_mut(link) {
+            connection.answer(frame);
             self.connections.mark_ready(link, actions);
         }
     }

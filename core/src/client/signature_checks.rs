@@ -161,7 +161,7 @@ impl SignatureChecks {
     /// The number of pending copies of a publication, under any signature.
     fn copies(&self, fingerprint: &Fingerprint) -> usize {
         self.chain(fingerprint)
-            .filter(|(_, pending)| pending.incoming.fingerprint.hash == fingerprint.hash)
+            .filter(|(_, pending)| pending.incoming.fingerprint.keyed == fingerprint.keyed)
             .count()
     }
 

@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::action::Action;
-use crate::collections::arena::arena_handle;
+use crate::collections::arena::{Handle, arena_handle};
 use crate::delivery::Delivery;
 use crate::inbound::dedup::SignatureKey;
 pub(super) use crate::subscriptions::types::{
-    Fact, LaneKey, LaneRef, MAX_RESUMED_STATIONS, StationOffset, TopicId,
+    Backlog, Fact, LaneKey, LaneRef, Load, MAX_RESUMED_STATIONS, Scope, StationOffset, TopicId,
 };
-use crate::time::Instant;
+use crate::time::{Instant, WallMs};
 use crate::wire::{MAX_BATCH_OVERHEAD, Route};
 use crate::{LinkId, PublicationHash, Ticket};
 
@@ -34,13 +34,45 @@ pub(super) struct Origin {
     pub(super) link: LinkId,
     /// Whether the publication is part of a replay.
     pub(super) replayed: bool,
+    pub(super) scope: Scope,
+    /// In history, the time at which the publication must not have expired.
+    pub(super) floor: Option<WallMs>,
+    /// Whether the publication is the last value of its topic.
+    pub(super) is_last: bool,
+}
+
+/// Gives each scope its own keys in the table of accepted publications.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Salt(pub(super) u64);
+
+impl Salt {
+    #[inline]
+    pub(super) fn of(scope: Scope) -> Self {
+        Self(scope.map_or(0, |id| {
+            let (index, generation) = id.parts();
+            let unique = (u64::from(generation) << 32 | u64::from(index)).wrapping_add(1);
+            // An odd factor spreads the bits and keeps the values distinct.
+            unique.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        }))
+    }
+
+    /// The id of a publication in this scope.
+    #[inline]
+    pub(super) fn id(self, hash: &PublicationHash) -> PublicationHash {
+        let mut id = *hash.as_bytes();
+        for (byte, salt) in id.iter_mut().zip(self.0.to_le_bytes()) {
+            *byte ^= salt;
+        }
+        PublicationHash::new(id)
+    }
 }
 
 /// The hashes by which copies of a publication are recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     pub(super) hash: PublicationHash,
-    /// A keyed hash of `hash`, which a peer cannot predict.
+    pub(super) salt: Salt,
+    /// A keyed hash of `hash` and `salt`, which a peer cannot predict.
     pub(super) keyed: u64,
     pub(super) signature: SignatureKey,
 }

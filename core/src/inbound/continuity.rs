@@ -28,6 +28,8 @@ mod backbone;
 mod carrier;
 mod frames;
 #[cfg(feature = "alloc")]
+mod history;
+#[cfg(feature = "alloc")]
 mod replaced;
 
 use crate::NodeId;
@@ -403,8 +405,12 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
 
     /// The saved position from which to resume at `station`.
     pub fn position_of(&self, station: &NodeId) -> Option<Position> {
-        let saved = self.saved(station)?;
-        Some(self.slots.as_ref()[saved]?.position)
+        Some(self.saved_carrier(station)?.position)
+    }
+
+    /// The ended carrier that has that position.
+    pub(crate) fn saved_carrier(&self, station: &NodeId) -> Option<Carrier<L>> {
+        self.slots.as_ref()[self.saved(station)?]
     }
 
     /// Imports a position from an earlier run. Returns `false` if no slot is free.

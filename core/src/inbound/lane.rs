@@ -107,6 +107,8 @@ pub struct Lane<T, S> {
     active_until: Instant,
     until: WallMs,
     resync: bool,
+    /// Whether only its number can show that the current offer is a copy.
+    by_number: bool,
     stats: LaneStats,
     due: Option<Instant>,
     front: Option<Source>,
@@ -140,6 +142,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             active_until: Instant::ORIGIN,
             until: WallMs::new(0),
             resync: config.forgotten,
+            by_number: false,
             stats: LaneStats::default(),
             due: None,
             front: None,
@@ -391,14 +394,23 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         item: T,
     ) -> OfferResult<T> {
         let at = self.gap_clock.at(self.clock);
-        let (seq, copy_possible) = (offer.seq, offer.copy_possible);
+        let seq = offer.seq;
+        // The lane has only a summary of an older epoch, but that still shows which were delivered.
+        let copy_possible = match self.by_number {
+            true => self.greatest() != Some(index) && !self.orders[index].history().lost,
+            false => offer.copy_possible,
+        };
         if self.orders[index].history().would_overflow(seq) {
             if !self.orders[index].has_room() || !self.has_notice_room(1) {
                 return OfferResult::Busy(item);
             }
             self.notify(LaneNotice::Resynced { epoch });
         }
-        let result = self.with_order(index, |order| order.offer(at, seq, copy_possible, item));
+        let result = match self.with_order(index, |order| order.offer(at, seq, copy_possible, item))
+        {
+            OfferResult::Conflict(item) if self.by_number => OfferResult::Duplicate(item),
+            result => result,
+        };
         match result {
             OfferResult::Busy(item) => return OfferResult::Busy(item),
             OfferResult::Conflict(item) if !self.can_report_conflict(epoch) => {
@@ -541,6 +553,30 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     pub fn growing(config: LaneConfig) -> Self {
         let order = config.order();
         Self::build([Order::growing(order), Order::growing(order)], config)
+    }
+
+    /// Like `offer`, for a fact that deduplication has not seen. A number that is known to be
+    /// delivered is a copy. Any other one below the edge is delivered as late.
+    pub(crate) fn offer_by_number(&mut self, now: Now, offer: Offer, item: T) -> OfferResult<T> {
+        self.by_number = true;
+        let result = self.offer(now, offer, item);
+        self.by_number = false;
+        result
+    }
+
+    /// Joins each new sequence at its first fact, without waiting for earlier ones.
+    pub(crate) fn join(&mut self) {
+        for index in 0..self.orders.len() {
+            if self.orders[index].edge().is_none() {
+                self.with_order(index, Order::flush);
+            }
+        }
+        self.refresh();
+    }
+
+    /// The number of facts that wait for `poll`.
+    pub(crate) fn ready(&self) -> usize {
+        self.orders.iter().map(Order::ready).sum()
     }
 
     /// Lets at least this many facts per epoch wait for `poll`. Each may begin an epoch, so the

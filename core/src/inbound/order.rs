@@ -304,6 +304,12 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
         self.output.front_rank()
     }
 
+    /// The number of facts that wait for `poll`.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn ready(&self) -> usize {
+        self.output.len()
+    }
+
     pub(crate) fn slot_bytes(&self) -> usize {
         self.held.slot_bytes() + self.output.slot_bytes()
     }

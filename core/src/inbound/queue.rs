@@ -76,7 +76,8 @@ pub enum OnFull {
     /// Evict the oldest items and count them in one leading [`Lagged`].
     #[default]
     Lag,
-    /// Report [`is_full`](ReaderQueue::is_full), so that the links that feed the queue pause.
+    /// Report [`is_full`](ReaderQueue::is_full), so that the node withholds credit. A link whose
+    /// station lacks credit pauses instead.
     ///
     /// Items caused by timeouts, closed links and answers go to a reserve. If the reserve is full
     /// too, the queue evicts as with `Lag`.

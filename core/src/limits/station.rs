@@ -29,7 +29,7 @@ pub struct StationLimits {
     /// Wildcard filters per link. Default 64. A further one is refused with `too_many_filters`.
     pub filters_per_link: usize,
     /// Publications per ring. Default 10,000. Publishers wait for a subscriber that keeps reading.
-    /// A subscriber that stalls receives `skipped`.
+    /// A subscriber that stalls receives `skipped`. See [`crate::SlowSubscribers`].
     pub ring_items: usize,
     /// Bytes in all rings. Default 256 MiB. The largest ring evicts its oldest publication first,
     /// and a subscriber that misses it receives `skipped`.
@@ -57,6 +57,9 @@ pub struct StationLimits {
     ///
     /// A frame is counted as soon as its length is known. If it does not fit, its link waits
     /// ([`crate::Intake::Later`]). The driver buffers these bytes, and may allocate twice as much.
+    ///
+    /// The station may use as much again for publications that wait for slow subscribers. Beyond
+    /// that, their links wait.
     pub read_bytes: usize,
     /// The longest publication object, in bytes. Default 1,048,000. A longer one is refused with
     /// `too_large`.
@@ -166,9 +169,9 @@ impl StationLimits {
             // Publications that a reader without batch signatures has missed.
             (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
-            (1, self.read_bytes),
+            (2, self.read_bytes),
             (1, self.record_bytes),
-            (self.links, 128),
+            (self.links, 128 + 256),
             // Cached batches of frames.
             (4, 20 * 1024),
             // Lingering filters.

@@ -5,7 +5,7 @@
 //! 1. While a subscriber is more than half a ring behind, answers are *delayed*. Publishers then
 //!    stop when their windows are full.
 //! 2. The windows together can exceed the ring. A publication that would overwrite an unsent one
-//!    is therefore *deferred*: it stays in the read buffer, and its link is not read.
+//!    is therefore *deferred*: it is parked, or it stays in the read buffer of its link.
 //!
 //! Both waits are limited. If a subscriber stalls, the queue is exempt for a while, and that
 //! subscriber receives `skipped`.
@@ -107,6 +107,8 @@ impl Congestion {
 
 #[derive(Debug, Default)]
 pub(super) struct Backpressure {
+    /// Whether no publisher ever waits.
+    is_off: bool,
     ring_holds_window: bool,
     queues: BTreeMap<Queue, Congestion>,
     /// The queue for which each deferred link waits, and since when.
@@ -116,8 +118,9 @@ pub(super) struct Backpressure {
 }
 
 impl Backpressure {
-    pub(super) fn new(ring_items: usize) -> Self {
+    pub(super) fn new(ring_items: usize, is_on: bool) -> Self {
         Self {
+            is_off: !is_on,
             ring_holds_window: ring_items >= CLIENT_WINDOW,
             ..Self::default()
         }
@@ -129,9 +132,11 @@ impl Backpressure {
     }
 
     fn is_exempt(&self, now: Instant, queue: Queue) -> bool {
-        self.exempt_until
-            .get(&queue)
-            .is_some_and(|until| now < *until)
+        self.is_off
+            || self
+                .exempt_until
+                .get(&queue)
+                .is_some_and(|until| now < *until)
     }
 
     /// Delays an answer if necessary, and returns whether it did.
@@ -155,7 +160,7 @@ impl Backpressure {
         true
     }
 
-    /// Defers a publication of `length` bytes if necessary, and returns whether it did.
+    /// Defers a publication of `length` bytes if necessary, and returns the queue that it waits for.
     ///
     /// A peer without `flow_control` times its whole window from the moment it published, so
     /// repeated deferrals would make it time out. Such a link is deferred only if the ring can hold
@@ -168,7 +173,7 @@ impl Backpressure {
         flow_control: bool,
         length: usize,
         lag: &mut impl SubscriberLag,
-    ) -> bool {
+    ) -> Option<Queue> {
         let since = self.end_deferral(link).unwrap_or(now);
         let must_wait = |&queue: &Queue| {
             let congestion = self.queues.get(&queue);
@@ -181,14 +186,12 @@ impl Backpressure {
                 && !self.is_exempt(now, queue)
                 && (gives_way || lag.would_overrun(queue, length))
         };
-        let Some(queue) = queues.find(must_wait) else {
-            return false;
-        };
+        let queue = queues.find(must_wait)?;
         self.deferred.insert(link, (queue, since));
         let congestion = join(&mut self.queues, queue, link, lag);
         congestion.deferred.insert((since, link));
         congestion.schedule(now, queue, &mut self.deadlines);
-        true
+        Some(queue)
     }
 
     /// Ends the deferral of a link, and returns when it began.

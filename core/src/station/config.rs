@@ -45,6 +45,18 @@ impl BackboneConfig {
     }
 }
 
+/// What a station does about a subscriber that falls behind in a realm that is held in memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SlowSubscribers {
+    /// The subscriber gets a gap. No subscriber or peer ever slows a publisher down.
+    Skip,
+    /// Publishers wait while the subscriber keeps reading. Any admitted subscriber can therefore
+    /// slow down the topics that it reads.
+    #[default]
+    Wait,
+}
+
 /// A builder for the settings of a station. The defaults are safe.
 #[derive(Debug)]
 pub struct StationConfig {
@@ -60,6 +72,7 @@ pub struct StationConfig {
     backbone: Option<BackboneConfig>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
+    pub(super) slow_subscribers: SlowSubscribers,
     pub(super) records: RecordsConfig,
 }
 
@@ -79,6 +92,7 @@ impl StationConfig {
             backbone: None,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
+            slow_subscribers: SlowSubscribers::default(),
             records: RecordsConfig::default(),
         }
     }
@@ -176,6 +190,17 @@ impl StationConfig {
         self
     }
 
+    /// Sets whether publishers wait for slow subscribers. Default: [`SlowSubscribers::Wait`].
+    #[must_use]
+    pub fn slow_subscribers(mut self, policy: SlowSubscribers) -> Self {
+        self.slow_subscribers = policy;
+        self
+    }
+
+    pub(super) fn waits_for_subscribers(&self) -> bool {
+        self.slow_subscribers == SlowSubscribers::Wait
+    }
+
     /// Sets the key that signs a realm's records.
     ///
     /// The station then refuses that realm's records from other signers, reserves room for the
@@ -224,6 +249,7 @@ impl StationConfig {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
         capability::RECORDS
             | capability::CALLS
+            | capability::CREDIT
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
     }

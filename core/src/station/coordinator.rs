@@ -2,8 +2,9 @@
 //!
 //! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
-//! `transmit` serves a link. `backbone` is the driver's side of the external logs and the relay.
-//! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
+//! `transmit` serves a link. `waiting` holds publishers back for slow readers. `backbone` is the
+//! driver's side of the external logs and the relay. `logs`, `mesh`, `realms` and `records` connect
+//! the part of the same name.
 
 mod anycast;
 mod backbone;
@@ -19,6 +20,7 @@ mod submission;
 mod subscribe;
 mod timers;
 mod transmit;
+mod waiting;
 
 use super::anycast_waits::AnycastWaits;
 use super::backpressure::Backpressure;
@@ -30,6 +32,7 @@ use super::holds::Holds;
 use super::links::Links;
 use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
+use super::parked::Parked;
 use super::pending::PendingAnswers;
 use super::realms::Realms;
 use super::records::Records;
@@ -103,6 +106,7 @@ pub struct Station {
     duplicates: Duplicates,
     backpressure: Backpressure,
     anycast_waits: AnycastWaits,
+    parked: Parked,
     fallback: Fallback,
     holds: Holds,
     mesh: Mesh,
@@ -143,8 +147,9 @@ impl Station {
             subscriptions: Subscriptions::default(),
             logs: Logs::new(now.mono, &config.log_choice(), limits, &mut entropy),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
-            backpressure: Backpressure::new(limits.ring_items),
+            backpressure: Backpressure::new(limits.ring_items, config.waits_for_subscribers()),
             anycast_waits: AnycastWaits::default(),
+            parked: Parked::new(limits.read_bytes),
             fallback: Fallback::new(limits),
             holds: Holds::new(limits.publish_window),
             mesh: Mesh::new(now, &config, seed),
@@ -269,6 +274,7 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.backpressure.remove_link(link);
+        self.parked.remove_link(link);
         self.holds.remove_link(link);
         self.anycast_waits.remove_link(link);
         self.records.remove_link(link);
@@ -308,7 +314,12 @@ impl Station {
     }
 
     fn close_if_flushed(&mut self, now: Now, link: LinkId) {
-        if self.links.is_flushed(link) {
+        let is_starved = |id| {
+            self.subscriptions
+                .get(id)
+                .is_some_and(|found| found.is_starved)
+        };
+        if self.links.is_flushed(link) && !self.links.cursors(link).any(is_starved) {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
     }

@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 
 use super::types::{FilterKey, Hole};
-use crate::time::{Instant, Now};
-use crate::wire::EventStart;
+use crate::credit::Credit;
+use crate::time::{Instant, Now, WallMs};
+use crate::wire::{EventStart, History, Pace, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
 
 /// What the link of a subscription supports.
@@ -13,6 +14,35 @@ pub(super) struct Support {
     /// Whether the link lacks the capability `batch` at a station that has it.
     pub(super) needs_single: bool,
     pub(super) checked_positions: bool,
+}
+
+/// What a `subscribe_paced` asks for beyond a `subscribe`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pacing {
+    pub(super) pace: Pace,
+    /// The subscriber wants nothing from before this time.
+    pub(super) since: WallMs,
+    pub(super) history: Option<History>,
+}
+
+impl From<&SubscribePaced<'_>> for Pacing {
+    fn from(request: &SubscribePaced<'_>) -> Self {
+        Self {
+            pace: request.paced,
+            since: request.since,
+            history: request.history,
+        }
+    }
+}
+
+/// How far a cursor is from its `caught_up` frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CatchUp {
+    Behind,
+    /// The frame follows the next `progress`.
+    Due,
+    /// The frame was sent, or the subscription is not paced.
+    Done,
 }
 
 /// One subscription. Its log keeps the place at which it reads.
@@ -26,6 +56,11 @@ pub(super) struct Cursor {
     pub(super) node: NodeId,
     pub(super) key: FilterKey,
     pub(super) support: Support,
+    pub(super) pacing: Option<Pacing>,
+    pub(super) credit: Credit,
+    pub(super) catch_up: CatchUp,
+    /// Whether the cursor has output that waits for credit.
+    pub(super) is_starved: bool,
     /// Whether the station has sent `subscribed`.
     pub(super) is_accepted: bool,
     /// Whether the cursor is waiting for a turn on its link.
@@ -45,6 +80,29 @@ impl Cursor {
 
     pub(super) fn filter(&self) -> &str {
         &self.key.1
+    }
+
+    pub(super) fn pace(&self) -> Option<Pace> {
+        Some(self.pacing?.pace)
+    }
+
+    /// Records a turn on the link. Returns whether to send `caught_up` now.
+    #[inline]
+    pub(super) fn finish_turn(&mut self, is_caught_up: bool, sent_progress: bool) -> bool {
+        match self.catch_up {
+            CatchUp::Behind if is_caught_up => {
+                (self.catch_up, self.progress_due) = (CatchUp::Due, true);
+            }
+            CatchUp::Due if sent_progress => {
+                self.catch_up = CatchUp::Done;
+                if self.pace() == Some(Pace::Replay) {
+                    self.credit = Credit::UNLIMITED;
+                }
+                return true;
+            }
+            _ => {}
+        }
+        false
     }
 
     pub(super) fn add_hole(&mut self, mut hole: Hole) {

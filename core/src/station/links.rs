@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use self::read_budget::ReadBudget;
 use super::config::StationConfig;
+use super::cursor::Cursor;
 use super::round_robin::RoundRobin;
 use super::types::{CursorId, PeerLinks, Queue, Rejection};
 use crate::action::{Action, Intake, Transmit};
@@ -114,6 +115,11 @@ impl Links {
     pub(super) fn resends(&self, link: LinkId) -> bool {
         let peer = self.connections.get(link).and_then(|found| found.peer());
         peer.is_some_and(|peer| peer.capabilities & capability::RESEND != 0)
+    }
+
+    /// Whether both ends have the capability `credit`.
+    pub(super) fn has_credit(&self, link: LinkId) -> bool {
+        self.connections.supports(link, capability::CREDIT)
     }
 
     pub(super) fn ids(&self) -> Vec<LinkId> {
@@ -270,6 +276,13 @@ impl Links {
         }
     }
 
+    /// Reverses [`begin_publish`](Self::begin_publish), for a publication that is checked again.
+    pub(super) fn cancel_publish(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.unanswered -= 1;
+        }
+    }
+
     /// Answers a `publish` with its number of subscribers or with a refusal.
     pub(super) fn answer_publish(
         &mut self,
@@ -277,9 +290,7 @@ impl Links {
         id: u64,
         result: Result<u64, Rejection<PublishRefusal>>,
     ) {
-        if let Some(state) = self.state(link) {
-            state.unanswered -= 1;
-        }
+        self.cancel_publish(link);
         // A peer closes its link on a code that it does not know.
         let reason = result.err().map(|rejection| {
             rejection
@@ -324,6 +335,22 @@ impl Links {
         }
     }
 
+    /// The cursor of the subscription with this request id.
+    pub(super) fn cursor(&self, link: LinkId, id: u64) -> Option<CursorId> {
+        Some(self.connections.get(link)?.state.subscriptions.get(&id)?.0)
+    }
+
+    pub(super) fn cursors(&self, link: LinkId) -> impl Iterator<Item = CursorId> {
+        let found = self.connections.get(link).into_iter();
+        found.flat_map(|found| {
+            found
+                .state
+                .subscriptions
+                .values()
+                .map(|(cursor, _)| *cursor)
+        })
+    }
+
     /// Removes a subscription and its queued output.
     pub(super) fn unsubscribe(&mut self, link: LinkId, id: u64) -> Option<CursorId> {
         let state = &mut self.connections.get_mut(link)?.state;
@@ -360,22 +387,26 @@ impl Links {
         }
     }
 
-    /// Chooses the first subscription whose link can queue an anycast publication of `length`
-    /// bytes.
-    pub(super) fn choose_anycast(
+    /// Chooses the first subscription that has credit, and whose link can queue an anycast
+    /// publication of `length` bytes.
+    pub(super) fn choose_anycast<'a>(
         &self,
-        candidates: impl Iterator<Item = (LinkId, u64)>,
+        candidates: impl Iterator<Item = &'a Cursor>,
         length: usize,
     ) -> Result<(LinkId, u64), Rejection<PublishRefusal>> {
         use PublishRefusal::{QueueFull, TooLarge};
         let budget = self.limits.ones_bytes();
         let mut longest = 0;
-        for (link, id) in candidates {
+        for &Cursor {
+            link, id, credit, ..
+        } in candidates
+        {
             let Some(Connection { state, .. }) = self.connections.get(link) else {
                 continue;
             };
             let max_length = state.max_object.min(budget);
-            if length <= max_length && state.anycasts.len() < self.limits.ones_per_link {
+            let has_room = credit.is_left() && state.anycasts.len() < self.limits.ones_per_link;
+            if length <= max_length && has_room {
                 if self.anycast_bytes + length > budget {
                     return Err(QueueFull.into());
                 }

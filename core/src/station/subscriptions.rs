@@ -3,12 +3,13 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::cursor::{Cursor, Support};
+use super::cursor::{CatchUp, Cursor, Support};
 use super::types::CursorId;
 use crate::collections::arena::Arena;
+use crate::credit::Credit;
 use crate::deadlines::Deadlines;
 use crate::time::{Duration, Instant};
-use crate::wire::{EventStart, Subscribe};
+use crate::wire::{EventStart, Subscribe, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
 
 /// The longest interval between two `progress` frames of a subscription.
@@ -26,7 +27,7 @@ impl Subscriptions {
         now: Instant,
         link: LinkId,
         node: NodeId,
-        request: &Subscribe<'_>,
+        (request, paced): (&Subscribe<'_>, Option<&SubscribePaced<'_>>),
         support: Support,
     ) -> CursorId {
         let progress_at = now.saturating_add(PROGRESS_INTERVAL);
@@ -37,6 +38,10 @@ impl Subscriptions {
             node,
             key: (request.realm, request.filter.into()),
             support,
+            pacing: paced.map(Into::into),
+            credit: paced.map_or(Credit::UNLIMITED, |paced| Credit::new(paced.limits)),
+            catch_up: paced.map_or(CatchUp::Done, |_| CatchUp::Behind),
+            is_starved: false,
             is_accepted: false,
             queued: false,
             progress_due: false,
@@ -68,11 +73,6 @@ impl Subscriptions {
     pub(super) fn wake(&mut self, id: CursorId) -> Option<LinkId> {
         let cursor = self.get_mut(id).filter(|cursor| cursor.is_accepted)?;
         (!core::mem::replace(&mut cursor.queued, true)).then_some(cursor.link)
-    }
-
-    /// The link of a cursor and the id of its `subscribe`.
-    pub(super) fn address(&self, id: CursorId) -> Option<(LinkId, u64)> {
-        self.get(id).map(|cursor| (cursor.link, cursor.id))
     }
 
     pub(super) fn is_accepted(&self, id: CursorId) -> bool {

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::topics::Topics;
-use super::types::{Fact, LaneKey};
+use super::types::{Fact, LaneKey, Load};
 use crate::delivery::{Delivery, PolicyCheck};
 use crate::inbound::lane::{Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
 use crate::notice::{Item, Notice, SequenceId};
@@ -18,6 +18,8 @@ pub(super) struct ActiveLane {
     pub(super) bytes: usize,
     /// The value of `bytes` when the budget was last updated.
     pub(super) charged: usize,
+    /// What the lane had ready at that time.
+    pub(super) waiting: Load,
     /// The number of facts in the machine that arrived sealed, or before their seal policy.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
@@ -38,6 +40,7 @@ impl ActiveLane {
             machine: Lane::growing(config),
             bytes: 0,
             charged: 0,
+            waiting: Load::default(),
             sealed: 0,
             blocked: false,
             timer: None,
@@ -45,12 +48,23 @@ impl ActiveLane {
     }
 
     pub(super) fn offer(&mut self, now: Now, fact: &Fact) -> OfferResult<Delivery> {
-        let result = self.machine.offer(now, fact.offer, fact.delivery.clone());
+        let item = fact.delivery.clone();
+        let result = match item.historic {
+            true => self.machine.offer_by_number(now, fact.offer, item),
+            false => self.machine.offer(now, fact.offer, item),
+        };
         if matches!(result, OfferResult::Taken) {
             self.bytes += fact.delivery.weight();
             self.sealed += usize::from(fact.delivery.needs_group());
         }
         result
+    }
+
+    /// The facts that could leave the lane. Their bytes include those of any facts behind a gap.
+    pub(super) fn ready(&self) -> Load {
+        let items = self.machine.ready();
+        let bytes = if items > 0 { self.bytes } else { 0 };
+        Load { items, bytes }
     }
 
     /// Whether the lane knows which number comes next.

@@ -72,6 +72,16 @@ impl<V> LaneMap<V> {
             .collect()
     }
 
+    /// Examines the next `budget` slots and returns the entry with the lowest `age`, if one has any.
+    pub(super) fn scan_oldest<A: Ord>(
+        &mut self,
+        budget: usize,
+        age: impl Fn(&V) -> Option<A>,
+    ) -> Option<LaneId> {
+        let found = self.scan(budget, |value| age(value).is_some()).into_iter();
+        found.min_by_key(|id| self.entries.get(*id).map(|(_, value)| age(value)))
+    }
+
     pub(super) fn memory(&self) -> usize {
         self.entries.memory() + self.index.memory()
     }

@@ -3,6 +3,9 @@
 //! A lane is *active* while it holds facts or tracks a gap, and *compact* otherwise. After ten
 //! silent minutes it becomes *idle* and keeps only enough to prevent a second delivery. An idle
 //! lane is forgotten when its publications have expired.
+//!
+//! History brings the publishers of days within seconds. The lanes of such a subscription therefore
+//! also give way at the limits, oldest first, and their publications expire by its floor.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,17 +16,30 @@ use super::checkpoint::{Checkpoints, LanePositions};
 use super::lane_map::LaneMap;
 use super::shared::{Context, Shared, Timer};
 use super::topics::Topics;
-use super::types::{Fact, LaneId, LaneKey, LaneRef};
+use super::types::{Fact, LaneId, LaneKey, LaneRef, Load};
 use crate::inbound::lane::{CompactLane, Coverage, IdleLane, LaneConfig, Mode};
 use crate::request::Subscribe;
-use crate::time::{Duration, Now, WallMs};
+use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::SKEW_MS;
 use crate::{NodeId, SubscriptionId};
+
+/// The number of lanes among which the oldest one gives way.
+const CANDIDATES: usize = 16;
 
 #[derive(Debug)]
 enum LaneState {
     Compact(CompactLane),
     Active(Box<ActiveLane>),
+}
+
+impl LaneState {
+    /// When the lane may become idle. `None` while it has anything pending.
+    fn rest_at(&self) -> Option<Instant> {
+        match self {
+            Self::Compact(lane) => Some(lane.rest_at()),
+            Self::Active(lane) => lane.machine.rest_at(),
+        }
+    }
 }
 
 const _: () = assert!(size_of::<LaneState>() <= 40);
@@ -35,6 +51,7 @@ struct Settings {
     sparse: Vec<NodeId>,
     /// The facts that a blocked lane can keep, if that is more than `order_max_buffer`.
     burst: usize,
+    reads_history: bool,
     /// When a station first accepted the subscription.
     accepted_at: Option<WallMs>,
 }
@@ -63,8 +80,12 @@ pub(super) struct Lanes {
     idle: LaneMap<IdleLane>,
     /// When a lane was last forgotten.
     forgotten_at: Option<WallMs>,
+    /// The greatest epoch of any forgotten lane.
+    forgotten_epoch: u64,
     /// The size of the facts in all lanes.
     bytes: usize,
+    /// The facts that could leave their lanes.
+    waiting: Load,
 }
 
 impl Lanes {
@@ -80,12 +101,15 @@ impl Lanes {
                 mode: request.mode,
                 sparse: request.sparse.clone(),
                 burst,
+                reads_history: request.history.is_some(),
                 accepted_at: None,
             },
             live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
             idle: LaneMap::new(shared.limits.resting_lanes, &mut shared.rng),
             forgotten_at: None,
+            forgotten_epoch: 0,
             bytes: 0,
+            waiting: Load::default(),
         }
     }
 
@@ -109,6 +133,25 @@ impl Lanes {
 
     pub(super) fn holds_facts(&self) -> bool {
         self.bytes > 0
+    }
+
+    pub(super) fn waiting(&self) -> Load {
+        self.waiting
+    }
+
+    pub(super) fn reads_history(&self) -> bool {
+        self.settings.reads_history
+    }
+
+    /// The time by which idle lanes expire.
+    fn expiry_clock(&self, cx: &Context<'_>) -> Now {
+        let floor = self
+            .reads_history()
+            .then(|| cx.host.floor(self.subscription));
+        let wall = floor
+            .flatten()
+            .map_or(cx.now.wall, |floor| floor.min(cx.now.wall));
+        Now::new(cx.now.mono, wall)
     }
 
     /// Whether the lane has moved past this number.
@@ -222,11 +265,16 @@ impl Lanes {
         // A forgotten lane was silent for ten minutes, and a publisher's clock is at most five
         // minutes ahead. The lane cannot have seen an epoch from its last five minutes.
         let began = WallMs::new(fact.offer.epoch / 1000 + SKEW_MS);
-        let forgotten = self.forgotten_at.is_some_and(|at| began <= at);
+        let forgotten = match self.reads_history() {
+            true => self.forgotten_at.is_some() && fact.offer.epoch <= self.forgotten_epoch,
+            false => self.forgotten_at.is_some_and(|at| began <= at),
+        };
+        // An idle record is the lane's own history, so nothing of this lane is forgotten.
+        let forgotten = forgotten && !(self.reads_history() && self.idle.find(key).is_some());
         let mut lane = self.settings.new_lane(cx, key, forgotten);
         cx.shared.topics.retain(key.topic);
         if let Some((id, &idle)) = self.idle.find(key) {
-            lane.machine.wake(cx.now, idle);
+            lane.machine.wake(self.expiry_clock(cx), idle);
             self.remove_idle(cx, id);
         } else if let Some(checkpoints) = checkpoints {
             for saved in checkpoints.take_saved(&key.publisher, fact.delivery.topic()) {
@@ -249,6 +297,9 @@ impl Lanes {
         };
         let before = mem::replace(&mut lane.charged, lane.bytes);
         self.bytes = self.bytes + lane.bytes - before;
+        let ready = lane.ready();
+        self.waiting += ready;
+        self.waiting -= mem::replace(&mut lane.waiting, ready);
         cx.shared
             .bytes
             .resize(Some(key.publisher), before, lane.bytes);
@@ -277,17 +328,52 @@ impl Lanes {
         else {
             return self.store(cx, id);
         };
+        self.replace_with_idle(cx, id, idle);
+    }
+
+    /// Makes an old lane idle that holds nothing, and returns whether there was one.
+    pub(super) fn retire_oldest(&mut self, cx: &mut Context<'_>) -> bool {
+        let oldest = self.live.scan_oldest(CANDIDATES, LaneState::rest_at);
+        let oldest = oldest.or_else(|| self.live.scan_oldest(usize::MAX, LaneState::rest_at));
+        let now = cx.now;
+        let idle =
+            oldest.and_then(|id| Some((id, self.activate(cx, id)?.machine.rest_early(now)?)));
+        idle.map(|(id, idle)| self.replace_with_idle(cx, id, idle))
+            .is_some()
+    }
+
+    fn replace_with_idle(&mut self, cx: &mut Context<'_>, id: LaneId, idle: IdleLane) {
+        let has_room = |cx: &Context<'_>| cx.shared.idle_lanes < cx.shared.limits.resting_lanes;
+        if self.reads_history()
+            && !has_room(cx)
+            && let Some(oldest) = self.idle.scan_oldest(CANDIDATES, |lane| Some(lane.until()))
+        {
+            self.forget_idle(cx, oldest);
+        }
         if let Some((&key, _)) = self.live.get_mut(id)
-            && cx.shared.idle_lanes < cx.shared.limits.resting_lanes
+            && has_room(cx)
             && self.idle.has_room()
         {
             cx.shared.topics.retain(key.topic);
             cx.shared.idle_lanes += 1;
             self.idle.insert(key, idle);
         } else {
-            self.forgotten_at = Some(cx.now.wall);
+            self.record_forgotten(cx.now, &idle);
         }
         self.remove(cx, id);
+    }
+
+    fn forget_idle(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        if let Some(lane) = self.remove_idle(cx, id) {
+            self.record_forgotten(cx.now, &lane);
+        }
+    }
+
+    fn record_forgotten(&mut self, now: Now, lane: &IdleLane) {
+        self.forgotten_at = Some(now.wall);
+        for (epoch, _) in lane.edges().into_iter().flatten() {
+            self.forgotten_epoch = self.forgotten_epoch.max(epoch);
+        }
     }
 
     /// Retires silent compact lanes and forgets expired idle ones.
@@ -297,9 +383,9 @@ impl Lanes {
         for id in self.live.scan(budget, silent) {
             self.retire(cx, id);
         }
-        for id in self.idle.scan(budget, |lane| lane.is_expired(now)) {
-            self.remove_idle(cx, id);
-            self.forgotten_at = Some(now.wall);
+        let clock = self.expiry_clock(cx);
+        for id in self.idle.scan(budget, |lane| lane.is_expired(clock)) {
+            self.forget_idle(cx, id);
         }
     }
 
@@ -319,6 +405,7 @@ impl Lanes {
         };
         if let LaneState::Active(mut lane) = state {
             self.bytes -= lane.charged;
+            self.waiting -= lane.waiting;
             cx.shared.bytes.resize(Some(key.publisher), lane.charged, 0);
             cx.shared.timers.set(timer, &mut lane.timer, None);
         }
@@ -326,11 +413,11 @@ impl Lanes {
         cx.shared.topics.release(key.topic);
     }
 
-    fn remove_idle(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        if let Some((key, _)) = self.idle.remove(id) {
-            cx.shared.idle_lanes -= 1;
-            cx.shared.topics.release(key.topic);
-        }
+    fn remove_idle(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<IdleLane> {
+        let (key, lane) = self.idle.remove(id)?;
+        cx.shared.idle_lanes -= 1;
+        cx.shared.topics.release(key.topic);
+        Some(lane)
     }
 
     pub(super) fn memory(&self) -> usize {

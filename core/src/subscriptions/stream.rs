@@ -9,8 +9,11 @@ use crate::code::{DropReason, EndReason};
 use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
 use crate::notice::{Item, Notice, SequenceId};
 use crate::request::Subscribe;
-use crate::time::{Instant, WallMs};
+use crate::time::{Duration, Instant, WallMs};
 use crate::{NodeId, SubscriptionId};
+
+/// A reader that leaves its items untouched for this long no longer paces a replay for others.
+const STALLED_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Stream {
@@ -22,6 +25,8 @@ pub(super) struct Stream {
     /// When the next `Dropped` notice is due.
     timer: Option<Instant>,
     closed: bool,
+    /// Since when the first item has been waiting for the reader.
+    unread_since: Instant,
     /// The queue position of the last fact that the reader took.
     pub(super) last_read: Option<u64>,
     pub(super) delivered: u64,
@@ -48,6 +53,7 @@ impl Stream {
             drops: Drops::new(&mut shared.rng),
             timer: None,
             closed: false,
+            unread_since: Instant::ORIGIN,
             last_read: None,
             delivered: 0,
             late: 0,
@@ -67,6 +73,20 @@ impl Stream {
             Grace::Running { .. } => self.queue.len() >= self.queue.bounds().items,
             Grace::Available | Grace::Used => self.queue.is_full(),
         }
+    }
+
+    /// Whether a pausing stream would soon evict items, because notices need no credit.
+    pub(super) fn is_overfull(&self) -> bool {
+        let QueueBounds {
+            items,
+            reserve,
+            bytes,
+        } = self.queue.bounds();
+        self.queue.len() >= items.saturating_add(reserve / 2) || self.queue.bytes() >= bytes
+    }
+
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+        !self.queue.is_empty() && now.saturating_since(self.unread_since) >= STALLED_AFTER
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -89,6 +109,7 @@ impl Stream {
         let result = f(&mut self.queue);
         cx.shared.bytes.resize(None, before, self.queue.bytes());
         if self.queue.take_ready() {
+            self.unread_since = cx.now.mono;
             cx.host.wake_reader(self.id);
         }
         result
@@ -133,6 +154,7 @@ impl Stream {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let position = self.queue.places().start;
         let next = self.change(cx, HeapQueue::poll)?;
+        self.unread_since = cx.now.mono;
         if self.queue.is_empty() {
             self.grace.end(cx, self.id);
             self.grace = Grace::Available;

@@ -11,15 +11,15 @@ use super::discarded::DiscardedNumbers;
 use super::lanes::Lanes;
 use super::shared::{Context, Shared};
 use super::stream::Stream;
-use super::types::{Fact, LaneId, StationOffset};
+use super::types::{Backlog, Fact, LaneId, Load, Scope, StationOffset};
 use super::withheld::Withheld;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::delivery::Delivery;
 use crate::error::Misuse;
 use crate::inbound::lane::{Offer, OfferResult};
-use crate::notice::Item;
+use crate::notice::{Item, Notice};
 use crate::request::Subscribe;
-use crate::time::{Now, WallMs};
+use crate::time::{Instant, Now, WallMs};
 use crate::wire::{Positions, StationPosition};
 use crate::{GroupId, RealmId, SubscriptionId, topic};
 
@@ -54,6 +54,9 @@ pub struct SubscriptionStatus {
     pub interrupted_since: Option<WallMs>,
     /// Whether a station is replaying missed publications.
     pub replaying: bool,
+    /// The number of publications in the history that were not delivered because their explicit
+    /// time to live had passed.
+    pub expired: u64,
 }
 
 #[derive(Debug)]
@@ -61,6 +64,7 @@ pub(crate) struct Subscriber {
     id: SubscriptionId,
     realm: RealmId,
     filter: String,
+    pub(super) scope: Scope,
     /// The group whose keys decrypt sealed facts.
     group: Option<GroupId>,
     pub(super) lanes: Lanes,
@@ -73,6 +77,11 @@ pub(crate) struct Subscriber {
     withheld: Withheld,
     pub(super) refused: Option<SubscribeRefusal>,
     superseded: u64,
+    pub(super) expired: u64,
+    /// Whether the subscription has asked for history and has not had `CaughtUp` yet.
+    is_catching_up: bool,
+    /// Whether a station holds publications back, in a replay or for lack of credit.
+    is_behind: bool,
 }
 
 impl Subscriber {
@@ -88,6 +97,7 @@ impl Subscriber {
             id,
             realm: request.realm,
             filter: request.filter.clone(),
+            scope: request.is_exclusive().then_some(id),
             group: request.group,
             lanes: Lanes::new(id, request, burst, shared),
             stream: Stream::new(id, request, shared),
@@ -97,6 +107,9 @@ impl Subscriber {
             withheld: Withheld::default(),
             refused: None,
             superseded: 0,
+            expired: 0,
+            is_catching_up: request.history.is_some(),
+            is_behind: false,
         }
     }
 
@@ -123,7 +136,7 @@ impl Subscriber {
             self.discard(cx, fact, Some(DropReason::LanesFull));
             return false;
         };
-        if cx.host.is_replaying(self.id) {
+        if self.is_behind || cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
         // A small reorder buffer skips a gap at once, so discarded numbers go first if possible.
@@ -150,6 +163,10 @@ impl Subscriber {
             }
         }
         self.stream.drops.settle(fact.id);
+        // A log has each sequence in order, and waiting would fill the table of lanes.
+        if self.is_catching_up && lane.machine.poll_timeout().is_some() {
+            lane.machine.join();
+        }
         // In a new sequence, the gap shows only now, as a timer.
         if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
             if lane.has_position() || !was_new {
@@ -312,6 +329,7 @@ impl Subscriber {
     }
 
     pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {
+        self.is_behind = running;
         for id in self.lanes.active_ids() {
             match self.lanes.get_mut(id) {
                 Some((_, lane)) if running => lane.machine.replay_progress(cx.now),
@@ -320,6 +338,31 @@ impl Subscriber {
             }
             self.sync(cx, id);
         }
+    }
+
+    pub(super) fn backlog(&self, now: Instant) -> Backlog {
+        let queue = self.stream.queue();
+        Backlog {
+            capacity: queue.bounds().items,
+            queued: Load {
+                items: queue.len(),
+                bytes: queue.bytes(),
+            },
+            waiting: self.lanes.waiting(),
+            is_stalled: self.stream.is_stalled(now),
+        }
+    }
+
+    /// Queues `CaughtUp` unless a lane still has facts. Returns whether it did.
+    pub(super) fn catch_up(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.lanes.holds_facts() || !self.blocked.is_empty() {
+            return false;
+        }
+        self.is_catching_up = false;
+        self.stream.flush_drops(cx, None);
+        self.flush_conflicts(cx);
+        self.stream.notify(cx, Notice::CaughtUp);
+        true
     }
 
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>, id: LaneId) {
@@ -462,6 +505,7 @@ impl Subscriber {
             refused: self.refused,
             interrupted_since: None,
             replaying: false,
+            expired: self.expired,
         }
     }
 

@@ -38,12 +38,58 @@ pub(crate) trait Host {
     /// Whether a station is replaying publications to the subscription.
     fn is_replaying(&self, id: SubscriptionId) -> bool;
 
+    /// The earliest time whose publications a station may still send to a subscription that asks
+    /// for history.
+    fn floor(&self, id: SubscriptionId) -> Option<WallMs>;
+
     /// How far each station has been read. `None` while the owner still holds a publication from
     /// before these offsets.
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>>;
 
     /// Converts a past moment to the wall time to report. `None` if no station feeds `id` any more.
     fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs>;
+}
+
+/// The subscriptions that may get an event: one exclusive subscription, or with `None` all others.
+pub(crate) type Scope = Option<SubscriptionId>;
+
+/// A number of publications and their bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Load {
+    pub(crate) items: usize,
+    pub(crate) bytes: usize,
+}
+
+impl Load {
+    pub(crate) fn one(bytes: usize) -> Self {
+        Self { items: 1, bytes }
+    }
+}
+
+impl core::ops::AddAssign for Load {
+    fn add_assign(&mut self, other: Self) {
+        self.items += other.items;
+        self.bytes += other.bytes;
+    }
+}
+
+impl core::ops::SubAssign for Load {
+    fn sub_assign(&mut self, other: Self) {
+        self.items -= other.items;
+        self.bytes -= other.bytes;
+    }
+}
+
+/// What a reader has yet to take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Backlog {
+    /// The items that its queue can hold.
+    pub(crate) capacity: usize,
+    pub(crate) queued: Load,
+    /// The facts that wait in the lanes for a key or for room in the queue.
+    pub(crate) waiting: Load,
+    /// Whether the reader has left its items untouched for a while.
+    pub(crate) is_stalled: bool,
 }
 
 /// A topic that has a lane or a publication in progress.
@@ -93,6 +139,11 @@ pub(crate) struct Fact {
     pub(crate) id: u64,
     pub(crate) key: LaneKey,
     pub(crate) offer: Offer,
+    pub(crate) scope: Scope,
+    /// The fact is dropped if it still waits for a lookup at this time.
+    pub(crate) deadline: WallMs,
+    /// Whether the fact is the last value of its topic.
+    pub(crate) is_last: bool,
 }
 
 impl Fact {
@@ -107,8 +158,11 @@ impl Fact {
                 until: delivery.expires_at(),
                 replayed,
                 anycast: delivery.anycast(),
-                copy_possible: false,
+                copy_possible: delivery.historic,
             },
+            scope: None,
+            deadline: delivery.expires_at(),
+            is_last: false,
             delivery,
         }
     }

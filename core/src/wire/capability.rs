@@ -16,3 +16,8 @@ pub const CALLS: u64 = 1 << 4;
 pub const CHECKED_POSITIONS: u64 = 1 << 5;
 /// The node resends refused publications. Only a node announces this bit, and that suffices.
 pub const RESEND: u64 = 1 << 6;
+/// Subscriptions that their subscriber paces: the frames `subscribe_paced`, `credit` and
+/// `caught_up`.
+pub const CREDIT: u64 = 1 << 7;
+/// Requests for the history of a kept realm, and the frames `replayed` and `checkpoint`.
+pub const HISTORY: u64 = 1 << 8;

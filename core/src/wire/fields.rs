@@ -1,7 +1,7 @@
 //! Type and range checks for frame fields.
 
 use super::cbor::Value;
-use super::frames::{Position, ResumeOutcome, Role, Route, Via};
+use super::frames::{History, Pace, Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::publication::NUMBER_LIMIT;
 use crate::code::{
@@ -108,6 +108,14 @@ pub(super) fn route(value: Value<'_>) -> Option<Route> {
 
 pub(super) fn via(value: Value<'_>) -> Option<Via> {
     Via::from_text(value.text()?)
+}
+
+pub(super) fn pace(value: Value<'_>) -> Option<Pace> {
+    Pace::from_text(value.text()?)
+}
+
+pub(super) fn history(value: Value<'_>) -> Option<History> {
+    History::from_text(value.text()?)
 }
 
 pub(super) fn handshake_refusal(value: Value<'_>) -> Option<HandshakeRefusal> {

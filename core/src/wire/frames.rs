@@ -87,6 +87,28 @@ wire_text! {
     }
 }
 
+wire_text! {
+    /// How long the credit of a subscription applies.
+    Pace {
+        /// For as long as the subscription lasts.
+        Always = "always",
+        /// Until it has caught up.
+        Replay = "replay",
+    }
+}
+
+wire_text! {
+    /// Where a subscription that asks for history starts.
+    History {
+        /// At the end of the log.
+        Now = "now",
+        /// At a stored time.
+        Since = "since",
+        /// With the last value of each topic.
+        Last = "last",
+    }
+}
+
 /// A position in one station's log of one realm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
@@ -184,6 +206,39 @@ pub struct Subscribe<'a> {
     pub resume: Option<Position>,
 }
 
+/// Requests a subscription whose events need credit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SubscribePaced<'a> {
+    /// The fields that every subscription has.
+    pub subscribe: Subscribe<'a>,
+    /// The first limits.
+    pub limits: CreditLimits,
+    /// How long the limits apply.
+    pub paced: Pace,
+    /// The time up to which the subscriber has everything that it wants, or 0.
+    pub since: WallMs,
+    /// Present if the subscription also accepts expired publications.
+    pub history: Option<History>,
+}
+
+/// Cumulative limits on the events of one subscription on one link, each below 2^53.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CreditLimits {
+    /// The number of events.
+    pub items: u64,
+    /// The bytes of their publications. The last event may exceed this limit.
+    pub bytes: u64,
+}
+
+/// Raises the limits of a subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Credit {
+    /// The id of the [`SubscribePaced`].
+    pub id: u64,
+    /// The new limits.
+    pub limits: CreditLimits,
+}
+
 /// Accepts a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subscribed {
@@ -256,7 +311,7 @@ pub struct Progress {
     pub behind_ms: u64,
 }
 
-/// Replaces a subscriber's position with one whose `run` is the hash of a log entry.
+/// Replaces a subscriber's position with one that has another `run`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     /// The id of the [`Subscribe`].
@@ -392,6 +447,12 @@ pub enum Frame<'a> {
     FindRecords(FindRecords),
     Records(Records<'a>),
     Checkpoint(Checkpoint),
+    SubscribePaced(SubscribePaced<'a>),
+    Credit(Credit),
+    /// The paced subscription with this id has been sent everything, for the first time.
+    CaughtUp(u64),
+    /// The subscription with this id has been sent the history that it asked for.
+    Replayed(u64),
 }
 
 #[cfg(test)]

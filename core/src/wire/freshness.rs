@@ -10,13 +10,23 @@ pub const SKEW_MS: u64 = 300_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Freshness {
     wall: WallMs,
+    /// A publication must not have expired at this time.
+    floor: WallMs,
 }
 
 impl Freshness {
     /// Accepts the publications that are valid at `wall`.
     #[inline]
     pub(crate) const fn at(wall: WallMs) -> Self {
-        Self { wall }
+        Self { wall, floor: wall }
+    }
+
+    /// Also accepts the publications that had not expired at `floor`, if there is one.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn back_to(self, floor: Option<WallMs>) -> Self {
+        let floor = floor.map_or(self.floor, |floor| floor.min(self.floor));
+        Self { floor, ..self }
     }
 
     /// The latest `published_at` that is accepted.
@@ -32,7 +42,7 @@ impl Freshness {
 
     #[inline]
     pub(crate) fn is_expired(self, expires_at: WallMs) -> bool {
-        expires_at < self.wall
+        expires_at < self.floor
     }
 
     /// Checks a validity period. Both ends are inclusive.

@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::SubscriptionId;
-use crate::client::types::Fact;
+use crate::client::types::{Fact, Load};
 use crate::collections::arena::{Arena, inner_handle};
 use crate::deadlines::Deadlines;
 use crate::inbound::verdicts::LookupId;
@@ -70,8 +70,8 @@ struct Queue {
 pub(crate) struct DeferredFacts {
     facts: Arena<DeferredId, Deferred>,
     queues: BTreeMap<LookupId, Queue>,
-    /// The number of facts that wait for each reader.
-    per_reader: BTreeMap<SubscriptionId, usize>,
+    /// The facts that wait for each reader.
+    per_reader: BTreeMap<SubscriptionId, Load>,
     timers: Deadlines<LookupId>,
     bytes: usize,
     max_bytes: usize,
@@ -93,8 +93,8 @@ impl DeferredFacts {
         self.facts.len()
     }
 
-    pub(crate) fn count_for(&self, reader: SubscriptionId) -> usize {
-        self.per_reader.get(&reader).copied().unwrap_or(0)
+    pub(crate) fn load_of(&self, reader: SubscriptionId) -> Load {
+        self.per_reader.get(&reader).copied().unwrap_or_default()
     }
 
     pub(crate) fn has_room(&self, fact: &Fact, waiting: &Waiting) -> bool {
@@ -106,8 +106,9 @@ impl DeferredFacts {
 
     /// Holds a fact. `fate` is its result with the readers that do not wait.
     pub(crate) fn insert(&mut self, now: Now, fact: Fact, waiting: Waiting, fate: Fate) {
-        self.bytes += fact.delivery.weight();
-        let (expires_at, waiters) = (fact.offer.until, waiting.len());
+        let load = Load::one(fact.delivery.weight());
+        self.bytes += load.bytes;
+        let (expires_at, waiters) = (fact.deadline, waiting.len());
         let id = self.facts.insert(Deferred {
             fact,
             waiters,
@@ -115,7 +116,7 @@ impl DeferredFacts {
         });
         for (lookup, readers) in waiting {
             for reader in &readers {
-                *self.per_reader.entry(*reader).or_default() += 1;
+                *self.per_reader.entry(*reader).or_default() += load;
             }
             let waiter = Waiter {
                 id,
@@ -138,16 +139,19 @@ impl DeferredFacts {
 
     /// Records the result for a released waiter. After the last one, returns the overall fate.
     pub(crate) fn finish(&mut self, waiter: &Waiter, fate: Fate) -> Option<Fate> {
-        for reader in &waiter.readers {
-            self.per_reader.entry(*reader).and_modify(|n| *n -= 1);
-        }
         let deferred = self.facts.get_mut(waiter.id)?;
+        let load = Load::one(deferred.fact.delivery.weight());
+        for reader in &waiter.readers {
+            self.per_reader
+                .entry(*reader)
+                .and_modify(|all| *all -= load);
+        }
         deferred.fate = deferred.fate.max(fate);
         deferred.waiters -= 1;
         if deferred.waiters > 0 {
             return None;
         }
-        self.bytes -= deferred.fact.delivery.weight();
+        self.bytes -= load.bytes;
         Some(self.facts.remove(waiter.id)?.fate)
     }
 

@@ -126,11 +126,13 @@ impl Client {
         }
     }
 
-    /// Says how the link must pause if it feeds a stream that is waiting for its reader.
+    /// Says how the link must pause if it feeds a full stream that credit does not protect.
     #[inline]
     fn pause(&self, link: LinkId) -> Option<Intake> {
         let is_fed = |id| self.upstream.feeds(link, id);
-        if self.subscriptions.paused().any(is_fed) {
+        let overflows =
+            |(id, has_reserve)| is_fed(id) && !(has_reserve && self.upstream.is_paced(link, id));
+        if self.subscriptions.paused().any(overflows) {
             return Some(Intake::Paused);
         }
         self.subscriptions
@@ -188,7 +190,7 @@ impl Client {
         let clock = self.links.read_clock(self.now.mono, link);
         let origin = upstream.and_then(|id| {
             self.upstream
-                .handle_event(self.now, id, link, clock?, event.offset)
+                .handle_event(self.now, id, link, clock?, event)
         });
         self.drain_upstream();
         // Without an origin, the subscription has ended or has not been accepted yet.
@@ -220,7 +222,9 @@ impl Client {
             | Frame::Refused(wire::Refused { id, .. })
             | Frame::Checkpoint(wire::Checkpoint { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
-            | Frame::Skipped(wire::Skipped { id, .. }) => {
+            | Frame::Skipped(wire::Skipped { id, .. })
+            | Frame::CaughtUp(id)
+            | Frame::Replayed(id) => {
                 if let Some(id) = self.find_upstream(link, *id)? {
                     self.handle_upstream_frame(id, link, frame);
                 }
@@ -228,13 +232,15 @@ impl Client {
             Frame::Records(frame) => self.handle_records(self.now, link, frame),
             Frame::RecordStored(frame) => self.handle_record_stored(self.now, link, frame),
             Frame::Goodbye(goodbye) => self.end_link(link, Ending::Remote(goodbye.reason)),
-            Frame::FindRecords(_)
+            Frame::Credit(_)
+            | Frame::FindRecords(_)
             | Frame::Interest(_)
             | Frame::InterestSingle(_)
             | Frame::InterestWanted
             | Frame::Publish(_)
             | Frame::PutRecord(_)
             | Frame::Subscribe(_)
+            | Frame::SubscribePaced(_)
             | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
             _ => self
                 .links
@@ -287,22 +293,18 @@ impl Client {
 
     /// Sends a `subscribe` if the link is established and does not have the subscription yet.
     pub(super) fn request_upstream(&mut self, id: UpstreamId, link: LinkId) {
-        if let Some(connection) = self.links.connections.get(link).filter(|c| c.is_live())
-            && let Some(peer) = connection.peer()
-        {
-            let (to, clock) = (
-                Target::new(link, peer),
-                ReadClock::of(connection, self.now.mono),
-            );
-            let next_id = || self.links.next_id(link);
-            if let Some(frame) = self.upstream.request(self.now, id, to, clock, next_id) {
+        let connection = self.links.connections.get(link).filter(|c| c.is_live());
+        if let Some(to) = connection.and_then(|c| Target::new(self.now, link, c.state.station, c)) {
+            let (room, next_id) = (self.room(id), || self.links.next_id(link));
+            if let Some(frame) = self.upstream.request(self.now, id, &to, room, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);
             }
+            self.drain_upstream();
         }
     }
 
     #[inline]
-    fn drain_upstream(&mut self) {
+    pub(super) fn drain_upstream(&mut self) {
         while let Some((id, event)) = self.upstream.poll_event() {
             self.handle_upstream_event(id, event);
         }
@@ -341,6 +343,7 @@ impl Client {
             UpstreamEvent::Replay { running } => {
                 self.with_subscriptions(|all, host| all.handle_replay(host, &readers, running));
             }
+            UpstreamEvent::Tick => self.renew_credit(id, true),
             UpstreamEvent::Retry(link) => self.request_upstream(id, link),
             UpstreamEvent::Unanswered(link, what) => self.end_link(link, Ending::Unanswered(what)),
         }

@@ -75,8 +75,12 @@ impl Host for ClientHost<'_> {
         self.upstream.is_replaying(id)
     }
 
+    fn floor(&self, id: SubscriptionId) -> Option<WallMs> {
+        self.upstream.floor(self.now, id)
+    }
+
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
-        let nothing_held = self.checks.is_idle() && self.admission.deferred.count_for(id) == 0;
+        let nothing_held = self.checks.is_idle() && self.admission.deferred.load_of(id).items == 0;
         nothing_held.then(|| self.upstream.offsets(id))?
     }
 

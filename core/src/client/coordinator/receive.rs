@@ -15,11 +15,13 @@ use super::Client;
 use crate::action::{Action, Question};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::duplicates::Probe;
-use crate::client::types::{Fact, Fingerprint, Incoming, LaneKey, Origin, TopicId};
+use crate::client::types::{
+    Fact, Fingerprint, Incoming, LaneKey, Load, Origin, Salt, Scope, TopicId,
+};
 use crate::code::{DropReason, ObjectFault};
 use crate::delivery::{Delivery, PolicyCheck};
 use crate::wire::{Freshness, Lookahead, Object, Publication, Via, capability};
-use crate::{AskId, NodeId, SubscriptionId};
+use crate::{AskId, NodeId, SubscriptionId, WallMs};
 
 /// The subscriptions that may still get the current publication.
 type Readers = Vec<SubscriptionId>;
@@ -37,9 +39,12 @@ impl Client {
         ahead: &mut Lookahead<'_>,
     ) -> Result<(), ObjectFault> {
         // Most copies are recognised by their signature bytes, before anything is parsed.
-        let probe = self
-            .duplicates
-            .check_unparsed(self.freshness(), object, ahead)?;
+        let probe = self.duplicates.check_unparsed(
+            self.freshness(),
+            Salt::of(origin.scope),
+            object,
+            ahead,
+        )?;
         let mut readers = mem::take(&mut self.readers);
         let result = self.check(object, &probe, via, origin, &mut readers);
         self.readers = readers;
@@ -51,6 +56,12 @@ impl Client {
     #[inline]
     pub(super) fn freshness(&self) -> Freshness {
         Freshness::at(self.now.wall)
+    }
+
+    /// The dates that it accepts for a publication. History has no anycast.
+    #[inline]
+    fn freshness_for(&self, origin: Origin, anycast: bool) -> Freshness {
+        self.freshness().back_to(origin.floor.filter(|_| !anycast))
     }
 
     /// Runs the checks up to the signature, cheapest first.
@@ -74,15 +85,18 @@ impl Client {
         }
 
         // 1. Match.
-        let topic = self
-            .subscriptions
-            .matching(&publication.realm, publication.topic, readers);
+        let topic = self.subscriptions.matching(
+            origin.scope,
+            &publication.realm,
+            publication.topic,
+            readers,
+        );
         if readers.is_empty() {
             return Err(ObjectFault::Unmatched);
         }
 
         // 2. Seen before? An out-of-date publication continues only if a reader is missing it.
-        let dates = publication.check_dates(self.freshness());
+        let dates = publication.check_dates(self.freshness_for(origin, publication.one));
         let Some(fingerprint) = self.duplicates.check(publication, probe) else {
             return dates.and(Err(ObjectFault::Duplicate));
         };
@@ -105,9 +119,13 @@ impl Client {
         // 3. Verify, unless no reader would accept even a valid signature.
         self.admission.apply_lists(&publisher, readers);
         if readers.is_empty() {
+            if let Some(id) = origin.scope.filter(|_| origin.is_last) {
+                self.drop_unverified(&publisher, &fingerprint, &[id], DropReason::LastRefused);
+            }
             return Err(ObjectFault::SourceRefused);
         }
         if self.admission.uses_lookups()
+            && !origin.is_last
             && self.screen(publication, dates, &fingerprint, lane, origin, readers)?
         {
             return Ok(());
@@ -129,6 +147,8 @@ impl Client {
             && self.with_subscriptions(|all, host| all.make_room(host, bytes))
         {
             self.subscriptions.charge(bytes, None);
+            self.upstream
+                .add_unverified(origin.upstream, Load::one(bytes));
             self.actions
                 .extend(self.checks.ask(self.now, incoming(), root));
         } else {
@@ -185,7 +205,11 @@ impl Client {
         let followers = self.checks.finish_batch(ask, valid == Some(true));
         for ask in core::iter::once(ask).chain(followers) {
             let incoming = self.checks.take(ask)?;
+            let upstream = incoming.origin.upstream;
+            self.upstream
+                .remove_unverified(upstream, Load::one(incoming.delivery.bytes().len()));
             self.resume_verified(incoming, valid);
+            self.renew_credit(upstream, false);
         }
         Some(())
     }
@@ -195,13 +219,16 @@ impl Client {
         let publisher = delivery.publisher();
         self.subscriptions.refund(delivery.bytes().len(), None);
         // Subscriptions may have changed in the meantime, and another copy may have been accepted.
-        let topic = self
-            .subscriptions
-            .matching(&delivery.realm(), delivery.topic(), &mut readers);
+        let topic = self.subscriptions.matching(
+            incoming.origin.scope,
+            &delivery.realm(),
+            delivery.topic(),
+            &mut readers,
+        );
         readers.retain(|id| self.admission.passes_list(*id, &publisher));
         match valid.map(|valid| self.checks.confirm(&incoming, valid)) {
             Some(Err(fault)) => self.reports.faults.add(fault),
-            _ if self.duplicates.contains(&incoming.fingerprint.hash) => {
+            _ if self.duplicates.contains(&incoming.fingerprint) => {
                 self.reports.faults.add(ObjectFault::Duplicate);
             }
             None => {
@@ -210,7 +237,8 @@ impl Client {
             }
             Some(Ok(())) if readers.is_empty() => {}
             Some(Ok(())) => {
-                let dates = delivery.check_dates(self.freshness());
+                let dates =
+                    delivery.check_dates(self.freshness_for(incoming.origin, delivery.anycast()));
                 self.accept(incoming, dates, topic, &mut readers);
             }
         }
@@ -220,19 +248,26 @@ impl Client {
     /// Takes over a verified publication, and drops it if it is out of date.
     fn accept(
         &mut self,
-        incoming: Incoming,
+        mut incoming: Incoming,
         dates: Dates,
         topic: Option<TopicId>,
         readers: &mut Readers,
     ) {
         let (now, origin) = (self.now, incoming.origin);
         let topic = self.subscriptions.retain_topic(topic, &incoming.delivery);
-        let fact = Fact::new(
+        let delivery = &mut incoming.delivery;
+        let is_history = origin.floor.is_some() && !delivery.anycast();
+        delivery.historic = is_history && self.freshness().is_expired(delivery.expires_at());
+        let mut fact = Fact::new(
             incoming.delivery,
             incoming.fingerprint.keyed,
             topic,
             origin.replayed,
         );
+        (fact.scope, fact.is_last) = (origin.scope, origin.is_last);
+        if is_history && !fact.delivery.has_ttl {
+            fact.deadline = WallMs::new(u64::MAX);
+        }
         let (key, offer) = (fact.key, fact.offer);
         if offer.anycast {
             self.pick_anycast_reader(key.publisher, origin, readers);
@@ -246,6 +281,11 @@ impl Client {
             readers.retain(|id| offer.anycast || !reported(*id));
             readers.retain(|id| !self.admission.is_refused(now, *id, key.publisher));
             self.discard(&fact, readers, Some(DropReason::OutOfDate));
+        } else if fact.delivery.historic && fact.delivery.has_ttl {
+            self.reports.faults.add(ObjectFault::Expired);
+            for id in readers {
+                self.with_subscriptions(|all, host| all.expire(host, *id, &fact));
+            }
         } else {
             self.admit(fact, &incoming.fingerprint, origin, readers);
             self.schedule_sweep();
@@ -267,14 +307,16 @@ impl Client {
             return self.conclude(&fact, fate);
         }
 
-        // 5. Remember.
-        let covered = |key: &LaneKey, epoch, seq| {
+        // 5. Remember. Only the lanes recognise a copy of an expired publication.
+        let covered = |(scope, key): (Scope, &LaneKey), epoch, seq| {
             let wants = |id| self.admission.passes_list(id, &key.publisher);
-            self.subscriptions.all_cover(key, epoch, seq, wants)
+            self.subscriptions
+                .all_cover((scope, key), epoch, seq, wants)
         };
-        if !self
-            .duplicates
-            .remember(self.now, &mut fact, fingerprint, covered)
+        if !fact.delivery.historic
+            && !self
+                .duplicates
+                .remember(self.now, &mut fact, fingerprint, covered)
         {
             readers.extend(self.admission.cancel(waiting));
             return self.discard(&fact, readers, Some(DropReason::DedupFull));
@@ -308,7 +350,7 @@ impl Client {
         if !self.admission.uses_lookups() {
             return (Waiting::new(), fate);
         }
-        fact.offer.copy_possible = self.duplicates.may_be_copy(fact);
+        fact.offer.copy_possible |= self.duplicates.may_be_copy(fact);
         self.expire_lookups();
         let Withheld {
             rejected,
@@ -356,7 +398,7 @@ impl Client {
             if is_last {
                 self.subscriptions.refund(bytes, publisher);
             }
-            let expired = self.freshness().is_expired(fact.offer.until);
+            let expired = self.freshness().is_expired(fact.deadline);
             let expired = expired.then_some(Rejection::Dropped(DropReason::HoldExpired));
             let fate = match released.rejection.or(expired) {
                 Some(rejection) => self.reject(&fact, &waiter.readers, rejection),
@@ -404,7 +446,7 @@ impl Client {
     fn conclude(&mut self, fact: &Fact, fate: Fate) {
         match fate {
             Fate::Refused => self.reports.faults.add(ObjectFault::SourceRefused),
-            Fate::Dropped => self.duplicates.forget(&fact.delivery.hash()),
+            Fate::Dropped => self.duplicates.forget(fact),
             Fate::Handled => {}
         }
     }
@@ -427,8 +469,11 @@ impl Client {
     }
 
     fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
+        let loss = rejection
+            .loss()
+            .or(fact.is_last.then_some(DropReason::LastRefused));
         for id in readers {
-            let is_new = self.with_subscriptions(|all, host| match rejection.loss() {
+            let is_new = self.with_subscriptions(|all, host| match loss {
                 None => all.refuse(host, *id, fact),
                 loss => all.discard(host, *id, fact, loss),
             });

@@ -2,28 +2,66 @@
 
 use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
+use crate::link::connection::Connection;
 use crate::time::Now;
-use crate::wire::capability::CHECKED_POSITIONS;
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.
 #[derive(Clone, Copy)]
 pub(crate) struct Target {
     pub(super) link: LinkId,
+    pub(super) configured: StationRef,
     pub(super) station: NodeId,
-    /// The mesh id of the station, if it is on a backbone.
-    pub(super) backbone: Option<[u8; 32]>,
+    pub(super) mesh: [u8; 32],
+    pub(super) clock: ReadClock,
+    /// An upper bound on how far the station's wall clock is behind this node's, in ms.
+    pub(super) behind_ms: u64,
+    capabilities: u64,
 }
 
 impl Target {
-    pub(crate) fn new(link: LinkId, peer: &Peer) -> Self {
-        Self {
+    /// Returns `None` during the handshake.
+    pub(crate) fn new<T>(
+        now: Now,
+        link: LinkId,
+        configured: StationRef,
+        connection: &Connection<T>,
+    ) -> Option<Self> {
+        let peer = connection.peer()?;
+        let behind = peer
+            .wall
+            .map_or(0, |wall| connection.since().wall.since(wall));
+        Some(Self {
             link,
+            configured,
             station: peer.id,
-            backbone: peer
-                .mesh
-                .filter(|_| peer.capabilities & CHECKED_POSITIONS != 0),
-        }
+            mesh: peer.mesh.unwrap_or(*peer.id.as_bytes()),
+            clock: ReadClock::of(connection, now.mono),
+            behind_ms: behind.max(0).unsigned_abs(),
+            capabilities: connection.link.capabilities(),
+        })
+    }
+
+    /// The mesh id of the station, if it is on a backbone.
+    pub(super) fn backbone(&self) -> Option<[u8; 32]> {
+        self.supports(CHECKED_POSITIONS).then_some(self.mesh)
+    }
+
+    pub(super) fn has_credit(&self) -> bool {
+        self.supports(CREDIT)
+    }
+
+    pub(super) fn has_history(&self) -> bool {
+        self.supports(CREDIT | HISTORY)
+    }
+
+    pub(super) fn has_batches(&self) -> bool {
+        self.supports(BATCH)
+    }
+
+    fn supports(&self, bits: u64) -> bool {
+        self.capabilities & bits == bits
     }
 }
 

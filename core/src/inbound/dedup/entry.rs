@@ -10,6 +10,15 @@ use crate::time::WallMs;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignatureKey(pub(super) [u64; 2]);
 
+#[cfg(feature = "alloc")]
+impl SignatureKey {
+    /// The key of the same signature in another part of the table, with the same quota.
+    #[inline]
+    pub(crate) fn salted(self, salt: u64) -> Self {
+        Self([self.0[0] ^ salt, self.0[1]])
+    }
+}
+
 /// A reference to an entry. It never refers to another entry after this one is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryRef {

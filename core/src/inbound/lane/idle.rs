@@ -136,6 +136,18 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// Returns the record that replaces this lane, or `None` if the lane must stay active.
     pub fn rest(&mut self, now: Now) -> Option<IdleLane> {
         self.rest_at().filter(|at| *at <= now.mono)?;
+        self.record(now, now.wall <= self.until)
+    }
+
+    /// Like `rest`, but the lane need not be silent. It forgets what the record cannot hold.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn rest_early(&mut self, now: Now) -> Option<IdleLane> {
+        self.rest_at()?;
+        self.record(now, false)
+    }
+
+    /// Returns the record, unless it `must_fit` and does not.
+    fn record(&mut self, now: Now, must_fit: bool) -> Option<IdleLane> {
         let mut idle = IdleLane {
             epoch: 0,
             edge: 0,
@@ -148,7 +160,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             unreported: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
-        if (self.restart.is_pending() || self.latest.has_three_epochs()) && now.wall <= self.until {
+        if (self.restart.is_pending() || self.latest.has_three_epochs()) && must_fit {
             self.stay_active(now);
             return None;
         }
@@ -181,13 +193,12 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             fits_record &= unreported.is_some();
             idle.unreported[at] = unreported.unwrap_or(0);
         }
-        if !fits_record && now.wall <= self.until {
+        if !fits_record && must_fit {
             self.stay_active(now);
             return None;
         }
         if !fits_record {
-            // Every publication has expired. The record stays expired even if the wall clock goes
-            // back.
+            // The record counts as expired, even if the wall clock goes back.
             idle.until = 0;
         }
         let order = &self.orders[greatest];

@@ -139,6 +139,7 @@ impl Run {
                 )
             }
             Notice::Unopened { reason, .. } => self.unopened(sub, *reason),
+            Notice::CaughtUp => Err("it did not ask for history"),
             Notice::SubscriptionRefused { .. }
             | Notice::Ended { .. }
             | Notice::Interrupted { .. }

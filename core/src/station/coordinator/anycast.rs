@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
+use super::waiting::Wait;
 use crate::code::PublishRefusal;
 use crate::station::types::{CursorId, Origin, PeerLinks, RealmIndex};
 use crate::time::Now;
@@ -19,21 +20,36 @@ impl Station {
             .filter(|_| publication.one && self.relay.carries(&publication.realm))
     }
 
-    /// Whether an anycast from a node waits because the relay or all its subscribers' queues are
-    /// full.
+    /// Starts, continues or ends the wait of an anycast from a node.
+    pub(super) fn defer_anycast(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &Submission<'_>,
+    ) -> Option<Wait> {
+        let obstacle = self.anycast_obstacle(link, input);
+        if !input.publication.one || obstacle == Some(Wait::Driver) {
+            return obstacle;
+        }
+        let waits = self.anycast_waits.defer(now.mono, link, obstacle.is_some());
+        obstacle.filter(|_| waits)
+    }
+
+    /// Finds out whether the relay is full, or all subscribers of an anycast lack room.
     ///
     /// A call never waits for a subscriber, so that one slow caller cannot delay the replies to
     /// others.
-    pub(super) fn defer_anycast(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
+    pub(super) fn anycast_obstacle(&self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
         let publication = &input.publication;
         if self.relay_origin(input).is_some() {
-            return self.relay.is_full();
+            return self.relay.is_full().then_some(Wait::Driver);
         }
         if !publication.one
+            || !self.config.waits_for_subscribers()
             || !self.links.has_batches(link)
             || call::is_call_topic(publication.topic)
         {
-            return false;
+            return None;
         }
         let mut local = self
             .realms
@@ -44,20 +60,20 @@ impl Station {
             && self
                 .choose_local(&local, publication)
                 .is_err_and(|refusal| refusal.reason == PublishRefusal::QueueFull);
-        self.anycast_waits.defer(now.mono, link, is_full)
+        is_full.then_some(Wait::Worker)
     }
 
     /// Retries the anycasts of nodes and peers, because a queue may have room again.
     pub(super) fn retry_anycasts(&mut self) {
         self.mesh.retry_anycasts(&mut self.links);
-        for link in self.anycast_waits.links() {
-            self.links.retry_input(link);
+        for link in self.anycast_waits.links().collect::<Vec<_>>() {
+            self.retry_publisher(link);
         }
     }
 
     pub(super) fn anycast_timeout(&mut self, now: Now) {
         if let Some(link) = self.anycast_waits.handle_timeout(now.mono) {
-            self.links.retry_input(link);
+            self.retry_publisher(link);
         }
     }
 
@@ -82,12 +98,10 @@ impl Station {
         cursors: &[CursorId],
         publication: &Publication<'_>,
     ) -> Checked<Destination> {
-        let addresses = cursors
-            .iter()
-            .filter_map(|id| self.subscriptions.address(*id));
+        let candidates = cursors.iter().filter_map(|id| self.subscriptions.get(*id));
         let (link, id) = self
             .links
-            .choose_anycast(addresses, publication.bytes.len())?;
+            .choose_anycast(candidates, publication.bytes.len())?;
         Ok(Destination::Anycast(link, id))
     }
 

@@ -63,6 +63,7 @@ impl Station {
             self.end_link(now, link, Ending::Error(error));
             input.clear();
         }
+        self.retry_parked(now);
         self.update_mesh(now);
         self.links.refresh(link);
         result
@@ -81,7 +82,9 @@ impl Station {
                 NextFrame::Frame { body, taken } => (body, taken),
                 NextFrame::More { .. } => return Ok(Intake::Open),
                 NextFrame::Stop(intake) => {
-                    self.backpressure.end_deferral(link);
+                    if !self.parked.has_line(link) {
+                        self.backpressure.end_deferral(link);
+                    }
                     return Ok(intake);
                 }
             };
@@ -135,6 +138,7 @@ impl Station {
         let request_id = match frame {
             Frame::Publish(publish) => Some(publish.id),
             Frame::Subscribe(subscribe) => Some(subscribe.id),
+            Frame::SubscribePaced(paced) => Some(paced.subscribe.id),
             _ => None,
         };
         if let Some(id) = request_id {
@@ -179,17 +183,25 @@ impl Station {
         frame: &Frame<'_>,
     ) -> Result<(), LinkError> {
         match frame {
-            Frame::Subscribe(subscribe) => self.handle_subscribe(now, link, node, subscribe),
+            Frame::Subscribe(subscribe) => {
+                self.handle_subscribe(now, link, node, (subscribe, None))
+            }
+            Frame::SubscribePaced(paced) => {
+                self.handle_subscribe(now, link, node, (&paced.subscribe, Some(paced)));
+            }
+            Frame::Credit(credit) => self.handle_credit(now, link, credit),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             Frame::FindRecords(find) => self.handle_find_records(link, find),
             // These frames answer a request, and a station sends no requests to a node.
-            Frame::Checkpoint(_)
+            Frame::CaughtUp(_)
+            | Frame::Checkpoint(_)
             | Frame::Event(_)
             | Frame::Progress(_)
             | Frame::Published(_)
             | Frame::RecordStored(_)
             | Frame::Records(_)
             | Frame::Refused(_)
+            | Frame::Replayed(_)
             | Frame::SignSingly(_)
             | Frame::Skipped(_)
             | Frame::Subscribed(_) => return Err(LinkError::UnknownId),

@@ -217,7 +217,7 @@ impl Station {
             topic: self.ring_of(&publication),
             verified: false,
         };
-        if peer.may_wait(now.mono) && self.defer(now, link, &input) {
+        if peer.may_wait(now.mono) && self.defer(now, link, &input).is_some() {
             return Some(Intake::Later);
         }
         self.backpressure.end_deferral(link);

@@ -7,15 +7,16 @@
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
+use super::waiting::Wait;
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
-use crate::station::backpressure::{Answer, Released};
+use crate::station::backpressure::Answer;
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
 use crate::station::holds::Cause;
 use crate::station::logs::Slot;
-use crate::station::types::{PeerLinks, Queue, Rejection, TopicId};
+use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
 use crate::time::Now;
 use crate::wire::{self, Frame, Freshness, Lookahead, Publication, Route, Via};
 use crate::{LinkId, NodeId, call};
@@ -29,7 +30,7 @@ pub(super) struct Admitted {
 }
 
 impl Station {
-    /// Admits or refuses a publication. Unless the result is `Open`, the publication waits.
+    /// Admits, refuses or parks a publication. Unless the result is `Open`, it stays in the buffer.
     pub(super) fn handle_publish(
         &mut self,
         now: Now,
@@ -46,25 +47,52 @@ impl Station {
         {
             return Intake::Paused;
         }
-        let id = frame.id;
-        let mut checked = self.check_publish(now, link, sender, frame);
-        if let Ok(input) = &mut checked {
-            (input.origin, input.verified) = (Some((link, id)), verified);
-            match self.check_holds(link, input) {
-                Some(Cause::BatchSigned) => {
-                    self.turn_back(link, id);
-                    return Intake::Open;
-                }
-                Some(Cause::Refused(reason)) => checked = Err(reason.into()),
-                None if self.defer(now, link, input) || self.defer_anycast(now, link, input) => {
-                    return Intake::Later;
-                }
-                None => {}
-            }
+        let checked = self.check_publish(now, link, sender, frame, verified);
+        let is_first = !self.parked.has_line(link);
+        let wait = match &checked {
+            Ok(input) if !is_first && self.must_follow(now, link, input) => Some(Wait::Line),
+            _ => self.try_publish(now, (link, frame.id), &checked, is_first, ahead),
+        };
+        match wait.zip(checked.as_ref().ok()) {
+            Some((wait, input)) => self.park(now, link, frame, input, wait),
+            None => Intake::Open,
         }
-        self.backpressure.end_deferral(link);
+    }
+
+    /// Answers a `publish` now or later, unless it must wait.
+    ///
+    /// `is_first` means that no earlier publication of the link waits.
+    pub(super) fn try_publish(
+        &mut self,
+        now: Now,
+        (link, id): Origin,
+        checked: &Checked<Submission<'_>>,
+        is_first: bool,
+        ahead: &mut Lookahead<'_>,
+    ) -> Option<Wait> {
+        let hold = checked
+            .as_ref()
+            .ok()
+            .and_then(|input| self.check_holds(link, input));
+        if is_first {
+            if let (Ok(input), None) = (checked, hold)
+                && let Some(wait) = self.wait(now, link, input)
+            {
+                return Some(wait);
+            }
+            self.backpressure.end_deferral(link);
+        }
+        let checked = match hold {
+            Some(Cause::BatchSigned) => {
+                self.counts.turned_back += 1;
+                self.links.answer(link, &Frame::SignSingly(id));
+                return None;
+            }
+            Some(Cause::Refused(reason)) => Err(reason.into()),
+            None => checked.as_ref().map_err(|rejection| *rejection),
+        };
         self.links.begin_publish(link);
-        match checked.and_then(|input| Ok((self.admit(now, &input, ahead)?, input))) {
+        match checked.and_then(|input| Ok((self.admit(now, input, ahead)?, input))) {
             Ok((
                 Admitted {
                     subscribers: None, ..
@@ -93,7 +121,7 @@ impl Station {
             }
             Err(rejection) => self.refuse_publish(now, link, id, rejection),
         }
-        Intake::Open
+        None
     }
 
     /// Whether to ignore a `publish` during a shutdown, because another station can store it in
@@ -135,13 +163,6 @@ impl Station {
         })
     }
 
-    /// Asks the publisher for a single signature.
-    fn turn_back(&mut self, link: LinkId, id: u64) {
-        self.counts.turned_back += 1;
-        self.backpressure.end_deferral(link);
-        self.links.answer(link, &Frame::SignSingly(id));
-    }
-
     /// Holds the sequence behind a passing refusal, if its publisher will resend it.
     fn hold(
         &mut self,
@@ -158,25 +179,14 @@ impl Station {
         passing
     }
 
-    /// Whether a publication must wait because it would overrun a subscriber, a peer or its log.
-    pub(super) fn defer(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
-        let publication = &input.publication;
-        let queues = input.queues(input.topic);
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let flow_control = self.links.connections.has_flow_control(link);
-        let length = publication.bytes.len();
-        self.backpressure
-            .defer(now.mono, queues, link, flow_control, length, lag)
-            || self.is_log_full(publication)
-    }
-
     /// Runs the checks that need no signature verification.
-    fn check_publish<'a>(
+    pub(super) fn check_publish<'a>(
         &mut self,
         now: Now,
         link: LinkId,
         sender: NodeId,
         frame: &wire::Publish<'a>,
+        verified: bool,
     ) -> Checked<Submission<'a>> {
         self.links.check_window(link)?;
         if self.draining {
@@ -206,7 +216,9 @@ impl Station {
         if !admits(sender) || sender != publication.publisher && !admits(publication.publisher) {
             return Err(PublishRefusal::NotAllowed.into());
         }
-        Ok(self.direct(sender, publication))
+        let mut input = self.direct(sender, publication);
+        (input.origin, input.verified) = (Some((link, frame.id)), verified);
+        Ok(input)
     }
 
     pub(super) fn direct<'a>(
@@ -360,6 +372,8 @@ impl Station {
             Destination::Nowhere => {}
             Destination::Log(slot) => return self.append(now, input, &slot),
             Destination::Anycast(link, id) => {
+                let cursor = self.subscriptions.get_mut(self.links.cursor(link, id)?)?;
+                cursor.credit.spend(1, publication.bytes.len());
                 self.links
                     .queue_anycast(link, id, input.via, publication.bytes)
             }
@@ -418,28 +432,5 @@ impl Station {
     fn dedup_full(&mut self) -> Rejection<PublishRefusal> {
         self.counts.dedup_full += 1;
         Rejection::at_limit(PublishRefusal::DedupFull, self.config.limits.dedup_entries)
-    }
-
-    /// Lets the publishers continue that wait for a queue without readers.
-    pub(super) fn remove_queue(&mut self, queue: Queue) {
-        let released = self.backpressure.remove_queue(queue);
-        self.resume_publishers(released);
-    }
-
-    /// Lets the publishers of a queue continue if its readers are close enough again.
-    pub(super) fn release_publishers(&mut self, queue: Queue) {
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let released = self.backpressure.release(queue, lag);
-        self.resume_publishers(released);
-    }
-
-    pub(super) fn resume_publishers(&mut self, released: Released) {
-        for link in released.links {
-            self.links.retry_input(link);
-        }
-        for answer in released.answers {
-            self.links
-                .answer_publish(answer.link, answer.id, Ok(answer.subscribers));
-        }
     }
 }

@@ -115,6 +115,7 @@ impl Station {
         let bytes = links.anycast_bytes();
         report.add("ones_bytes", bytes, limits.ones_bytes(), bytes);
         links.read_budget().report_memory(&mut report);
+        self.parked.report_memory(&mut report);
         self.duplicates.report_memory(&mut report);
         let keys = &self.verifier;
         report.add("publishers", keys.len(), keys.capacity(), keys.memory());

@@ -2,11 +2,16 @@
 
 use super::Station;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
-use crate::station::cursor::Support;
+use crate::station::cursor::{CatchUp, Support};
 use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, Queue, Rejection};
 use crate::time::Now;
-use crate::wire::{Frame, Refused, ResumeOutcome, Subscribe, Subscribed, capability};
+use crate::wire::{
+    Credit, Frame, Refused, ResumeOutcome, Subscribe, SubscribePaced, Subscribed, capability,
+};
 use crate::{LinkId, NodeId, RealmId, call, topic};
+
+/// A `subscribe`, and the `subscribe_paced` that contains it if there is one.
+pub(super) type Request<'a> = (&'a Subscribe<'a>, Option<&'a SubscribePaced<'a>>);
 
 impl Station {
     pub(super) fn handle_subscribe(
@@ -14,10 +19,10 @@ impl Station {
         now: Now,
         link: LinkId,
         node: NodeId,
-        request: &Subscribe<'_>,
+        (request, paced): Request<'_>,
     ) {
-        match self.check_subscribe(now, link, node, request) {
-            Ok(support) => self.subscribe(now, link, node, request, support),
+        match self.check_subscribe(now, link, node, (request, paced)) {
+            Ok(support) => self.subscribe(now, link, node, (request, paced), support),
             Err(Rejection { reason, limit }) => {
                 self.counts.subscriptions_refused += 1;
                 self.reports
@@ -34,9 +39,9 @@ impl Station {
         now: Now,
         link: LinkId,
         node: NodeId,
-        request: &Subscribe<'_>,
+        (request, paced): Request<'_>,
     ) -> Result<Support, Rejection<SubscribeRefusal>> {
-        use SubscribeRefusal::{BadFilter, Draining, NotAllowed};
+        use SubscribeRefusal::{BadFilter, Draining, NotAllowed, NotKept};
         if self.draining {
             return Err(Draining.into());
         }
@@ -62,6 +67,9 @@ impl Station {
         if !self.records.admits(now, request.realm, node) {
             return Err(NotAllowed.into());
         }
+        if paced.is_some_and(|paced| paced.history.is_some()) {
+            return Err(NotKept.into());
+        }
         self.links
             .check_subscribe(link, topic::has_wildcard(request.filter))?;
         self.realms.check_subscribe(node, request)?;
@@ -74,7 +82,7 @@ impl Station {
         now: Now,
         link: LinkId,
         node: NodeId,
-        request: &Subscribe<'_>,
+        (request, paced): Request<'_>,
         support: Support,
     ) {
         if !self.realms.serves(&request.realm) {
@@ -84,7 +92,7 @@ impl Station {
         }
         let id = self
             .subscriptions
-            .insert(now.mono, link, node, request, support);
+            .insert(now.mono, link, node, (request, paced), support);
         let Some((cursor, log)) = self
             .subscriptions
             .get(id)
@@ -106,8 +114,13 @@ impl Station {
 
     /// Answers a subscription whose log has placed it, or lets the answer wait for the peers.
     pub(super) fn handle_attached(&mut self, now: Now, id: CursorId, attached: Attached) {
-        let Some(key) = self.subscriptions.get(id).map(|cursor| cursor.key.clone()) else {
+        let Some(cursor) = self.subscriptions.get(id) else {
             return;
+        };
+        let key = cursor.key.clone();
+        let replays = match attached.resume {
+            ResumeOutcome::Expired { .. } => cursor.pacing.is_some(),
+            _ => attached.is_resumed(),
         };
         if let ResumeOutcome::Resumed { count } = attached.resume {
             self.counts.resumed += 1;
@@ -118,7 +131,7 @@ impl Station {
         if self.mesh.is_empty() {
             return self.answer(now, id, attached);
         }
-        if let Some(log) = self.logs.get_mut(&key.0).filter(|_| !attached.is_resumed()) {
+        if let Some(log) = self.logs.get_mut(&key.0).filter(|_| !replays) {
             log.hold(id);
         }
         self.pending.insert(now.mono, id, key.clone(), attached);
@@ -140,7 +153,7 @@ impl Station {
                 resume: attached.resume,
             };
             self.links.answer(cursor.link, &Frame::Subscribed(answer));
-            if has_output || cursor.progress_due {
+            if has_output || cursor.progress_due || cursor.catch_up == CatchUp::Behind {
                 self.wake(id);
             }
         }
@@ -179,6 +192,20 @@ impl Station {
     pub(super) fn fallback_timeout(&mut self, now: Now) {
         if let Some(ended) = self.fallback.handle_timeout(now.mono) {
             self.realms.repeat_demand(&ended);
+        }
+    }
+
+    /// Raises the limits of a subscription. An unknown id is ignored.
+    pub(super) fn handle_credit(&mut self, now: Now, link: LinkId, frame: &Credit) {
+        if let Some(id) = self.links.cursor(link, frame.id)
+            && let Some(cursor) = self.subscriptions.get_mut(id)
+            && cursor.credit.raise(frame.limits)
+        {
+            if cursor.is_starved {
+                self.wake(id);
+            }
+            self.logs.rings.mark_active(now.mono, id);
+            self.retry_anycasts();
         }
     }
 

@@ -29,6 +29,7 @@ impl Station {
                 return Turn::More;
             }
             handler(self, now);
+            self.retry_parked(now);
             self.update_mesh(now);
             handled += 1;
         }
@@ -48,6 +49,7 @@ impl Station {
             (self.subscriptions.poll_timeout(), Self::progress_timeout),
             (self.backpressure.poll_timeout(), Self::backpressure_timeout),
             (self.anycast_waits.poll_timeout(), Self::anycast_timeout),
+            (self.parked.poll_timeout(), Self::parked_timeout),
             (self.records.poll_timeout(), Self::records_timeout),
             (self.reports.poll_timeout(), Self::reports_timeout),
             (self.sweep_deadline, Self::sweep),

@@ -17,7 +17,9 @@ impl Station {
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         self.links.poll_transmit(link, out, |state, out| {
             let mut on_read = |queue| {
-                if self.backpressure.is_active(queue) && !state.queues_read.contains(&queue) {
+                let has_waiters =
+                    self.backpressure.is_active(queue) || self.parked.waits_for(queue);
+                if has_waiters && !state.queues_read.contains(&queue) {
                     state.queues_read.push(queue);
                 }
             };
@@ -43,12 +45,17 @@ impl Station {
                 if cursor.progress_due {
                     out.holes(cursor);
                 }
-                out.is_alone = turns.is_alone();
+                (out.is_alone, out.credit) = (turns.is_alone(), cursor.credit);
                 let written = log.write(id, cursor, &self.realms, &mut out);
+                cursor.credit = out.credit;
+                if cursor.finish_turn(written.is_caught_up, keeps_turn) {
+                    out.caught_up(cursor);
+                }
+                cursor.is_starved = written.has_more && !cursor.credit.is_left();
                 if let Some(topic) = written.ring {
                     on_read(Queue::Topic(topic));
                 }
-                if !written.has_more && !cursor.progress_due {
+                if (!written.has_more || cursor.is_starved) && !cursor.progress_due {
                     cursor.queued = false;
                     turns.pop();
                 } else if !keeps_turn {
@@ -75,6 +82,7 @@ impl Station {
         if bytes > 0 {
             self.retry_anycasts();
         }
+        self.retry_parked(now);
         if self.draining {
             self.close_if_flushed(now, link);
         }

@@ -18,6 +18,7 @@ use self::cache::{Cache, Place};
 pub(in crate::station) use self::effect::Effect;
 pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
 use self::entry::{OFFSETS, Recent, VerifiedEntry};
+use self::reader::Stop;
 use self::readers::Readers;
 use super::interface::{Log, NewEntry, Slot, Written};
 use super::output::Output;
@@ -363,8 +364,10 @@ impl Log for ExternalLog {
         _: &dyn RealmIndex,
         out: &mut Output<'_>,
     ) -> Written {
+        let stop = self.readers.write(id, cursor, &self.cache, out);
         Written {
-            has_more: self.readers.write(id, cursor, &self.cache, out),
+            has_more: stop == Some(Stop::OutputFull),
+            is_caught_up: stop == Some(Stop::CaughtUp),
             ring: None,
         }
     }

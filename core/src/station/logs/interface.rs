@@ -40,6 +40,7 @@ pub(in crate::station) trait Log {
     ) -> Option<TopicId>;
 
     /// Places a new cursor after `resume` if the replay would be complete, or else at the end.
+    /// A paced cursor then starts before what the log still has instead.
     ///
     /// `None` means that the log must be read first, and reports the result later.
     fn attach(
@@ -68,7 +69,7 @@ pub(in crate::station) trait Log {
         realms: &dyn RealmIndex,
     ) -> bool;
 
-    /// Writes the next frames of a cursor.
+    /// Writes the next frames of a cursor, as far as its credit allows.
     fn write(
         &mut self,
         id: CursorId,
@@ -109,6 +110,8 @@ pub(in crate::station) struct Slot {
 pub(in crate::station) struct Written {
     /// Whether the log has further entries ready for the cursor.
     pub(in crate::station) has_more: bool,
+    /// Whether the cursor has reached the end of the log.
+    pub(in crate::station) is_caught_up: bool,
     /// The ring in which the cursor has advanced.
     pub(in crate::station) ring: Option<TopicId>,
 }

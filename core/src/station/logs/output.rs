@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::action::COPIED_BODY;
 use crate::code::SkipReason;
+use crate::credit::Credit;
 use crate::station::cursor::Cursor;
 use crate::time::{Duration, Now};
 use crate::wire::{
@@ -45,6 +46,8 @@ pub(in crate::station) struct Output<'a> {
     pub(super) max_object: usize,
     /// Whether no other subscription of the link is waiting for its turn.
     pub(in crate::station) is_alone: bool,
+    /// The credit of the subscription whose turn it is. Its log writes no event without any.
+    pub(in crate::station) credit: Credit,
     pub(super) bytes: &'a mut Vec<u8>,
     /// No frame may be written after this is set.
     pub(in crate::station) shared: Option<Bytes>,
@@ -68,6 +71,7 @@ impl<'a> Output<'a> {
             now,
             max_object,
             is_alone: false,
+            credit: Credit::UNLIMITED,
             bytes,
             shared: None,
             counts,
@@ -91,19 +95,26 @@ impl<'a> Output<'a> {
     pub(super) fn event(&mut self, cursor: &Cursor, via: Via, offset: u64, object: &[u8]) {
         event_head(self.bytes, cursor.id, via, offset, object.len());
         self.bytes.extend_from_slice(object);
-        self.counts.events += 1;
+        self.count_events(1, object.len());
     }
 
     /// Writes an event whose part after the id is already encoded. A long one is shared.
+    /// `length` is that of its publication.
     #[inline(always)]
-    pub(super) fn encoded_event(&mut self, start: &EventStart, rest: &Bytes) {
+    pub(super) fn encoded_event(&mut self, start: &EventStart, rest: &Bytes, length: usize) {
         start.put(self.bytes, rest.len());
         if rest.len() > COPIED_BODY {
             self.shared = Some(rest.clone());
         } else {
             self.bytes.extend_from_slice(rest);
         }
-        self.counts.events += 1;
+        self.count_events(1, length);
+    }
+
+    #[inline(always)]
+    pub(super) fn count_events(&mut self, events: u64, bytes: usize) {
+        self.counts.events += events;
+        self.credit.spend(events, bytes);
     }
 
     #[cold]
@@ -147,6 +158,11 @@ impl<'a> Output<'a> {
             behind_ms: millis_rounded_up(behind),
         };
         Frame::Progress(progress).encode_framed(self.bytes);
+    }
+
+    #[cold]
+    pub(in crate::station) fn caught_up(&mut self, cursor: &Cursor) {
+        Frame::CaughtUp(cursor.id).encode_framed(self.bytes);
     }
 
     pub(super) fn checkpoint(&mut self, cursor: &Cursor, position: Position) {

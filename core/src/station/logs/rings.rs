@@ -164,6 +164,9 @@ impl Rings {
             if reader.next == position
                 && let Some(cursor) = self.readers.get_mut(reader.cursor)
             {
+                if cursor.unread().is_none() {
+                    cursor.mark_active(now.mono);
+                }
                 cursor.add_unread(offset, topic, slot as u32);
                 wake(reader.cursor);
             }
@@ -222,6 +225,42 @@ impl Rings {
             self.by_size.remove(&(before, topic));
             self.by_size.extend((after > 0).then_some((after, topic)));
             self.bytes = self.bytes - before + after;
+        }
+    }
+
+    /// The ring in which appending `length` bytes to `topic` would overrun an active subscriber of
+    /// that topic.
+    pub(in crate::station) fn overruns_active(
+        &mut self,
+        now: Instant,
+        topic: TopicId,
+        length: usize,
+    ) -> Option<TopicId> {
+        // The byte budget evicts from the largest ring, which the same subscriber may read.
+        let excess = (self.bytes + length).saturating_sub(self.max_bytes);
+        let largest = self
+            .by_size
+            .last()
+            .filter(|_| excess > 0)
+            .map(|(_, id)| *id);
+        let own = self.would_overrun(topic, length).then_some(topic);
+        own.into_iter().chain(largest).find(|ring| {
+            let mut losers = self
+                .logs
+                .get(*ring)
+                .into_iter()
+                .flat_map(|log| log.overrun_readers(excess));
+            losers.any(|id| {
+                let reader = self.readers.get(id);
+                reader.is_some_and(|reader| reader.is_active(now) && reader.reads(topic))
+            })
+        })
+    }
+
+    /// Records that a subscriber has raised its credit.
+    pub(in crate::station) fn mark_active(&mut self, now: Instant, id: CursorId) {
+        if let Some(reader) = self.readers.get_mut(id) {
+            reader.mark_active(now);
         }
     }
 

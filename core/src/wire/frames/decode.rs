@@ -1,23 +1,24 @@
 //! Frame decoding. Errors are reported in the order of WIRE.md section 3.
 
 use super::{
-    Challenge, Checkpoint, Connect, Event, FeedOpen, FindRecords, Frame, Goodbye, Hello, Interest,
-    InterestAck, InterestEntries, Opener, Phase, Progress, Publish, Published, PutRecord,
-    RecordStored, Records, Refused, Skipped, Subscribe, Subscribed, VERSION, frequent,
+    Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
+    Goodbye, Hello, Interest, InterestAck, InterestEntries, Opener, Phase, Progress, Publish,
+    Published, PutRecord, RecordStored, Records, Refused, Skipped, Subscribe, SubscribePaced,
+    Subscribed, VERSION, frequent,
 };
 use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, RECORDS};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS};
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
 
 impl<'a> Frame<'a> {
     /// Decodes a frame body. After the handshake, an unknown type yields [`Frame::Unknown`].
     ///
-    /// The frames of the capabilities `batch`, `records` and `checked_positions` count as unknown.
-    /// Use [`decode_with`](Self::decode_with) for those.
+    /// The frames of `batch` and all later capabilities count as unknown. Use
+    /// [`decode_with`](Self::decode_with) for those.
     ///
     /// # Errors
     /// Returns the first violation, in WIRE.md's order. The contents of a `publication` are
@@ -125,7 +126,11 @@ fn established<'a>(
         "record_stored" if has(RECORDS) => record_stored(entries),
         "find_records" if has(RECORDS) => find_records(entries),
         "records" if has(RECORDS) => records(entries),
-        "checkpoint" if has(CHECKED_POSITIONS) => checkpoint(entries),
+        "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
+        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries),
+        "credit" if has(CREDIT) => credit(entries),
+        "caught_up" if has(CREDIT) => only_id(entries).map(Frame::CaughtUp),
+        "replayed" if has(HISTORY) => only_id(entries).map(Frame::Replayed),
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
@@ -223,6 +228,50 @@ fn subscribe(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     };
     required(options)?;
     Ok(Frame::Subscribe(frame))
+}
+
+fn subscribe_paced(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        bytes: b"bytes" => read::uint,
+        items: b"items" => read::uint,
+        paced: b"paced" => read::pace,
+        realm: b"realm" => read::bytes,
+        since: b"since" => read::wall,
+        filter: b"filter" => read::text,
+        resume: b"resume" => read::position,
+        history: b"history" => read::history,
+    );
+    Ok(Frame::SubscribePaced(SubscribePaced {
+        subscribe: Subscribe {
+            id: required(id)?,
+            realm: RealmId::new(*required(realm)?),
+            filter: required(filter)?,
+            resume,
+        },
+        limits: CreditLimits {
+            items: required(items)?,
+            bytes: required(bytes)?,
+        },
+        paced: required(paced)?,
+        since: required(since)?,
+        history,
+    }))
+}
+
+fn credit(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        bytes: b"bytes" => read::uint,
+        items: b"items" => read::uint,
+    );
+    Ok(Frame::Credit(Credit {
+        id: required(id)?,
+        limits: CreditLimits {
+            items: required(items)?,
+            bytes: required(bytes)?,
+        },
+    }))
 }
 
 fn subscribed(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {

@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use super::{
-    Challenge, Connect, FeedOpen, Frame, Hello, Interest, InterestEntries, Position, Published,
-    ResumeOutcome, Route, Skipped, Subscribe, VERSION, Via,
+    Challenge, Connect, CreditLimits, FeedOpen, Frame, Hello, Interest, InterestEntries, Position,
+    Published, ResumeOutcome, Route, Skipped, Subscribe, SubscribePaced, VERSION, Via,
 };
 use crate::code::{RecordRefusal, ResumeCode};
 use crate::wire::cbor::{Counter, Sink, SliceSink, TooSmall, Writer};
@@ -14,9 +14,11 @@ impl Frame<'_> {
     /// Returns the value of the `frame_type` field.
     pub const fn frame_type(&self) -> &str {
         match self {
+            Self::CaughtUp(_) => "caught_up",
             Self::Challenge(_) => "challenge",
             Self::Checkpoint(_) => "checkpoint",
             Self::Connect(_) => "connect",
+            Self::Credit(_) => "credit",
             Self::Event(_) => "event",
             Self::FeedOpen(_) => "feed_open",
             Self::FeedSync(_) => "feed_sync",
@@ -38,9 +40,11 @@ impl Frame<'_> {
             Self::RecordStored(_) => "record_stored",
             Self::Records(_) => "records",
             Self::Refused(_) => "refused",
+            Self::Replayed(_) => "replayed",
             Self::SignSingly(_) => "sign_singly",
             Self::Skipped(_) => "skipped",
             Self::Subscribe(_) => "subscribe",
+            Self::SubscribePaced(_) => "subscribe_paced",
             Self::Subscribed(_) => "subscribed",
             Self::Unknown(name) => name,
             Self::Unsubscribe(_) => "unsubscribe",
@@ -67,6 +71,11 @@ impl Frame<'_> {
                 base(w, self.frame_type());
             }
             Self::Subscribe(frame) => subscribe(w, frame),
+            Self::SubscribePaced(frame) => subscribe_paced(w, frame),
+            Self::Credit(frame) => {
+                limits(w.map(5).text("id").unsigned(frame.id), frame.limits);
+                base(w, self.frame_type());
+            }
             Self::Subscribed(frame) => {
                 w.map(5).text("id").unsigned(frame.id);
                 resume(w.text("resume"), frame.resume);
@@ -81,7 +90,10 @@ impl Frame<'_> {
                 w.text("reason").text(frame.reason.text());
                 base(w, self.frame_type());
             }
-            Self::Unsubscribe(id) | Self::SignSingly(id) => {
+            Self::Unsubscribe(id)
+            | Self::SignSingly(id)
+            | Self::CaughtUp(id)
+            | Self::Replayed(id) => {
                 w.map(3).text("id").unsigned(*id);
                 base(w, self.frame_type());
             }
@@ -270,6 +282,33 @@ fn subscribe<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Subscribe<'_>) {
     }
     w.text("options").map(0);
     base(w, "subscribe");
+}
+
+fn subscribe_paced<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &SubscribePaced<'_>) {
+    let Subscribe {
+        id,
+        realm,
+        filter,
+        resume,
+    } = frame.subscribe;
+    w.map(9 + usize::from(resume.is_some()) + usize::from(frame.history.is_some()));
+    limits(w.text("id").unsigned(id), frame.limits);
+    w.text("paced").text(frame.paced.text());
+    w.text("realm").bytes(realm.as_bytes());
+    w.text("since").unsigned(frame.since.as_millis());
+    w.text("filter").text(filter);
+    if let Some(resume) = resume {
+        position(w.text("resume"), resume);
+    }
+    if let Some(history) = frame.history {
+        w.text("history").text(history.text());
+    }
+    base(w, "subscribe_paced");
+}
+
+fn limits<S: Sink + ?Sized>(w: &mut Writer<'_, S>, limits: CreditLimits) {
+    w.text("bytes").unsigned(limits.bytes);
+    w.text("items").unsigned(limits.items);
 }
 
 fn published<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Published) {

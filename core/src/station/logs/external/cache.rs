@@ -118,6 +118,16 @@ impl Cache {
         Some(Place::new(later.min_by_key(|entry| entry.sequence)?, 0))
     }
 
+    /// The start of the first cached entry that has at least this number or this stored time.
+    pub(super) fn first_from(&self, sequence: u64, since: WallMs) -> Option<Place> {
+        let segments = self.pages.iter().chain([&self.tail]);
+        let firsts = segments.filter_map(|segment| {
+            let mut entries = segment.entries.iter();
+            entries.find(|entry| entry.sequence >= sequence || entry.stored_at >= since)
+        });
+        Some(Place::new(firsts.min_by_key(|entry| entry.sequence)?, 0))
+    }
+
     pub(super) fn push(&mut self, entry: VerifiedEntry) {
         while self.tail.memory + entry.memory > self.budget
             && let Some(oldest) = self.tail.entries.pop_front()

@@ -25,6 +25,7 @@ struct OpenLoss {
 /// Why a reader has stopped writing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
+    /// The output or the credit is used up.
     OutputFull,
     CaughtUp,
     /// The entry with this number must be read first.
@@ -117,6 +118,9 @@ impl Reader {
                 return Stop::OutputFull;
             }
             let step = cache.advance(&mut place, to.filter());
+            if matches!(step, Step::Item(_)) && !out.credit.is_left() {
+                return Stop::OutputFull;
+            }
             self.place = Some(place);
             match step {
                 Step::Item(item) => self.write_item(to, place, item, out),

@@ -13,7 +13,7 @@ use crate::station::cursor::Cursor;
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};
-use crate::time::Instant;
+use crate::time::{Instant, WallMs};
 use crate::wire::{Position, ResumeOutcome};
 
 /// Each resume scans the cache, so a crowd of them must not start in one call.
@@ -34,6 +34,8 @@ struct Subscription {
     filter: Arc<str>,
     /// Whether the link uses checked positions.
     checked: bool,
+    /// The time from which a paced subscription wants what is left after a failed resume.
+    since: Option<WallMs>,
     state: State,
 }
 
@@ -88,6 +90,7 @@ impl Readers {
         let subscription = Subscription {
             filter: Arc::clone(&to.key.1),
             checked: to.support.checked_positions,
+            since: to.pacing.map(|pacing| pacing.since),
             state: State::Syncing(sync, resume),
         };
         self.table.insert(cursor, subscription);
@@ -146,7 +149,7 @@ impl Readers {
                 *state = State::Resuming(Resume::new(now, from), live);
                 self.resume(now, cursor, cache, None, effects);
             } else {
-                self.expire(cursor, live, effects);
+                self.expire(cursor, from, live, cache, effects);
             }
         }
     }
@@ -177,7 +180,7 @@ impl Readers {
                     };
                     self.accept(cursor, Reader::replaying(&replay), end, outcome, effects);
                 }
-                Verdict::Expired => self.expire(cursor, live, effects),
+                Verdict::Expired(from) => self.expire(cursor, from, live, cache, effects),
                 Verdict::Needs(sequence) => {
                     self.blocked.insert(cursor, sequence);
                 }
@@ -185,15 +188,21 @@ impl Readers {
         }
     }
 
-    fn expire(&mut self, cursor: CursorId, live: Place, effects: &mut Vec<Effect>) {
-        let oldest = live.offset() + 1;
-        self.accept(
-            cursor,
-            Reader::new(live),
-            live,
-            ResumeOutcome::Expired { oldest },
-            effects,
-        );
+    fn expire(
+        &mut self,
+        cursor: CursorId,
+        from: Place,
+        live: Place,
+        cache: &Cache,
+        effects: &mut Vec<Effect>,
+    ) {
+        let since = self.table.get(&cursor).and_then(|found| found.since);
+        let retained = since.and_then(|since| cache.first_from(from.sequence, since));
+        let start = retained.filter(|first| first.offset() < live.offset());
+        let start = start.unwrap_or(live);
+        let oldest = start.offset() + 1;
+        let outcome = ResumeOutcome::Expired { oldest };
+        self.accept(cursor, Reader::new(start), start, outcome, effects);
     }
 
     fn accept(
@@ -259,24 +268,24 @@ impl Readers {
         }
     }
 
-    /// Writes the frames of one subscription. Returns whether it needs another turn.
+    /// Writes the frames of one subscription. Returns `None` before its acceptance.
     pub(super) fn write(
         &mut self,
         id: CursorId,
         cursor: &mut Cursor,
         cache: &Cache,
         out: &mut Output<'_>,
-    ) -> bool {
+    ) -> Option<Stop> {
         let Some(State::Reading(reader)) = self.table.get_mut(&id).map(|found| &mut found.state)
         else {
             cursor.progress_due = false;
-            return false;
+            return None;
         };
         let stop = reader.write(cursor, cache, out);
         if let Stop::Needs(sequence) = stop {
             self.blocked.insert(id, sequence);
         }
-        stop == Stop::OutputFull
+        Some(stop)
     }
 
     /// Invalidates the unchecked positions, and with a `floor` all that lie before that entry.

@@ -20,7 +20,8 @@ pub(super) struct Replay {
 
 pub(super) enum Verdict {
     Covered(Replay),
-    Expired,
+    /// The log does not have this place.
+    Expired(Place),
     /// The entry with this number must be read first.
     Needs(u64),
 }
@@ -63,7 +64,7 @@ impl Resume {
             match cache.confirms(&from) {
                 Some(true) => {}
                 None if read != Some(from.sequence) => return Verdict::Needs(from.sequence),
-                _ => return Verdict::Expired,
+                _ => return Verdict::Expired(from),
             }
         }
         let place = self.counted.get_or_insert(from);

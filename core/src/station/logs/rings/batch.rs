@@ -41,6 +41,8 @@ struct Batch {
     offset: u64,
     horizon: Now,
     max_object: usize,
+    /// The bytes of all publications.
+    object_bytes: usize,
     /// The earliest expiry among the events.
     earliest: WallMs,
 }
@@ -48,8 +50,12 @@ struct Batch {
 impl Batch {
     /// Whether the whole batch is valid for a subscription that reads up to the offset `until`.
     fn is_valid_for(&self, ring: &HeapRing<LogEntry>, until: u64, out: &Output<'_>) -> bool {
+        let credit = out.credit.left();
         !self.frames.is_empty()
-            && self.key.is_some_and(|key| key.from >= ring.start())
+            && self
+                .key
+                .is_some_and(|key| key.from >= ring.start() && self.to - key.from <= credit.items)
+            && self.object_bytes as u64 <= credit.bytes
             && self.max_object <= out.max_object
             && self.offset < until
             && !Freshness::at(out.now.wall).is_expired(self.earliest)
@@ -77,7 +83,9 @@ impl Batch {
     ) {
         (self.start, self.frames) = (start, Bytes::copy_from_slice(frames));
         (self.to, self.max_object, self.earliest) = (positions.end, 0, WallMs::new(u64::MAX));
+        self.object_bytes = 0;
         for entry in positions.filter_map(|at| ring.get(at)) {
+            self.object_bytes += entry.length as usize;
             self.max_object = self.max_object.max(entry.length as usize);
             self.earliest = self.earliest.min(entry.expires_at);
             (self.offset, self.horizon) = (entry.offset, entry.horizon);
@@ -113,7 +121,7 @@ impl BatchCache {
         let Some(entry) = reader.entry(ring, out.now.wall, out.max_object) else {
             return (0, None);
         };
-        out.encoded_event(start, &entry.rest);
+        out.encoded_event(start, &entry.rest, entry.length as usize);
         reader.advance(entry);
         (1, reader.next_offset(ring))
     }
@@ -136,15 +144,15 @@ impl BatchCache {
         let known = self.batches.iter().find(|one| one.key == Some(key));
         if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, out)) {
             batch.write(start, out);
-            out.counts.events += batch.to - key.from;
+            out.count_events(batch.to - key.from, batch.object_bytes);
             reader.advance_to(batch.to, batch.horizon);
             return (batch.to - key.from, reader.next_offset(ring));
         }
         let (before, mut events) = (out.bytes.len(), 0);
         while let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
-            && (events == 0 || entry.offset < until && !out.is_full())
+            && (events == 0 || entry.offset < until && !out.is_full() && out.credit.is_left())
         {
-            out.encoded_event(start, &entry.rest);
+            out.encoded_event(start, &entry.rest, entry.length as usize);
             reader.advance(entry);
             events += 1;
         }

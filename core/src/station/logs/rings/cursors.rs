@@ -11,7 +11,7 @@ use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, RealmIndex, Recording, TopicId};
 use crate::time::{Duration, Now};
-use crate::wire::{Position, ResumeOutcome};
+use crate::wire::{Pace, Position, ResumeOutcome};
 
 impl Log for Rings {
     fn is_available(&self) -> bool {
@@ -69,10 +69,12 @@ impl Log for Rings {
         recording: &Recording,
         from: Option<Position>,
     ) -> Option<Attached> {
-        let (position, topics) = (recording.position, &recording.topics);
+        let (mut position, topics) = (recording.position, &recording.topics);
         let single = cursor.support.needs_single;
-        self.readers.insert(id, Reader::new(single));
-        let mut resume = ResumeOutcome::None;
+        let is_always_paced = cursor.pace() == Some(Pace::Always);
+        self.readers
+            .insert(id, Reader::new(now.mono, single, is_always_paced));
+        let (mut resume, mut after) = (ResumeOutcome::None, position.offset);
         if let Some(from) = from {
             let floor = self
                 .complete_after(now.wall, single, topics)
@@ -83,8 +85,15 @@ impl Log for Rings {
                 return Some(Attached { position, resume });
             }
             resume = ResumeOutcome::Expired { oldest: floor + 1 };
+            if cursor.pacing.is_some() {
+                let is_current = from.run == position.run && from.offset <= position.offset;
+                after = if is_current { from.offset } else { 0 };
+            }
         }
-        self.add_reader(now, id, topics, position.offset);
+        self.add_reader(now, id, topics, after);
+        if let Some(first) = self.readers.get(id).and_then(Reader::unread) {
+            position.offset = first.offset - 1;
+        }
         Some(Attached { position, resume })
     }
 
@@ -134,7 +143,8 @@ impl Log for Rings {
         let Some(reader) = self.readers.get_mut(id) else {
             return Written::default();
         };
-        let unread = reader.unread().filter(|_| !progress_due);
+        let may_write = !progress_due && out.credit.is_left();
+        let unread = reader.unread().filter(|_| may_write);
         if let Some(unread) = unread
             && let Some(log) = self.logs.get_mut(unread.topic)
         {
@@ -142,6 +152,7 @@ impl Log for Rings {
             let (events, next) = self
                 .batches
                 .write(unread.topic, place, &cursor.start, until, out);
+            reader.mark_active(out.now.mono);
             if events > 0 {
                 reader.advance(next);
             } else {
@@ -152,12 +163,13 @@ impl Log for Rings {
                 // A resume would otherwise report the loss again.
                 cursor.progress_due = reader.unread().is_none();
             }
-        } else if !progress_due {
+        } else if may_write {
             reader.advance(None);
         }
         cursor.progress_due |= reader.ends_replay();
         Written {
             has_more: reader.unread().is_some(),
+            is_caught_up: reader.unread().is_none(),
             ring: unread.map(|unread| unread.topic),
         }
     }

@@ -7,6 +7,10 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::station::types::TopicId;
+use crate::time::{Duration, Instant};
+
+/// How long publishers wait for a paced subscriber that shows no sign of reading.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The next unread publication in one topic.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +27,8 @@ pub(super) struct Reader {
     pub(super) needs_single: bool,
     /// Whether the subscription is new and its answer waits for the peers. It is owed nothing yet.
     pub(super) waiting: bool,
+    /// Until when publishers wait for the subscriber. `None` unless it is always paced.
+    active_until: Option<Instant>,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,
     /// The oldest unread publication. A cursor with one topic never uses the heap.
@@ -34,11 +40,32 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(needs_single: bool) -> Self {
+    pub(super) fn new(now: Instant, needs_single: bool, is_always_paced: bool) -> Self {
         Self {
             needs_single,
+            active_until: is_always_paced.then(|| now.saturating_add(PATIENCE)),
             ..Self::default()
         }
+    }
+
+    pub(super) fn is_always_paced(&self) -> bool {
+        self.active_until.is_some()
+    }
+
+    /// Whether publishers wait for this subscriber without a time limit.
+    pub(super) fn is_active(&self, now: Instant) -> bool {
+        self.active_until > Some(now)
+    }
+
+    #[inline]
+    pub(super) fn mark_active(&mut self, now: Instant) {
+        if let Some(until) = &mut self.active_until {
+            *until = now.saturating_add(PATIENCE);
+        }
+    }
+
+    pub(super) fn reads(&self, topic: TopicId) -> bool {
+        self.find(topic).is_ok()
     }
 
     /// Each topic with the reader slot in it.

@@ -70,8 +70,8 @@ pub(super) struct ReaderOffset {
     pub(super) cursor: CursorId,
     /// The next position to read.
     pub(super) next: u64,
-    /// Whether the reader has ever caught up. Only live readers slow publishers down, so a replay
-    /// delays nobody.
+    /// Whether the reader has ever caught up, or is always paced. Only live readers slow publishers
+    /// down, so another replay delays nobody.
     pub(super) live: bool,
     /// Whether the reader cannot verify batch-signed entries.
     pub(super) needs_single: bool,
@@ -177,10 +177,14 @@ impl TopicLog {
         after: u64,
     ) -> (u32, u64) {
         let next = self.ring.partition_point(|entry| entry.offset <= after);
+        let live = (next == self.ring.end() || cursor.is_always_paced()) && !cursor.waiting;
+        if live {
+            self.slowest = self.slowest.min(next);
+        }
         self.readers.push(ReaderOffset {
             cursor: id,
             next,
-            live: next == self.ring.end() && !cursor.waiting,
+            live,
             needs_single: cursor.needs_single,
             since: self.ring.get(next).map_or(horizon, |entry| entry.horizon),
         });
@@ -349,12 +353,27 @@ impl TopicLog {
 
     /// Whether evicting at least one entry and `bytes` bytes would cost a live reader an entry.
     pub(super) fn eviction_overruns(&mut self, bytes: usize) -> bool {
+        let survivor = self.first_survivor(bytes);
+        survivor > self.ring.start() && self.lag_exceeds(self.ring.lag(survivor))
+    }
+
+    /// The live readers that such an eviction would cost an entry.
+    pub(super) fn overrun_readers(&self, bytes: usize) -> impl Iterator<Item = CursorId> {
+        let survivor = self.first_survivor(bytes);
+        let readers = self.readers.iter();
+        readers.filter_map(move |reader| {
+            (reader.live && reader.next < survivor).then_some(reader.cursor)
+        })
+    }
+
+    /// The position of the oldest entry after evicting at least one entry and `bytes` bytes.
+    fn first_survivor(&self, bytes: usize) -> u64 {
         let (mut position, mut freed) = (self.ring.start(), 0);
         while let Some(entry) = self.ring.get(position).filter(|_| freed < bytes.max(1)) {
             freed += entry.length as usize;
             position += 1;
         }
-        freed > 0 && self.lag_exceeds(self.ring.lag(position))
+        position
     }
 
     /// Returns a warning if a live reader is at least two fifths of the ring behind.

@@ -1,0 +1,109 @@
+//! Turns the room of the readers into credit at the stations (WIRE.md section 9.10).
+//!
+//! A publication uses credit while it waits for its signature, a verdict, a key or the reader. A
+//! copy, or a fact behind a missing number, takes no room and so returns its credit at once.
+
+use super::Client;
+use crate::client::types::{Backlog, Load, UpstreamId};
+use crate::client::upstream::Room;
+use crate::wire::Frame;
+use crate::{Subscribe, SubscriptionId};
+
+/// The most events that one station may have in flight for one subscription.
+const MAX_WINDOW: usize = 4096;
+/// The readers renew their credit after this many items. A timer serves those that take longer.
+const RENEW_EVERY: usize = 32;
+
+impl Client {
+    /// How many facts a lane must be able to keep, if every station uses its credit at once.
+    pub(super) fn lane_room_for_credit(&self, request: &Subscribe) -> usize {
+        let limits = &self.config.limits;
+        let capacity = request.queue_capacity.unwrap_or(limits.queue_capacity);
+        let in_flight = capacity.min(MAX_WINDOW) * self.config.stations.len();
+        match request.is_exclusive() {
+            true => capacity.saturating_add(in_flight + limits.order_max_buffer),
+            false => 0,
+        }
+    }
+
+    /// Follows each `poll_item`. A reader that has found its queue empty is about to sleep.
+    #[inline]
+    pub(super) fn handle_taken(&mut self, reader: SubscriptionId, is_empty: bool) {
+        self.taken = self.taken.wrapping_add(1);
+        if (is_empty || self.taken.is_multiple_of(RENEW_EVERY))
+            && let Some(id) = self.upstream.watched_for(reader)
+        {
+            self.renew_credit(id, false);
+        }
+    }
+
+    pub(super) fn renew_all_credit(&mut self) {
+        let mut last = None;
+        while let Some(id) = self.upstream.watched_after(last) {
+            self.renew_credit(id, false);
+            last = Some(id);
+        }
+    }
+
+    /// Grants the stations of a subscription the room of its readers. Only a `tick` grants a little.
+    pub(super) fn renew_credit(&mut self, id: UpstreamId, tick: bool) {
+        if !self.upstream.is_watched(id) {
+            return;
+        }
+        if let Some(reader) = self.upstream.caught_up_reader(id)
+            && self.unadmitted(id, reader).items == 0
+            && self.with_subscriptions(|all, host| all.catch_up(host, reader))
+        {
+            self.upstream.handle_told(id);
+        }
+        let room = self.room(id);
+        self.upstream
+            .renew(self.now, id, room, tick, |link, credit| {
+                self.links
+                    .send_urgent(link, &Frame::Credit(credit), &mut self.actions);
+            });
+        self.drain_upstream();
+    }
+
+    /// The publications that wait for a signature or for a verdict.
+    fn unadmitted(&self, id: UpstreamId, reader: SubscriptionId) -> Load {
+        let mut load = self.upstream.unverified(id);
+        load += self.admission.deferred.load_of(reader);
+        load
+    }
+
+    /// The room of the slowest reader. A stalled reader counts only if all are stalled.
+    pub(super) fn room(&self, id: UpstreamId) -> Room {
+        // The remaining quarter is for sealed facts, which take twice the bytes that they arrive in.
+        let share = self.config.limits.held_bytes / 4 * 3 / self.upstream.watched().max(1);
+        let rooms = self.upstream.readers(id).iter().filter_map(|reader| {
+            let mut backlog = self.subscriptions.backlog(self.now.mono, *reader)?;
+            backlog.waiting += self.unadmitted(id, *reader);
+            Some((backlog.is_stalled, room(backlog, share)))
+        });
+        let slowest = rooms
+            .min_by_key(|(is_stalled, room)| (*is_stalled, room.free.bytes > 0, room.free.items));
+        slowest.map(|(_, room)| room).unwrap_or_default()
+    }
+}
+
+/// The room of one reader that may hold `share` bytes.
+fn room(backlog: Backlog, share: usize) -> Room {
+    let Backlog {
+        capacity,
+        queued,
+        waiting,
+        ..
+    } = backlog;
+    let window = Load {
+        items: capacity.min(MAX_WINDOW),
+        bytes: (share / 12).max(1),
+    };
+    let items = capacity.saturating_sub(queued.items + waiting.items);
+    let bytes = share.max(1).saturating_sub(queued.bytes + waiting.bytes);
+    let free = Load {
+        items: items.min(window.items),
+        bytes: bytes.min(window.bytes.saturating_sub(waiting.bytes)),
+    };
+    Room { free, window }
+}

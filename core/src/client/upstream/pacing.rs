@@ -1,0 +1,173 @@
+//! The credit that a subscription grants to each of its stations.
+
+use super::frames::REPLAY_HEARTBEAT;
+use super::{Timer, Upstream, UpstreamSubscription};
+use crate::client::types::{Load, UpstreamId};
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{self, CreditLimits};
+use crate::{LinkId, SubscriptionId};
+
+/// The interval at which a slow reader's credit is renewed. Stations expect that once a second.
+const TICK: Duration = Duration::from_millis(400);
+
+/// What the readers of a subscription can take.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Room {
+    /// What each station may have outstanding now.
+    pub(crate) free: Load,
+    /// What it may have outstanding at most.
+    pub(crate) window: Load,
+}
+
+impl Room {
+    pub(super) fn limits(&self) -> CreditLimits {
+        CreditLimits {
+            items: self.free.items as u64,
+            bytes: self.free.bytes as u64,
+        }
+    }
+
+    /// Whether a station with `left` has used half of its window.
+    fn is_tight(&self, left: CreditLimits) -> bool {
+        left.items <= self.window.items as u64 / 2 || left.bytes <= self.window.bytes as u64 / 2
+    }
+
+    /// Whether granting the free room would add half a window to `left`.
+    fn is_worth_granting(&self, left: CreditLimits) -> bool {
+        let gains = |free: usize, left, window: usize| {
+            (free as u64).saturating_sub(left) >= window.div_ceil(2) as u64
+        };
+        gains(self.free.items, left.items, self.window.items)
+            || gains(self.free.bytes, left.bytes, self.window.bytes)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Pacing {
+    /// Whether the reader paces live traffic too, and not only replays.
+    pub(super) pauses: bool,
+    /// Whether a station has used up its credit.
+    pub(super) is_starved: bool,
+    pub(super) tick: Option<Instant>,
+    /// The publications that wait for the driver to check their signatures.
+    unverified: Load,
+}
+
+impl Pacing {
+    pub(super) fn new(pauses: bool) -> Self {
+        Self {
+            pauses,
+            ..Self::default()
+        }
+    }
+}
+
+impl UpstreamSubscription {
+    /// Whether the reader is owed `CaughtUp`. No credit is granted then, so that the lanes empty.
+    fn is_finishing(&self) -> bool {
+        self.history.as_ref().is_some_and(|plan| plan.is_due())
+    }
+
+    /// Returns whether the state has changed.
+    pub(super) fn update_starved(&mut self) -> bool {
+        let is_starved =
+            !self.is_finishing() && self.requests.values().any(|request| request.is_starved());
+        core::mem::replace(&mut self.pacing.is_starved, is_starved) != is_starved
+    }
+}
+
+impl Upstream {
+    /// The number of subscriptions that need [`renew`](Self::renew).
+    pub(crate) fn watched(&self) -> usize {
+        self.watched.len()
+    }
+
+    #[inline]
+    pub(crate) fn is_watched(&self, id: UpstreamId) -> bool {
+        self.watched.contains(&id)
+    }
+
+    #[inline]
+    pub(crate) fn watched_for(&self, reader: SubscriptionId) -> Option<UpstreamId> {
+        self.watched.first()?;
+        self.by_reader.get(&reader).copied()
+    }
+
+    #[inline]
+    pub(crate) fn watched_after(&self, last: Option<UpstreamId>) -> Option<UpstreamId> {
+        use core::ops::Bound::{Excluded, Unbounded};
+        let mut later = self
+            .watched
+            .range((last.map_or(Unbounded, Excluded), Unbounded));
+        later.next().copied()
+    }
+
+    /// Whether the station on a link keeps to the credit of a reader.
+    pub(crate) fn is_paced(&self, link: LinkId, reader: SubscriptionId) -> bool {
+        let request = self.of_reader(reader).and_then(|s| s.requests.get(&link));
+        request.is_some_and(|request| request.credit.is_some() && !request.is_overdrawn)
+    }
+
+    pub(crate) fn unverified(&self, id: UpstreamId) -> Load {
+        let subscription = self.subscriptions.get(id);
+        subscription
+            .map(|s| s.pacing.unverified)
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn add_unverified(&mut self, id: UpstreamId, load: Load) {
+        if let Some(subscription) = self.subscriptions.get_mut(id) {
+            subscription.pacing.unverified += load;
+        }
+    }
+
+    pub(crate) fn remove_unverified(&mut self, id: UpstreamId, load: Load) {
+        if let Some(subscription) = self.subscriptions.get_mut(id) {
+            subscription.pacing.unverified -= load;
+        }
+    }
+
+    /// Passes new credit for each station to `send`. Only a `tick` grants less than half a window.
+    pub(crate) fn renew(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        room: Room,
+        tick: bool,
+        mut send: impl FnMut(LinkId, wire::Credit),
+    ) {
+        let Some(subscription) = self.subscriptions.get_mut(id) else {
+            return;
+        };
+        let is_finishing = subscription.is_finishing();
+        let (mut is_watched, mut needs_tick) = (is_finishing, is_finishing);
+        for (link, request) in &mut subscription.requests {
+            let Some(credit) = &mut request.credit else {
+                continue;
+            };
+            is_watched = true;
+            if request.pending.is_some() || is_finishing {
+                continue;
+            }
+            if (tick || room.is_worth_granting(credit.left())) && credit.grant(room.limits()) {
+                let (id, limits) = (request.id, credit.limits());
+                send(*link, wire::Credit { id, limits });
+            }
+            needs_tick |= room.is_tight(credit.left());
+        }
+        if needs_tick {
+            let at = Some(now.mono.saturating_add(TICK));
+            self.timers
+                .advance(Timer::Tick(id), &mut subscription.pacing.tick, at);
+        }
+        if !is_watched {
+            self.watched.remove(&id);
+        }
+        let elapsed = now.mono.saturating_since(subscription.replay_announced_at);
+        if subscription.update_starved()
+            || subscription.pacing.is_starved && elapsed >= REPLAY_HEARTBEAT
+        {
+            self.announce_replay(now, id);
+        }
+    }
+}

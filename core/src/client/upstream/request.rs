@@ -1,0 +1,127 @@
+//! One subscription on one link, and the frame that requests it.
+
+use alloc::boxed::Box;
+
+use super::history::{Decision, Terms};
+use super::{Room, Target, Timer, Upstream};
+use crate::LinkId;
+use crate::client::types::UpstreamId;
+use crate::code::SubscribeRefusal;
+use crate::credit::Credit;
+use crate::inbound::continuity::Carrier;
+use crate::link::answer_timer::AnswerTimer;
+use crate::time::{Now, WallMs};
+use crate::wire::{self, Frame, Pace};
+
+/// A pending or accepted subscription on one link.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) id: u64,
+    /// When the request was made. `None` once it is accepted.
+    pub(super) pending: Option<Now>,
+    /// The wait for the answer, and after that for the next frame of the subscription.
+    pub(super) timer: AnswerTimer,
+    pub(super) mesh: [u8; 32],
+    /// The mesh id of the station, if it is on a backbone.
+    pub(super) backbone: Option<[u8; 32]>,
+    /// On a backbone, a snapshot of the carrier whose position was requested.
+    pub(super) predecessor: Option<Box<Carrier<LinkId>>>,
+    /// `None` unless the station is paced at present.
+    pub(super) credit: Option<Credit>,
+    /// Whether the station has sent an event without credit.
+    pub(super) is_overdrawn: bool,
+    pub(super) history: Option<Terms>,
+    /// Whether a replay that ends short of its count has lost something.
+    pub(super) is_counted: bool,
+    /// Whether the station has sent what it had when it was asked.
+    pub(super) is_replayed: bool,
+    /// Whether it has once had nothing more to send.
+    pub(super) is_caught_up: bool,
+}
+
+impl Request {
+    #[inline]
+    pub(super) fn spend(&mut self, bytes: usize) {
+        if let Some(credit) = &mut self.credit {
+            self.is_overdrawn |= !credit.is_left();
+            credit.spend(1, bytes);
+        }
+    }
+
+    /// Whether the station has accepted the subscription and may send no event.
+    pub(super) fn is_starved(&self) -> bool {
+        self.pending.is_none() && self.credit.is_some_and(|credit| !credit.is_left())
+    }
+}
+
+impl Upstream {
+    /// Returns the request for a link, unless the link has the subscription or must wait for it.
+    pub(crate) fn request(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        to: &Target,
+        room: Room,
+        next_id: impl FnOnce() -> Option<u64>,
+    ) -> Option<Frame<'_>> {
+        let (link, backbone) = (to.link, to.backbone());
+        let subscription = self.subscriptions.get_mut(id)?;
+        if subscription.requests.contains_key(&link) {
+            return None;
+        }
+        let history = match subscription.decide(now, to) {
+            Decision::Ask(terms) => Some(terms),
+            Decision::Plain => None,
+            Decision::Wait => return None,
+            Decision::NotKept => {
+                self.handle_refused(now, id, (link, to.configured), SubscribeRefusal::NotKept);
+                return None;
+            }
+        };
+        let request = next_id()?;
+        let subscription = self.subscriptions.get_mut(id)?;
+        let continuity = &subscription.continuity;
+        let predecessor = backbone.and_then(|mesh| continuity.predecessor(&mesh));
+        let saved = predecessor.or_else(|| continuity.saved_carrier(&to.station));
+        let pauses = subscription.pacing.pauses;
+        let is_paced = to.has_credit() && (pauses || saved.is_some() || history.is_some());
+        let credit = is_paced.then(|| Credit::new(room.limits()));
+        let level = saved.map(|carrier| continuity.shown(carrier.level(), now));
+        let since = level.unwrap_or(WallMs::new(0)).saturating_sub(to.behind_ms);
+        let state = Request {
+            id: request,
+            pending: Some(now),
+            timer: AnswerTimer::start(to.clock),
+            mesh: to.mesh,
+            backbone,
+            predecessor: predecessor.map(Box::new),
+            credit,
+            is_overdrawn: false,
+            history,
+            is_counted: history.is_none(),
+            is_replayed: false,
+            is_caught_up: false,
+        };
+        subscription.requests.insert(link, state);
+        self.by_request.insert((link, request), id);
+        let deadline = now.mono.saturating_add(self.timeout);
+        self.timers.insert(deadline, Timer::Answer(link, request));
+        let subscribe = wire::Subscribe {
+            id: request,
+            realm: subscription.realm,
+            filter: &subscription.filter,
+            resume: saved.map(|carrier| carrier.position()),
+        };
+        let Some(credit) = credit else {
+            return Some(Frame::Subscribe(subscribe));
+        };
+        self.watched.insert(id);
+        Some(Frame::SubscribePaced(wire::SubscribePaced {
+            subscribe,
+            limits: credit.limits(),
+            paced: if pauses { Pace::Always } else { Pace::Replay },
+            since: history.map_or(since, |terms| terms.since),
+            history: history.map(|terms| terms.start),
+        }))
+    }
+}

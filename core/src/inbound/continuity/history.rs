@@ -1,0 +1,43 @@
+//! Stations that keep a realm, and can therefore replay from a time instead of a position.
+
+use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
+use crate::time::{Now, WallMs};
+
+impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// The latest level of a mesh, or without one that of any mesh.
+    pub(crate) fn latest_level(&self, now: Now, mesh: Option<&[u8; 32]>) -> Option<WallMs> {
+        let carriers = self.carriers();
+        let selected = carriers.filter(|carrier| mesh.is_none_or(|mesh| carrier.mesh == *mesh));
+        selected.map(|carrier| self.shown(carrier.level, now)).max()
+    }
+
+    /// The earliest level of any carrier.
+    pub(crate) fn earliest_level(&self, now: Now) -> Option<WallMs> {
+        let carriers = self.carriers();
+        carriers.map(|carrier| self.shown(carrier.level, now)).min()
+    }
+
+    /// Like `handle_accepted`, for a station that replays everything since the level of its mesh.
+    pub(crate) fn handle_accepted_since(
+        &mut self,
+        now: Now,
+        accepted: Accepted<L>,
+    ) -> Option<ContinuityEvent> {
+        let of_mesh = self
+            .carriers()
+            .filter(|carrier| carrier.mesh == accepted.mesh);
+        let Some(&furthest) =
+            of_mesh.max_by_key(|carrier| (carrier.level.mono, carrier.level.wall))
+        else {
+            return self.handle_accepted(now, accepted);
+        };
+        let before = Carrier {
+            position: accepted.position,
+            ..furthest
+        };
+        let resume = Resume::Resumed { count: 0 };
+        let accepted = Accepted { resume, ..accepted };
+        let index = self.slot_for(&accepted)?;
+        self.accept(now, &accepted, index, Some(before), |_, _| true)
+    }
+}
