@@ -122,6 +122,12 @@ impl Now {
         mono.max(self.wall_since(at))
     }
 
+    /// The wall time of a past moment, by the clock that makes it earlier.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn earliest_wall(self, at: Self) -> WallMs {
+        self.before(self.longest_since(at)).wall
+    }
+
     /// Returns the smaller elapsed time of the two clocks.
     #[cfg(feature = "alloc")]
     pub(crate) fn shortest_since(self, at: Self) -> Duration {

@@ -126,7 +126,7 @@ impl StationLimits {
         self.ring_bytes / 8
     }
 
-    /// The most bytes that [`crate::Station::memory`] can report with `pinned` pinned realms,
+    /// The most bytes that [`crate::Station::memory`] can report with `pinned` pinned or kept realms,
     /// saturating at `usize::MAX`.
     pub fn worst_case_bytes(&self, pinned: usize) -> usize {
         let link = sum(&[
@@ -169,6 +169,14 @@ impl StationLimits {
             // Publications that a reader without batch signatures has missed.
             (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
+            // Kept realms: two commits, the tail and the pages. Each may exceed its share once.
+            (1, self.ring_bytes / 2),
+            (
+                pinned,
+                self.publication_bytes
+                    .saturating_mul(5)
+                    .saturating_add(1 << 20),
+            ),
             (2, self.read_bytes),
             (1, self.record_bytes),
             (self.links, 128 + 256),

@@ -113,6 +113,8 @@ pub(super) struct Backpressure {
     queues: BTreeMap<Queue, Congestion>,
     /// The queue for which each deferred link waits, and since when.
     deferred: BTreeMap<LinkId, (Queue, Instant)>,
+    /// The links that wait until a log has stored earlier publications.
+    log_waiters: BTreeSet<LinkId>,
     exempt_until: BTreeMap<Queue, Instant>,
     deadlines: Deadlines<Queue>,
 }
@@ -215,6 +217,18 @@ impl Backpressure {
         released
     }
 
+    pub(super) fn wait_for_log(&mut self, link: LinkId) {
+        self.log_waiters.insert(link);
+    }
+
+    /// Releases the links that wait for a log, because one may have room again.
+    pub(super) fn release_log_waiters(&mut self) -> Released {
+        Released {
+            links: core::mem::take(&mut self.log_waiters).into_iter().collect(),
+            ..Released::default()
+        }
+    }
+
     /// Forgets a queue and releases its publishers.
     pub(super) fn remove_queue(&mut self, queue: Queue) -> Released {
         self.exempt_until.remove(&queue);
@@ -228,6 +242,7 @@ impl Backpressure {
 
     pub(super) fn remove_link(&mut self, link: LinkId) {
         self.end_deferral(link);
+        self.log_waiters.remove(&link);
         for congestion in self.queues.values_mut() {
             congestion.delayed.retain(|(_, answer)| answer.link != link);
         }

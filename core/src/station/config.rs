@@ -1,14 +1,14 @@
 //! The configuration of a [`crate::Station`] and its validation.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use sha2::{Digest, Sha256};
 
-use super::logs::{ENTRY_OVERHEAD, LogChoice};
+use super::logs::{ENTRY_OVERHEAD, LogChoice, Stored};
 use super::records::{Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
@@ -17,6 +17,7 @@ use crate::error::ConfigError;
 use crate::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::record::Record;
+use crate::store::{Contents, Retention};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME, capability};
 use crate::{KeyId, NodeId, RealmId};
 
@@ -70,6 +71,7 @@ pub struct StationConfig {
     pub(crate) peers: Vec<NodeId>,
     mesh_name: Option<String>,
     backbone: Option<BackboneConfig>,
+    kept: BTreeMap<RealmId, Stored>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
     pub(super) slow_subscribers: SlowSubscribers,
@@ -90,6 +92,7 @@ impl StationConfig {
             peers: Vec::new(),
             mesh_name: None,
             backbone: None,
+            kept: BTreeMap::new(),
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
             slow_subscribers: SlowSubscribers::default(),
@@ -173,6 +176,24 @@ impl StationConfig {
         self.mesh_name(name)
     }
 
+    /// Keeps a realm in a [store](crate::store) that has these `contents`. The driver must serve
+    /// the station's requests to it.
+    ///
+    /// The station then stores the realm's publications whether or not anyone subscribes, and
+    /// answers each one after it is on disk. It accepts batch signatures. The queues and caches of
+    /// all kept realms use half of `limits.ring_bytes`, in addition to the rings.
+    #[must_use]
+    pub fn keep(mut self, realm: RealmId, retention: Retention, contents: Contents) -> Self {
+        self.kept.insert(
+            realm,
+            Stored {
+                retention,
+                contents,
+            },
+        );
+        self
+    }
+
     /// How long changed subscriptions are gathered for the peers: up to 500 ms. Default 50 ms.
     #[must_use]
     pub fn interest_interval(mut self, interval: Duration) -> Self {
@@ -252,11 +273,13 @@ impl StationConfig {
             | capability::CREDIT
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
+            | bit(!self.kept.is_empty(), capability::HISTORY)
     }
 
     pub(super) fn log_choice(&self) -> LogChoice {
         LogChoice {
             external: self.backbone_realms(),
+            kept: self.kept.clone(),
             max_entry: self
                 .backbone
                 .as_ref()
@@ -272,7 +295,7 @@ impl StationConfig {
         realms.copied().collect()
     }
 
-    /// The bytes for each of the four queues and caches of a backbone.
+    /// The bytes for each of the four queues and caches of a backbone, or of the kept realms.
     pub(super) fn backbone_budget(&self) -> usize {
         self.limits.ring_bytes / 8
     }
@@ -325,7 +348,7 @@ impl StationConfig {
     ///
     /// # Errors
     /// Names the first setting that is out of range or conflicts with another.
-    pub fn build(self) -> Result<ValidStationConfig, ConfigError> {
+    pub fn build(mut self) -> Result<ValidStationConfig, ConfigError> {
         let refuse = |setting, must| Err(ConfigError { setting, must });
         let limits = &self.limits;
         if !(MIN_MAX_FRAME..=MAX_MAX_FRAME).contains(&self.max_frame) {
@@ -387,6 +410,11 @@ impl StationConfig {
         if self.interest_interval > Duration::from_millis(500) {
             return refuse("interest_interval", "at most 500 ms");
         }
+        if !self.kept.is_empty() && self.backbone.is_some() {
+            return refuse("keep", "empty on a backbone");
+        }
+        self.kept.values().try_for_each(Stored::check)?;
+        self.batch_signatures |= !self.kept.is_empty();
         self.records.check()?;
         self.check_peers(self.peers.len())?;
         self.fit_to_backbone().map(ValidStationConfig)

@@ -3,12 +3,14 @@
 //! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
 //! `transmit` serves a link. `waiting` holds publishers back for slow readers. `backbone` is the
-//! driver's side of the external logs and the relay. `logs`, `mesh`, `realms` and `records` connect
+//! driver's side of the external logs and the relay. `kept` is that of the stores, and reads the
+//! logs of peers. `logs`, `mesh`, `realms` and `records` connect
 //! the part of the same name.
 
 mod anycast;
 mod backbone;
 mod input;
+mod kept;
 mod logs;
 mod mesh;
 mod own;
@@ -84,7 +86,8 @@ struct Counts {
 /// The station verifies each publication once and appends it to the log of its realm. Every
 /// subscription reads the log at its own pace, so links have no queue of events. A subscriber
 /// that falls out of the log receives `skipped` with the exact count. A returning subscriber
-/// resumes from its position, or learns that the position has expired.
+/// resumes from its position, or learns that the position has expired. The log is in memory, unless
+/// the station [keeps](StationConfig::keep) the realm on disk.
 ///
 /// Stations that list each other as [peers](StationConfig::peer) form a mesh. Each forwards the
 /// publications of its own nodes to the interested peers, and replays them after a short outage.
@@ -145,7 +148,7 @@ impl Station {
             links: Links::new(&config),
             realms: Realms::new(limits, &config.pinned, &mut entropy),
             subscriptions: Subscriptions::default(),
-            logs: Logs::new(now.mono, &config.log_choice(), limits, &mut entropy),
+            logs: Logs::new(now, &config.log_choice(), limits, &mut entropy),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             backpressure: Backpressure::new(limits.ring_items, config.waits_for_subscribers()),
             anycast_waits: AnycastWaits::default(),
@@ -169,6 +172,9 @@ impl Station {
             entropy,
             config,
         };
+        for realm in station.logs.kept.keys() {
+            station.realms.keep(*realm, &mut station.entropy);
+        }
         for peer in core::mem::take(&mut station.config.peers) {
             station.insert_peer(now, peer);
         }
@@ -278,6 +284,9 @@ impl Station {
         self.holds.remove_link(link);
         self.anycast_waits.remove_link(link);
         self.records.remove_link(link);
+        for log in self.logs.kept.values_mut() {
+            log.remove_link(now.mono, link);
+        }
         let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {
             return false;

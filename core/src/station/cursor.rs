@@ -14,6 +14,9 @@ pub(super) struct Support {
     /// Whether the link lacks the capability `batch` at a station that has it.
     pub(super) needs_single: bool,
     pub(super) checked_positions: bool,
+    pub(super) history: bool,
+    /// Whether another station reads the log of a kept realm.
+    pub(super) is_peer: bool,
 }
 
 /// What a `subscribe_paced` asks for beyond a `subscribe`.
@@ -84,6 +87,13 @@ impl Cursor {
 
     pub(super) fn pace(&self) -> Option<Pace> {
         Some(self.pacing?.pace)
+    }
+
+    /// For history, the time before which expired publications are not wanted.
+    #[inline]
+    pub(super) fn floor(&self) -> Option<WallMs> {
+        let pacing = self.pacing?;
+        pacing.history.map(|_| pacing.since)
     }
 
     /// Records a turn on the link. Returns whether to send `caught_up` now.

@@ -194,6 +194,11 @@ impl Duplicates {
             .set_seq(entry, mark(publication, Via::Direct, subscribers));
     }
 
+    /// Forgets a publication that was not stored, so that a copy counts as new.
+    pub(super) fn forget(&mut self, publication: &Publication<'_>) {
+        self.entries.forget(&publication.hash());
+    }
+
     /// Drops expired entries and ranges.
     pub(super) fn sweep(&mut self, now: Now) {
         self.entries.sweep(now, SWEEP_SCAN);

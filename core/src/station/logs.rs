@@ -1,35 +1,42 @@
-//! The log of each realm: rings in memory, or an external log that the driver stores.
+//! The log of each realm: rings in memory, the station's own store, or a log that stations share.
 //!
 //! Live delivery, a slow subscriber and a replay are the same operation: a cursor reads a [`Log`].
 
+mod effect;
 mod external;
 mod interface;
+mod kept;
+mod losses;
 mod output;
 mod rings;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+pub(super) use self::effect::Effect;
 use self::external::ExternalLog;
-pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, Effect};
+pub(super) use self::external::{Decoder, ENTRY_OVERHEAD};
 pub(super) use self::interface::{Log, NewEntry, Slot};
+pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
 use self::rings::Rings;
 use crate::RealmId;
 use crate::backbone::Request;
 use crate::limits::{MemoryReport, StationLimits};
 use crate::rng::Entropy;
-use crate::time::Instant;
+use crate::time::{Instant, Now, soonest};
 
 /// Which realm has which log.
 #[derive(Debug)]
 pub(super) struct LogChoice {
     /// The realms with an external log.
     pub(super) external: BTreeSet<RealmId>,
+    /// The realms on the station's own disk.
+    pub(super) kept: BTreeMap<RealmId, Stored>,
     /// The longest entry that an external log accepts, in bytes.
     pub(super) max_entry: usize,
-    /// The bytes that each of these may use over all external logs: unconfirmed entries, tails and
-    /// pages.
+    /// The bytes that each of these may use over all external or kept logs: unconfirmed entries,
+    /// tails and pages.
     pub(super) budget: usize,
     /// Whether all other realms use the rings. Otherwise they have no log, and are refused.
     pub(super) others_in_memory: bool,
@@ -40,24 +47,31 @@ pub(super) struct Logs {
     /// The log of all realms that are kept in memory. They share its limits.
     pub(super) rings: Rings,
     external: BTreeMap<RealmId, ExternalLog>,
+    pub(super) kept: BTreeMap<RealmId, KeptLog>,
     others_in_memory: bool,
 }
 
 impl Logs {
     pub(super) fn new(
-        now: Instant,
+        now: Now,
         choice: &LogChoice,
         limits: &StationLimits,
         entropy: &mut Entropy,
     ) -> Self {
         let open = |&realm: &RealmId| {
             let budget = choice.budget / choice.external.len();
-            let log = ExternalLog::new(now, realm, choice.max_entry, budget, entropy);
+            let log = ExternalLog::new(now.mono, realm, choice.max_entry, budget, entropy);
             (realm, log)
         };
+        let external = choice.external.iter().map(open).collect();
+        let kept = choice.kept.iter().map(|(&realm, stored)| {
+            let budget = choice.budget / choice.kept.len();
+            (realm, KeptLog::new(now, realm, stored, budget, entropy))
+        });
         Self {
             rings: Rings::new(limits),
-            external: choice.external.iter().map(open).collect(),
+            external,
+            kept: kept.collect(),
             others_in_memory: choice.others_in_memory,
         }
     }
@@ -65,6 +79,9 @@ impl Logs {
     /// The log of a realm. `None` if the station does not serve the realm.
     #[inline]
     pub(super) fn get(&self, realm: &RealmId) -> Option<&dyn Log> {
+        if let Some(log) = self.kept.get(realm) {
+            return Some(log);
+        }
         match self.external.get(realm) {
             Some(log) => Some(log),
             None => self.others_in_memory.then_some(&self.rings),
@@ -73,6 +90,9 @@ impl Logs {
 
     #[inline]
     pub(super) fn get_mut(&mut self, realm: &RealmId) -> Option<&mut dyn Log> {
+        if let Some(log) = self.kept.get_mut(realm) {
+            return Some(log);
+        }
         match self.external.get_mut(realm) {
             Some(log) => Some(log),
             None => self.others_in_memory.then_some(&mut self.rings),
@@ -86,6 +106,7 @@ impl Logs {
 
     pub(super) fn are_available(&self) -> bool {
         self.external.values().all(Log::is_available)
+            && self.kept.values().all(KeptLog::is_writable)
     }
 
     pub(super) fn poll_request(&mut self) -> Option<Request> {
@@ -96,13 +117,20 @@ impl Logs {
 
     #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.external.values().map(ExternalLog::poll_timeout).min()
+        let external = self.external.values().map(ExternalLog::poll_timeout).min();
+        self.kept
+            .values()
+            .map(KeptLog::poll_timeout)
+            .fold(external, soonest)
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<Effect> {
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Vec<Effect> {
         let mut effects = Vec::new();
         for log in self.external.values_mut() {
-            log.handle_timeout(now, &mut effects);
+            log.handle_timeout(now.mono, &mut effects);
+        }
+        for log in self.kept.values_mut() {
+            log.handle_timeout(now);
         }
         effects
     }
@@ -121,11 +149,16 @@ impl Logs {
             .filter_map(|(name, total)| Some((name, total?)))
     }
 
-    /// Adds one line for the external logs, if there are any. It includes `other_bytes`.
+    /// Adds one line for the external logs, if there are any. It includes `other_bytes`. The kept
+    /// logs get a line too.
     pub(super) fn report_memory(&self, other_bytes: usize, report: &mut MemoryReport) {
         if let count @ 1.. = self.external.len() {
             let bytes: usize = self.external.values().map(ExternalLog::memory).sum();
             report.add("backbone", count, count, bytes + other_bytes);
+        }
+        if let count @ 1.. = self.kept.len() {
+            let bytes = self.kept.values().map(KeptLog::memory).sum();
+            report.add("kept_realms", count, count, bytes);
         }
     }
 }

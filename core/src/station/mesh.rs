@@ -36,7 +36,7 @@ use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The `id` in the frames of a feed.
-const FEED_ID: u64 = 1;
+pub(super) const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
 const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
 /// Two links within this time come from simultaneous dials. A later dial shows that the peer has
@@ -58,6 +58,8 @@ pub(super) enum MeshEvent {
 pub(super) struct Claimant {
     pub(super) peer: StationRef,
     pub(super) terms: Terms,
+    /// Whether the peer reads the log of the realm, so that its feed carries only anycast.
+    pub(super) reads_log: bool,
 }
 
 #[derive(Debug)]
@@ -145,16 +147,16 @@ impl Mesh {
 
     /// Starts to use an established link. If the peer now has two, returns the one to close.
     ///
-    /// A link is `preferred` if the station with the lower id dialled it.
+    /// A link is `preferred` if the station with the lower id dialled it. If the link is used,
+    /// [`open_feed`](Self::open_feed) must follow.
     pub(super) fn attach(
         &mut self,
         now: Now,
         station: StationRef,
         link: LinkId,
         preferred: bool,
-        links: &mut impl PeerLinks,
+        links: &impl PeerLinks,
     ) -> Option<LinkId> {
-        let id = self.id;
         let peer = self.get_mut(station)?;
         if peer.preferred_until > Some(now.mono) && !preferred {
             return Some(link);
@@ -163,9 +165,29 @@ impl Mesh {
         peer.link = Some(link);
         peer.batches = links.has_batches(link);
         peer.preferred_until = preferred.then(|| now.mono.saturating_add(DIAL_RACE));
-        let (mesh, resume) = (id.as_ref(), peer.reader.position);
-        links.send(link, &Frame::FeedOpen(FeedOpen { mesh, resume }));
+        peer.logs_read.clear();
         replaced
+    }
+
+    /// Asks a peer for its feed.
+    pub(super) fn open_feed(&self, station: StationRef, links: &mut impl PeerLinks) {
+        if let Some(peer) = self.get(station)
+            && let Some(link) = peer.link
+        {
+            let (mesh, resume) = (self.id.as_ref(), peer.reader.position);
+            links.send(link, &Frame::FeedOpen(FeedOpen { mesh, resume }));
+        }
+    }
+
+    /// The peers that have a link.
+    pub(super) fn linked(&self) -> impl Iterator<Item = (StationRef, LinkId)> {
+        let peers = self.peers.iter();
+        peers.filter_map(|peer| Some((peer.station, peer.link?)))
+    }
+
+    /// The time up to which the feed of a peer has no unreported loss.
+    pub(super) fn horizon_of(&self, id: NodeId) -> Option<Now> {
+        Some(self.peers[self.search(id).ok()?].horizon())
     }
 
     /// Records the end of a link. Returns whether the peer is left without one.
@@ -269,6 +291,7 @@ impl Mesh {
             Some(Claimant {
                 peer: peer.station,
                 terms,
+                reads_log: peer.logs_read.contains(&publication.realm),
             })
         };
         self.peers.iter().filter_map(claimant).collect()

@@ -11,7 +11,8 @@ use core::cmp::Reverse;
 use super::shares::Shares;
 use super::status::{RealmInfo, TopicInfo};
 use super::types::{
-    CursorId, Demand, FilterKey, LINGER, RealmIndex, Recording, Rejection, TopicId, new_run,
+    CursorId, Demand, FilterKey, LINGER, RealmIndex, Recording, Rejection, TopicId, WHOLE_REALM,
+    new_run,
 };
 use crate::code::SubscribeRefusal;
 use crate::deadlines::Deadlines;
@@ -45,6 +46,8 @@ struct Interest {
     /// The latest departure of another node. It takes over if `last` exceeds its share, so one
     /// node cannot end another's recording by briefly subscribing to the same filter.
     previous: Option<Departure>,
+    /// Whether the interest stands for a kept realm, and therefore never ends.
+    is_kept: bool,
 }
 
 impl Interest {
@@ -199,6 +202,12 @@ impl Realms {
             && let Some(interest) = realm.interests.get_mut(filter)
         {
             interest.subscribers.retain(|other| *other != cursor);
+            if interest.is_kept {
+                if interest.subscribers.is_empty() {
+                    self.changes.push(id, filter, Some(Demand::Idle));
+                }
+                return Vec::new();
+            }
             let until = now.saturating_add(LINGER);
             let earlier = interest.last.replace(Departure { node, until });
             interest.previous = earlier
@@ -384,6 +393,14 @@ impl Realms {
     pub(super) fn pin(&mut self, id: RealmId, entropy: &mut Entropy) {
         let realm = self.table.entry(id);
         realm.or_insert_with(|| Realm::new(None, entropy)).opened_by = None;
+    }
+
+    /// Pins a realm, and records all of it for as long as the station runs.
+    pub(super) fn keep(&mut self, id: RealmId, entropy: &mut Entropy) {
+        self.pin(id, entropy);
+        if let Some(realm) = self.table.get_mut(&id) {
+            realm.interests.entry(WHOLE_REALM).is_kept = true;
+        }
     }
 
     /// Whether a realm is pinned or has a filter.

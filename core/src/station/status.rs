@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::types::RingWarning;
 use crate::diagnostic::FaultCounts;
 use crate::link::ProbeCounts;
+use crate::store::KeptRealm;
 use crate::time::{Duration, WallMs};
 use crate::wire::{Position, Role};
 use crate::{LinkId, NodeId, RealmId};
@@ -74,6 +75,8 @@ pub struct StationStatus {
     pub topics: usize,
     /// Subscriptions of all links.
     pub subscriptions: usize,
+    /// The kept realms, sorted by id.
+    pub kept: Vec<KeptRealm>,
     /// The last 16 warnings about slow subscribers.
     pub warnings: Vec<RingWarning>,
     /// Invalid and duplicate publications, by reason.
@@ -90,7 +93,7 @@ pub struct RealmInfo {
     pub id: RealmId,
     /// Whether the realm stays open without subscriptions.
     pub pinned: bool,
-    /// The current run and offset. They have no meaning on a backbone.
+    /// The current run and offset. They have no meaning in a kept realm or on a backbone.
     pub position: Position,
     /// The number of distinct filters, including lingering ones.
     pub filters: usize,
@@ -111,6 +114,7 @@ pub struct TopicInfo {
     pub published: u64,
     /// The publications in the ring.
     pub retained: usize,
-    /// The publications that the slowest subscriber has not been sent.
+    /// The publications that the slowest subscriber has not been sent. In a kept realm, this
+    /// includes those of other topics in between.
     pub lag: u64,
 }

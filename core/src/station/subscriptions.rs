@@ -84,13 +84,14 @@ impl Subscriptions {
             .is_some_and(|cursor| cursor.support.needs_single)
     }
 
-    /// The sorted addresses of the cursors whose node and realm are selected.
+    /// The sorted addresses of the nodes' cursors whose node and realm are selected.
     pub(super) fn select(
         &self,
         mut select: impl FnMut(NodeId, RealmId) -> bool,
     ) -> BTreeSet<(LinkId, u64)> {
         let all = self.cursors.iter().map(|(_, cursor)| cursor);
-        let selected = all.filter(|cursor| select(cursor.node, *cursor.realm()));
+        let selected =
+            all.filter(|cursor| !cursor.support.is_peer && select(cursor.node, *cursor.realm()));
         selected.map(|cursor| (cursor.link, cursor.id)).collect()
     }
 

@@ -17,6 +17,9 @@ pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// How long a filter outlives its last subscription.
 pub(super) const LINGER: Duration = Duration::from_secs(120);
 
+/// The filter that a station claims in a realm that it keeps.
+pub(super) const WHOLE_REALM: &str = "**";
+
 /// One subscription of one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CursorId {

@@ -4,10 +4,8 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Submission;
-use crate::LinkId;
 use crate::backbone::{Event, Request};
-use crate::code::{CloseReason, ObjectFault, PublishRefusal, SubscribeRefusal};
-use crate::link::connection::Ending;
+use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
 use crate::station::types::{Origin, RealmIndex};
 use crate::time::Now;
@@ -66,45 +64,6 @@ impl Station {
             }
         }
         None
-    }
-
-    pub(super) fn apply(&mut self, now: Now, effects: Vec<Effect>) {
-        for effect in effects {
-            match effect {
-                Effect::Stored {
-                    origin: (link, id),
-                    subscribers,
-                } => {
-                    self.counts.admitted += 1;
-                    self.answer_if_live(link, id, subscribers);
-                }
-                Effect::Undecided(link) => self.close_undecided(now, link),
-                Effect::Attached(cursor, attached) => self.handle_attached(now, cursor, attached),
-                Effect::Withdraw(realm) => {
-                    self.withdraw(now, SubscribeRefusal::Draining, |_, other| other == realm);
-                }
-                Effect::Wake(cursor) => self.wake(cursor),
-                Effect::Report(code, reason) => self.reports.record(now, code, reason),
-            }
-        }
-    }
-
-    fn is_live(&self, link: LinkId) -> bool {
-        self.links
-            .connections
-            .get(link)
-            .is_some_and(|found| found.is_live())
-    }
-
-    fn answer_if_live(&mut self, link: LinkId, id: u64, subscribers: u64) {
-        if self.is_live(link) {
-            self.links.answer_publish(link, id, Ok(subscribers));
-        }
-    }
-
-    /// No answer would be true, so the end of the link gives the publisher the outcome `unknown`.
-    fn close_undecided(&mut self, now: Now, link: LinkId) {
-        self.end_link(now, link, Ending::Local(CloseReason::Draining));
     }
 
     fn answer_anycast(

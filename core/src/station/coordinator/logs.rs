@@ -1,13 +1,16 @@
-//! Appends publications to the log of their realm, and keeps the rings within their limit.
+//! Appends publications to the log of their realm, and carries out what the logs ask for.
+
+use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
-use crate::NodeId;
-use crate::code::PublishRefusal;
-use crate::station::logs::Slot;
+use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
+use crate::link::connection::Ending;
+use crate::station::logs::{Effect, Slot};
 use crate::station::types::{Queue, RealmIndex, Rejection, TopicId};
 use crate::time::Now;
-use crate::wire::{Publication, Via};
+use crate::wire::{Frame, Publication, Via};
+use crate::{LinkId, NodeId};
 
 /// The most empty rings that are closed at once.
 const MAX_CLOSED_RINGS: usize = 64;
@@ -108,5 +111,57 @@ impl Station {
             }
             self.remove_queue(Queue::Topic(topic));
         }
+    }
+
+    /// Does what a log has asked for.
+    pub(super) fn apply(&mut self, now: Now, effects: Vec<Effect>) {
+        for effect in effects {
+            match effect {
+                Effect::Stored {
+                    origin: (link, id),
+                    subscribers,
+                } => {
+                    self.counts.admitted += 1;
+                    self.answer_if_live(link, id, subscribers);
+                }
+                Effect::Copy((link, id)) => self.answer_if_live(link, id, 1),
+                Effect::Forget(object) => {
+                    if let Ok(lost) = Publication::parse(&object, self.config.signer.0.profile()) {
+                        self.duplicates.forget(&lost);
+                    }
+                }
+                Effect::Unsubscribe(link, id) => self.links.answer(link, &Frame::Unsubscribe(id)),
+                Effect::Recovered(realm) => {
+                    for (station, link) in self.mesh.linked().collect::<Vec<_>>() {
+                        self.request_log(now, station, link, realm);
+                    }
+                }
+                Effect::Undecided(link) => self.close_undecided(now, link),
+                Effect::Attached(cursor, attached) => self.handle_attached(now, cursor, attached),
+                Effect::Withdraw(realm) => {
+                    self.withdraw(now, SubscribeRefusal::Draining, |_, other| other == realm);
+                }
+                Effect::Wake(cursor) => self.wake(cursor),
+                Effect::Report(code, reason) => self.reports.record(now, code, reason),
+            }
+        }
+    }
+
+    pub(super) fn is_live(&self, link: LinkId) -> bool {
+        self.links
+            .connections
+            .get(link)
+            .is_some_and(|found| found.is_live())
+    }
+
+    pub(super) fn answer_if_live(&mut self, link: LinkId, id: u64, subscribers: u64) {
+        if self.is_live(link) {
+            self.links.answer_publish(link, id, Ok(subscribers));
+        }
+    }
+
+    /// No answer would be true, so the end of the link gives the publisher the outcome `unknown`.
+    pub(super) fn close_undecided(&mut self, now: Now, link: LinkId) {
+        self.end_link(now, link, Ending::Local(CloseReason::Draining));
     }
 }

@@ -12,11 +12,12 @@ use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
 use crate::station::mesh::MeshEvent;
 use crate::station::types::{
-    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, new_run,
+    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
+    new_run,
 };
 use crate::time::Now;
 use crate::wire::capability::MESH;
-use crate::wire::{Frame, Lookahead, ResumeOutcome, Role, Via};
+use crate::wire::{Frame, Lookahead, Publication, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
 
 /// Checks that another station can act as a peer.
@@ -48,6 +49,9 @@ impl Station {
             .collect();
         self.links.connections.add_capability(MESH);
         let station = self.mesh.add(now, peer, &self.config.limits, &filters);
+        for log in self.logs.kept.values_mut().filter(|_| station.is_some()) {
+            log.add_peer(now, peer);
+        }
         self.update_mesh(now);
         station
     }
@@ -64,6 +68,9 @@ impl Station {
             self.end_link(now, link, Ending::Local(CloseReason::Normal));
         }
         self.remove_queue(Queue::Feed(station));
+        for log in self.logs.kept.values_mut() {
+            log.remove_peer(peer);
+        }
         self.update_mesh(now);
         true
     }
@@ -136,11 +143,18 @@ impl Station {
             self.refuse_peer(now, link, reason);
         } else if self.draining {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
-        } else if let Some(spare) = self
-            .mesh
-            .attach(now, station, link, preferred, &mut self.links)
-        {
-            self.end_link(now, spare, Ending::Local(CloseReason::Replaced));
+        } else {
+            let spare = self.mesh.attach(now, station, link, preferred, &self.links);
+            if let Some(spare) = spare {
+                self.end_link(now, spare, Ending::Local(CloseReason::Replaced));
+            }
+            if spare != Some(link) {
+                // The peer must know which realms to leave out of the feed.
+                for realm in self.logs.kept.keys().copied().collect::<Vec<_>>() {
+                    self.request_log(now, station, link, realm);
+                }
+                self.mesh.open_feed(station, &mut self.links);
+            }
         }
         if self.links.station(link).is_some() {
             self.share_records(now, link);
@@ -162,6 +176,9 @@ impl Station {
         frame: &Frame<'_>,
         ahead: &mut Lookahead<'_>,
     ) -> Result<Intake, LinkError> {
+        if let Some(result) = self.handle_log_frame(now, link, station, frame, ahead) {
+            return result;
+        }
         match frame {
             Frame::FeedOpen(open) if self.mesh.is_foreign(open) => {
                 self.refuse_peer(now, link, "mesh_mismatch");
@@ -208,16 +225,23 @@ impl Station {
             return Some(Intake::Open);
         };
         let peer = self.mesh.get(station)?;
-        let input = Submission {
-            publication,
-            sender: peer.id,
-            via: Via::Mesh,
-            claimants: Vec::new(),
-            origin: None,
-            topic: self.ring_of(&publication),
-            verified: false,
+        let (sender, may_wait) = (peer.id, peer.may_wait(now.mono));
+        let kept = self
+            .logs
+            .kept
+            .get(&publication.realm)
+            .filter(|_| !publication.one);
+        let is_kept = kept.is_some();
+        if kept.is_some_and(|log| !log.uses_feed(sender)) {
+            self.mesh.get_mut(station)?.finish_event(false);
+            return Some(Intake::Open);
+        }
+        let input = self.relayed(sender, publication);
+        let wait = match may_wait {
+            true => self.defer(now, link, &input),
+            false => self.wait_for_log(link, &input),
         };
-        if peer.may_wait(now.mono) && self.defer(now, link, &input).is_some() {
+        if wait.is_some() {
             return Some(Intake::Later);
         }
         self.backpressure.end_deferral(link);
@@ -234,16 +258,43 @@ impl Station {
             None | Some(BadKeyForm | KeyIdMismatch | SignatureInvalid) => {}
             Some(reason) => {
                 self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
-                let cursors = self
-                    .realms
-                    .interrupt_topic(&publication.realm, publication.topic);
-                self.report_hole(now, &cursors, hole);
+                match self
+                    .logs
+                    .kept
+                    .get_mut(&publication.realm)
+                    .filter(|_| is_kept)
+                {
+                    Some(log) => log.handle_feed_hole(now, hole),
+                    None => {
+                        let cursors = self
+                            .realms
+                            .interrupt_topic(&publication.realm, publication.topic);
+                        self.report_hole(now, &cursors, hole);
+                    }
+                }
                 if publication.one && self.verifier.verify(publication).is_ok() {
                     self.add_dead_letter(now, &input);
                 }
             }
         }
         Some(Intake::Open)
+    }
+
+    pub(super) fn relayed<'a>(
+        &self,
+        sender: NodeId,
+        publication: Publication<'a>,
+    ) -> Submission<'a> {
+        Submission {
+            publication,
+            sender,
+            via: Via::Mesh,
+            claimants: Vec::new(),
+            origin: None,
+            topic: self.ring_of(&publication),
+            verified: false,
+            floor: None,
+        }
     }
 
     /// Passes changed filters to the mesh, and the mesh's events to the subscriptions.
@@ -254,10 +305,15 @@ impl Station {
         }
         while let Some(event) = self.mesh.poll_event() {
             match event {
-                MeshEvent::Hole(key, hole) => {
-                    let cursors = self.realms.interrupt_filter(&key);
-                    self.report_hole(now, &cursors, hole);
-                }
+                MeshEvent::Hole(key, hole) => match self.logs.kept.get_mut(&key.0) {
+                    // This claim includes the others of its realm.
+                    Some(log) if &*key.1 == WHOLE_REALM => log.handle_feed_hole(now, hole),
+                    Some(_) => {}
+                    None => {
+                        let cursors = self.realms.interrupt_filter(&key);
+                        self.report_hole(now, &cursors, hole);
+                    }
+                },
                 MeshEvent::Answered(key) => {
                     self.answer_if_confirmed(now, &key);
                     self.mesh.retry_anycasts(&mut self.links);
@@ -274,6 +330,9 @@ impl Station {
             }
         }
         self.logs.rings.set_horizon(self.mesh.horizon());
+        for log in self.logs.kept.values_mut() {
+            log.follow_feeds(|peer| Some(now.earliest_wall(self.mesh.horizon_of(peer)?)));
+        }
     }
 
     fn terms(&self, key: &FilterKey, demand: Demand) -> Terms {

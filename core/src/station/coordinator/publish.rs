@@ -234,6 +234,7 @@ impl Station {
             origin: None,
             topic: self.ring_of(&publication),
             verified: false,
+            floor: None,
         }
     }
 
@@ -273,6 +274,8 @@ impl Station {
         let fingerprint = match self.verify(now, input, ahead)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
+            // A log may hold a copy, but it must not miss an entry of a peer.
+            Some(Lookup::Evicted) if input.floor.is_some() => None,
             Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
@@ -297,18 +300,14 @@ impl Station {
             Destination::Relay(_) => None,
         };
         if let Some(fingerprint) = &fingerprint {
-            self.duplicates
-                .insert(
-                    now,
-                    publication,
-                    fingerprint,
-                    input.via,
-                    subscribers.unwrap_or(1),
-                )
-                .map_err(|_| {
-                    let rejection = self.dedup_full();
-                    self.hold(input, rejection)
-                })?;
+            let reached = subscribers.unwrap_or(1);
+            let remembered =
+                self.duplicates
+                    .insert(now, publication, fingerprint, input.via, reached);
+            if remembered.is_err() && input.floor.is_none() {
+                let rejection = self.dedup_full();
+                return Err(self.hold(input, rejection));
+            }
         }
         // A publication whose answer is outstanding counts when it is stored. The station that
         // takes a relayed anycast counts that.
@@ -338,12 +337,15 @@ impl Station {
             .logs
             .get(&publication.realm)
             .ok_or(PublishRefusal::NotAllowed)?;
-        if !log.is_available() {
-            return Err(self.hold(input, PublishRefusal::Draining.into()));
+        if let Some(reason) = log.refusal(publication) {
+            return Err(self.hold(input, reason.into()));
         }
-        // Copies meet in a shared log, or at the station that takes a relayed anycast.
+        let freshness = Freshness::at(now.wall);
+        // Copies meet in a shared log, or at the station that takes a relayed anycast. Subscribers
+        // recognise those of an expired publication by their numbers.
         let is_untracked = match publication.one {
             true => self.relay_origin(input).is_some(),
+            false if input.floor.is_some() => freshness.is_expired(publication.expires_at()),
             false => log.is_shared(),
         };
         let mut verify = |hash: Option<&_>| {
@@ -352,7 +354,7 @@ impl Station {
                 Some(hash) => self.verifier.verify_hashed(publication, hash)?,
                 None => self.verifier.verify(publication)?,
             }
-            publication.check_dates(Freshness::at(now.wall))
+            publication.check_dates(freshness.back_to(input.floor))
         };
         let lookup = match is_untracked {
             true => verify(None).map(|()| None),
@@ -414,7 +416,11 @@ impl Station {
             self.mesh
                 .forward(input.feeds(), copy.bytes, &mut self.links);
         }
-        let subscribers = Some(subscribers);
+        let log = self.logs.get_mut(&copy.realm).filter(|_| !copy.one);
+        let is_delayed = log
+            .zip(input.origin)
+            .is_some_and(|(log, origin)| log.delay_copy(origin));
+        let subscribers = (!is_delayed).then_some(subscribers);
         Ok(Admitted { subscribers, topic })
     }
 

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::Station;
 use crate::limits::MemoryReport;
+use crate::station::logs::KeptLog;
 use crate::station::status::{StationLink, StationStatus};
 
 impl Station {
@@ -33,6 +34,7 @@ impl Station {
             interests: self.realms.interests(),
             topics: self.logs.rings.len(),
             subscriptions: self.subscriptions.len(),
+            kept: self.logs.kept.values().map(KeptLog::status).collect(),
             warnings: self.logs.rings.warnings().cloned().collect(),
             faults: self.faults.clone(),
             counters: self.counters(),

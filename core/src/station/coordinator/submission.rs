@@ -7,7 +7,7 @@ use crate::station::logs::{NewEntry, Slot};
 use crate::station::mesh::Claimant;
 use crate::station::types::{Demand, Origin, Queue, Rejection, TopicId};
 use crate::wire::{Publication, Via};
-use crate::{LinkId, NodeId, StationRef};
+use crate::{LinkId, NodeId, StationRef, WallMs};
 
 pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
@@ -24,6 +24,8 @@ pub(super) struct Submission<'a> {
     pub(super) topic: Option<TopicId>,
     /// Whether the signature is known to be valid.
     pub(super) verified: bool,
+    /// For an entry of a peer's log, the time at which it must not have expired.
+    pub(super) floor: Option<WallMs>,
 }
 
 impl Submission<'_> {
@@ -44,10 +46,10 @@ impl Submission<'_> {
         })
     }
 
-    /// The peers that all get the publication. An anycast has none.
+    /// The peers whose feeds all get the publication. An anycast has none.
     pub(super) fn feeds(&self) -> impl Iterator<Item = StationRef> {
-        let all = self.claimants.iter().map(|claimant| claimant.peer);
-        all.filter(|_| !self.publication.one)
+        let all = self.claimants.iter().filter(|_| !self.publication.one);
+        all.filter_map(|claimant| (!claimant.reads_log).then_some(claimant.peer))
     }
 
     pub(super) fn queues(&self, topic: Option<TopicId>) -> impl Iterator<Item = Queue> {

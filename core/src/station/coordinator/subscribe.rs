@@ -25,8 +25,11 @@ impl Station {
             Ok(support) => self.subscribe(now, link, node, (request, paced), support),
             Err(Rejection { reason, limit }) => {
                 self.counts.subscriptions_refused += 1;
-                self.reports
-                    .record(now, DiagnosticCode::RegistrationRefused, reason.text());
+                // A node that only resumes asks again without history.
+                if reason != SubscribeRefusal::NotKept {
+                    self.reports
+                        .record(now, DiagnosticCode::RegistrationRefused, reason.text());
+                }
                 let id = request.id;
                 self.links
                     .answer(link, &Frame::Refused(Refused { id, reason, limit }));
@@ -49,13 +52,7 @@ impl Station {
         if !call::may_subscribe(node, request.filter) {
             return Err(BadFilter.into());
         }
-        let support = Support {
-            needs_single: self.config.batch_signatures && !self.links.has_batches(link),
-            checked_positions: self
-                .links
-                .connections
-                .supports(link, capability::CHECKED_POSITIONS),
-        };
+        let support = self.support(link);
         let log = self.logs.get(&request.realm).ok_or(NotAllowed)?;
         // This station cannot ask the publishers at other stations for single signatures.
         if support.needs_single && log.is_shared() {
@@ -68,12 +65,28 @@ impl Station {
             return Err(NotAllowed.into());
         }
         if paced.is_some_and(|paced| paced.history.is_some()) {
-            return Err(NotKept.into());
+            if !support.history || !self.logs.kept.contains_key(&request.realm) {
+                return Err(NotKept.into());
+            }
+            // The log holds batch signatures, and their publishers can no longer be asked.
+            if support.needs_single {
+                return Err(NotAllowed.into());
+            }
         }
         self.links
             .check_subscribe(link, topic::has_wildcard(request.filter))?;
         self.realms.check_subscribe(node, request)?;
         Ok(support)
+    }
+
+    pub(super) fn support(&self, link: LinkId) -> Support {
+        let supports = |bit| self.links.connections.supports(link, bit);
+        Support {
+            needs_single: self.config.batch_signatures && !self.links.has_batches(link),
+            checked_positions: supports(capability::CHECKED_POSITIONS),
+            history: supports(capability::HISTORY),
+            is_peer: self.links.station(link).is_some(),
+        }
     }
 
     /// Registers a subscription with every part, and attaches its cursor to the realm's log.
@@ -117,6 +130,9 @@ impl Station {
         let Some(cursor) = self.subscriptions.get(id) else {
             return;
         };
+        if cursor.support.is_peer {
+            return self.answer(now, id, attached);
+        }
         let key = cursor.key.clone();
         let replays = match attached.resume {
             ResumeOutcome::Expired { .. } => cursor.pacing.is_some(),
@@ -214,6 +230,10 @@ impl Station {
         if let Some(id) = self.links.unsubscribe(link, id)
             && let Some(cursor) = self.subscriptions.remove(id)
         {
+            if cursor.support.is_peer {
+                self.logs.get_mut(cursor.realm()).map(|log| log.detach(id));
+                return;
+            }
             self.pending.remove(id);
             self.relay.remove_filter(&cursor.key);
             if cursor.support.needs_single

@@ -77,7 +77,7 @@ impl Station {
     }
 
     fn logs_timeout(&mut self, now: Now) {
-        let effects = self.logs.handle_timeout(now.mono);
+        let effects = self.logs.handle_timeout(now);
         self.apply(now, effects);
     }
 

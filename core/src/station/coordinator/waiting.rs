@@ -69,7 +69,15 @@ impl Station {
         self.backpressure
             .defer(now.mono, queues, link, flow_control, length, lag)
             .map(Wait::Readers)
-            .or_else(|| self.is_log_full(publication).then_some(Wait::Driver))
+            .or_else(|| self.wait_for_log(link, input))
+    }
+
+    /// Lets a link wait if the log of a publication must first store earlier ones.
+    pub(super) fn wait_for_log(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
+        self.is_log_full(&input.publication).then(|| {
+            self.backpressure.wait_for_log(link);
+            Wait::Driver
+        })
     }
 
     /// Whether a publication joins the parked ones of its link instead of overtaking them.

@@ -4,7 +4,6 @@
 
 mod appends;
 mod cache;
-mod effect;
 mod entry;
 mod reader;
 mod readers;
@@ -15,11 +14,11 @@ use alloc::vec::Vec;
 
 use self::appends::Appends;
 use self::cache::{Cache, Place};
-pub(in crate::station) use self::effect::Effect;
 pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
 use self::entry::{OFFSETS, Recent, VerifiedEntry};
 use self::reader::Stop;
 use self::readers::Readers;
+use super::effect::Effect;
 use super::interface::{Log, NewEntry, Slot, Written};
 use super::output::Output;
 use crate::RealmId;

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::output::Output;
 use crate::RealmId;
+use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Recording, TopicId};
@@ -14,6 +15,11 @@ use crate::wire::{Position, Publication, Via};
 pub(in crate::station) trait Log {
     /// Whether the log takes publications and cursors at present.
     fn is_available(&self) -> bool;
+
+    /// Why the log refuses a publication at present, if it does.
+    fn refusal(&self, _: &Publication<'_>) -> Option<PublishRefusal> {
+        (!self.is_available()).then_some(PublishRefusal::Draining)
+    }
 
     /// Whether a publication must wait until earlier ones are stored.
     fn is_full(&self) -> bool;
@@ -38,6 +44,11 @@ pub(in crate::station) trait Log {
         realms: &mut dyn RealmIndex,
         wake: &mut dyn FnMut(CursorId),
     ) -> Option<TopicId>;
+
+    /// Takes over the answer to a copy if the original may not be stored yet. Returns whether it did.
+    fn delay_copy(&mut self, _: Origin) -> bool {
+        false
+    }
 
     /// Places a new cursor after `resume` if the replay would be complete, or else at the end.
     /// A paced cursor then starts before what the log still has instead.

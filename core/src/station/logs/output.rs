@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::NodeId;
 use crate::action::COPIED_BODY;
 use crate::code::SkipReason;
 use crate::credit::Credit;
@@ -137,16 +138,23 @@ impl<'a> Output<'a> {
     #[cold]
     pub(in crate::station) fn holes(&mut self, cursor: &mut Cursor) {
         for hole in core::mem::take(&mut cursor.holes) {
-            let skipped = Skipped {
-                id: cursor.id,
-                from: millis_rounded_up(self.now.longest_since(hole.from)),
-                to: 0,
-                count: 0,
-                reason: SkipReason::PeerInterrupted,
-                peer: Some(hole.peer),
-            };
-            Frame::Skipped(skipped).encode_framed(self.bytes);
+            let from = self.now.longest_since(hole.from);
+            self.hole(cursor, hole.peer, from, Duration::ZERO);
         }
+    }
+
+    /// Reports that publications of a peer may be missing, from between `from` and `to` ago.
+    #[cold]
+    pub(super) fn hole(&mut self, cursor: &Cursor, peer: NodeId, from: Duration, to: Duration) {
+        let skipped = Skipped {
+            id: cursor.id,
+            from: millis_rounded_up(from),
+            to: to.min(from).as_millis() as u64,
+            count: 0,
+            reason: SkipReason::PeerInterrupted,
+            peer: Some(peer),
+        };
+        Frame::Skipped(skipped).encode_framed(self.bytes);
     }
 
     /// Says that the subscriber has everything up to `offset`, and everything older than `behind`.
@@ -163,6 +171,11 @@ impl<'a> Output<'a> {
     #[cold]
     pub(in crate::station) fn caught_up(&mut self, cursor: &Cursor) {
         Frame::CaughtUp(cursor.id).encode_framed(self.bytes);
+    }
+
+    #[cold]
+    pub(super) fn replayed(&mut self, cursor: &Cursor) {
+        Frame::Replayed(cursor.id).encode_framed(self.bytes);
     }
 
     pub(super) fn checkpoint(&mut self, cursor: &Cursor, position: Position) {

@@ -1,6 +1,6 @@
 //! The protocol with one peer (WIRE.md section 9.6).
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 
 use super::announcer::Announcer;
 use super::barrier::Barrier;
@@ -13,7 +13,7 @@ use crate::limits::StationLimits;
 use crate::station::types::{FilterKey, Hole, Terms};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
-use crate::{LinkId, NodeId, RunId, StationRef};
+use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
 /// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
@@ -34,6 +34,8 @@ pub(in crate::station) struct Peer {
     pub(super) announcer: Announcer,
     /// Whether the latest link has the capability `batch`.
     pub(super) batches: bool,
+    /// The kept realms whose logs the peer has requested on its latest link.
+    pub(in crate::station) logs_read: BTreeSet<RealmId>,
     barrier: Barrier,
     max_claims: usize,
     discard_at: Option<Instant>,
@@ -53,6 +55,7 @@ impl Peer {
             reader: FeedReader::new(now),
             announcer: Announcer::default(),
             batches: false,
+            logs_read: BTreeSet::new(),
             barrier: Barrier::default(),
             max_claims: limits.claims_per_peer,
             discard_at: None,

@@ -3,24 +3,12 @@
 use super::cache::{Cache, Place, Step};
 use super::entry::{Item, Recent};
 use super::resume::Replay;
+use crate::RunId;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
-use crate::station::logs::output::{Loss, Output};
-use crate::time::Duration;
+use crate::station::logs::losses::{Losses, OpenLoss, age};
+use crate::station::logs::output::Output;
 use crate::wire::{Freshness, Position, Via};
-use crate::{RunId, WallMs};
-
-/// Ages are this much too long, in ms, because the log stamps its entries with another clock.
-const CLOCK_MARGIN_MS: u64 = 1000;
-
-/// A loss that may still grow.
-#[derive(Clone, Copy, Debug)]
-struct OpenLoss {
-    since: WallMs,
-    /// 0 if the number is unknown.
-    count: u64,
-    reason: SkipReason,
-}
 
 /// Why a reader has stopped writing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +32,7 @@ pub(super) struct Reader {
     replayed: Option<Recent>,
     /// The end of a replay after which the subscriber is still behind.
     progress_at: Option<u64>,
-    loss: Option<OpenLoss>,
+    losses: Losses,
     /// The matching publications since the subscription was accepted.
     pub(super) published: u64,
     /// The publications that are known to be unsent.
@@ -85,9 +73,8 @@ impl Reader {
             && cache.confirms(&place).is_none()
         {
             self.place = cache.first_after(read);
-            self.loss = Some(unknown_loss(
-                self.loss.map_or(place.stored_at, |loss| loss.since),
-            ));
+            let since = self.losses.0.map_or(place.stored_at, |loss| loss.since);
+            self.losses.0 = Some(OpenLoss::unknown(since));
         }
     }
 
@@ -95,7 +82,7 @@ impl Reader {
         let stop = self.write_events(to, cache, out);
         // A loss may continue on the next page.
         if stop == Stop::CaughtUp || to.progress_due {
-            self.write_loss(to, out);
+            self.losses.write(to, out);
         }
         if core::mem::take(&mut to.progress_due)
             && let Some(place) = self.place.or_else(|| cache.end())
@@ -124,10 +111,10 @@ impl Reader {
             self.place = Some(place);
             match step {
                 Step::Item(item) => self.write_item(to, place, item, out),
-                Step::Loss(since) => self.add_loss(to, unknown_loss(since), out),
+                Step::Loss(since) => self.losses.add(to, OpenLoss::unknown(since), out),
                 Step::Uncached => return Stop::Needs(place.sequence),
                 Step::Changed => {
-                    self.add_loss(to, unknown_loss(place.stored_at), out);
+                    self.losses.add(to, OpenLoss::unknown(place.stored_at), out);
                     break;
                 }
                 Step::End => break,
@@ -143,49 +130,21 @@ impl Reader {
             return;
         }
         self.lag = self.lag.saturating_sub(1);
-        let loss = |reason| OpenLoss {
-            since: place.stored_at,
-            count: 1,
-            reason,
-        };
+        let loss = |reason| OpenLoss::one(place.stored_at, reason);
         if Freshness::at(out.now.wall).is_expired(item.expires_at) {
-            self.add_loss(to, loss(SkipReason::Expired), out);
+            self.losses.add(to, loss(SkipReason::Expired), out);
         } else if item.object.len() > out.max_object {
-            self.add_loss(to, loss(SkipReason::TooLarge), out);
+            self.losses.add(to, loss(SkipReason::TooLarge), out);
         } else {
-            self.write_loss(to, out);
+            self.losses.write(to, out);
             let index = place.index - 1;
             self.write_checkpoint(to, Place { index, ..place }, out);
             out.event(to, Via::Mesh, place.offset(), &item.object);
         }
     }
 
-    fn add_loss(&mut self, to: &mut Cursor, loss: OpenLoss, out: &mut Output<'_>) {
-        match &mut self.loss {
-            Some(earlier) if earlier.reason == loss.reason => earlier.count += loss.count,
-            _ => {
-                self.write_loss(to, out);
-                self.loss = Some(loss);
-            }
-        }
-    }
-
-    fn write_loss(&mut self, to: &mut Cursor, out: &mut Output<'_>) {
-        if let Some(open) = self.loss.take() {
-            let loss = Loss {
-                count: open.count,
-                from: age(out.now.wall, open.since),
-                to: Duration::ZERO,
-                reason: open.reason,
-            };
-            out.skipped(to, &loss);
-            // The subscriber's position must pass the loss, or a resume would report it again.
-            to.progress_due = true;
-        }
-    }
-
     fn write_progress(&mut self, to: &mut Cursor, place: Place, out: &mut Output<'_>) {
-        self.write_loss(to, out);
+        self.losses.write(to, out);
         self.write_checkpoint(to, place, out);
         out.progress(to, place.offset(), age(out.now.wall, place.stored_at));
     }
@@ -202,16 +161,4 @@ impl Reader {
     pub(super) fn memory(&self) -> usize {
         self.replayed.as_ref().map_or(0, Recent::memory)
     }
-}
-
-fn unknown_loss(since: WallMs) -> OpenLoss {
-    OpenLoss {
-        since,
-        count: 0,
-        reason: SkipReason::Overrun,
-    }
-}
-
-fn age(now: WallMs, then: WallMs) -> Duration {
-    Duration::from_millis(now.since(then).max(0).unsigned_abs() + CLOCK_MARGIN_MS)
 }

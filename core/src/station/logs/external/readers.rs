@@ -5,11 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::cache::{Cache, Place};
-use super::effect::Effect;
 use super::reader::{Reader, Stop};
 use super::resume::{Resume, Verdict};
 use crate::RunId;
 use crate::station::cursor::Cursor;
+use crate::station::logs::effect::Effect;
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};

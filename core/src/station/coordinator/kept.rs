@@ -1,0 +1,222 @@
+//! The driver's side of the stores, and the exchange of kept logs between peers.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use super::submission::Submission;
+use crate::action::Intake;
+use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
+use crate::error::LinkError;
+use crate::station::logs::FrameResult;
+use crate::station::mesh::FEED_ID;
+use crate::station::types::{RealmIndex, Rejection};
+use crate::store::{Event, Request};
+use crate::time::Now;
+use crate::wire::{self, Frame, Lookahead, Refused, SubscribePaced, capability};
+use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
+
+impl Station {
+    /// Returns the next request to the [store](crate::store) of a kept realm.
+    ///
+    /// No action announces one, so poll after every other call, including `poll_transmit`. This
+    /// call can queue actions, even if it returns `None`.
+    pub fn poll_store(&mut self, realm: RealmId) -> Option<Request> {
+        let mut effects = Vec::new();
+        let log = self.logs.kept.get_mut(&realm)?;
+        let request = log.poll_request(self.now, &mut effects);
+        self.apply(self.now, effects);
+        if matches!(request, Some(Request::Commit(_))) {
+            let released = self.backpressure.release_log_waiters();
+            self.resume_publishers(released);
+        }
+        request
+    }
+
+    /// Handles the answer of a [store](crate::store). One that fits no request is ignored.
+    pub fn handle_store(&mut self, now: Now, realm: RealmId, event: Event) {
+        let now = self.advance_clock(now);
+        if let Some(log) = self.logs.kept.get_mut(&realm) {
+            let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
+            let effects = log.handle_event(now, event, matching);
+            self.apply(now, effects);
+            let released = self.backpressure.release_log_waiters();
+            self.resume_publishers(released);
+            self.retry_parked(now);
+        }
+    }
+
+    /// Asks a peer for its log of a kept realm, or falls back to its feed.
+    pub(super) fn request_log(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        link: LinkId,
+        realm: RealmId,
+    ) -> Option<()> {
+        let has_history = self.has_history(link);
+        let (peer, log) = (self.mesh.get(station)?.id, self.logs.kept.get_mut(&realm)?);
+        if has_history {
+            let state = &mut self.links.connections.get_mut(link)?.state;
+            let id = state.last_log_id.max(FEED_ID) + 1;
+            let request = log.request_log(peer, link, id)?;
+            state.last_log_id = id;
+            self.links.answer(link, &request);
+        } else if log.fall_back(peer) {
+            self.report_fallback(now, station);
+        }
+        Some(())
+    }
+
+    fn has_history(&self, link: LinkId) -> bool {
+        self.links.has_credit(link) && self.links.connections.supports(link, capability::HISTORY)
+    }
+
+    fn report_fallback(&mut self, now: Now, station: StationRef) {
+        let (code, reason) = (
+            DiagnosticCode::RegistrationRefused,
+            SubscribeRefusal::NotKept,
+        );
+        self.report_peer(now, station, code, reason.text());
+    }
+
+    /// Handles a peer's frame if it concerns the log of a kept realm, and not the feed.
+    pub(super) fn handle_log_frame(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        frame: &Frame<'_>,
+        ahead: &mut Lookahead<'_>,
+    ) -> Option<Result<Intake, LinkError>> {
+        if self.logs.kept.is_empty() || !self.has_history(link) {
+            return None;
+        }
+        match *frame {
+            Frame::SubscribePaced(ref request) => self.serve_log(now, link, station, request),
+            Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, id),
+            Frame::Subscribed(wire::Subscribed { id, .. })
+            | Frame::Refused(Refused { id, .. })
+            | Frame::Event(wire::Event { id, .. })
+            | Frame::Progress(wire::Progress { id, .. })
+            | Frame::Skipped(wire::Skipped { id, .. })
+            | Frame::Checkpoint(wire::Checkpoint { id, .. })
+            | Frame::CaughtUp(id)
+            | Frame::Replayed(id)
+                if id != FEED_ID =>
+            {
+                return Some(self.read_log(now, (link, id), station, frame, ahead));
+            }
+            _ => return None,
+        }
+        Some(Ok(Intake::Open))
+    }
+
+    /// Lets a peer read the log of a kept realm. It claims nothing, so it attracts no anycast.
+    fn serve_log(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        paced: &SubscribePaced<'_>,
+    ) {
+        let (request, support) = (&paced.subscribe, self.support(link));
+        let checked = match self.logs.kept.contains_key(&request.realm) {
+            _ if self.draining => Err(SubscribeRefusal::Draining.into()),
+            true if support.needs_single => Err(SubscribeRefusal::NotAllowed.into()),
+            true => self.links.check_subscribe(link, false),
+            false => Err(SubscribeRefusal::NotKept.into()),
+        };
+        if let Err(Rejection { reason, limit }) = checked {
+            if reason == SubscribeRefusal::NotKept {
+                self.report_fallback(now, station);
+            }
+            let id = request.id;
+            return self
+                .links
+                .answer(link, &Frame::Refused(Refused { id, reason, limit }));
+        }
+        let Some(peer) = self.mesh.get_mut(station) else {
+            return;
+        };
+        peer.logs_read.insert(request.realm);
+        let id =
+            self.subscriptions
+                .insert(now.mono, link, peer.id, (request, Some(paced)), support);
+        self.links.subscribe(link, request.id, id, false);
+        let found = self
+            .subscriptions
+            .get(id)
+            .zip(self.logs.kept.get_mut(&request.realm));
+        if let Some(attached) =
+            found.and_then(|(cursor, log)| log.place(now, id, cursor, request.resume))
+        {
+            self.handle_attached(now, id, attached);
+        }
+    }
+
+    /// Handles a frame of a log that this station has requested from a peer.
+    fn read_log(
+        &mut self,
+        now: Now,
+        (link, id): (LinkId, u64),
+        station: StationRef,
+        frame: &Frame<'_>,
+        ahead: &mut Lookahead<'_>,
+    ) -> Result<Intake, LinkError> {
+        let connection = self.links.connections.get(link);
+        let connection = connection.filter(|found| id <= found.state.last_log_id);
+        let sent_after = connection.ok_or(LinkError::UnknownId)?.sent_after();
+        let peer = self.mesh.get(station).ok_or(LinkError::UnexpectedFrame)?.id;
+        let mut logs = self.logs.kept.iter_mut();
+        // A request that has ended may still have frames in transit. The next run reads what a
+        // draining station ignores.
+        let found = logs.find(|(_, log)| log.has_request(peer, link, id));
+        let Some((&realm, log)) = found.filter(|_| !self.draining) else {
+            return Ok(Intake::Open);
+        };
+        match (log.handle_peer_frame(now, peer, frame, sent_after)?, frame) {
+            (FrameResult::Event(floor), Frame::Event(event)) => {
+                let admitted = self.admit_entry(now, link, (peer, realm), floor, event, ahead);
+                let Some(refusal) = admitted else {
+                    return Ok(Intake::Later);
+                };
+                if let Err(reason) = refusal {
+                    self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
+                }
+                self.counts.peer_events_received += 1;
+                if let Some(log) = self.logs.kept.get_mut(&realm) {
+                    log.finish_event(peer, event.offset, refusal.is_err());
+                }
+            }
+            (FrameResult::FellBack, _) => self.report_fallback(now, station),
+            _ => {}
+        }
+        Ok(Intake::Open)
+    }
+
+    /// Admits or refuses an entry of a peer's log. `None` if it must wait for a commit.
+    fn admit_entry(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        (peer, realm): (NodeId, RealmId),
+        floor: WallMs,
+        event: &wire::Event<'_>,
+        ahead: &mut Lookahead<'_>,
+    ) -> Option<Result<(), PublishRefusal>> {
+        let publication = match self.parse(link, event.publication) {
+            Ok(publication) if publication.realm == realm && !publication.one => publication,
+            _ => return Some(Err(PublishRefusal::Malformed)),
+        };
+        let input = Submission {
+            floor: Some(floor),
+            ..self.relayed(peer, publication)
+        };
+        if self.wait_for_log(link, &input).is_some() {
+            return None;
+        }
+        let size = self.check_size(event.publication.len());
+        let admitted = size.and_then(|()| self.admit(now, &input, ahead));
+        Some(admitted.map(drop).map_err(|rejection| rejection.reason))
+    }
+}

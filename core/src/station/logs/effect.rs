@@ -1,0 +1,34 @@
+//! The results of input to a log that the driver stores.
+
+use bytes::Bytes;
+
+use crate::code::DiagnosticCode;
+use crate::station::types::{Attached, CursorId, Origin};
+use crate::{LinkId, RealmId};
+
+/// Something that the station must do on behalf of such a log.
+#[derive(Debug)]
+pub(in crate::station) enum Effect {
+    /// Answer a `publish` whose publication is stored.
+    Stored {
+        origin: Origin,
+        subscribers: u64,
+    },
+    /// Answer a `publish` whose publication is a copy of a stored one.
+    Copy(Origin),
+    /// Forget a publication that was not stored, so that its publisher can send it again.
+    Forget(Bytes),
+    /// Send `unsubscribe` with this id to a peer.
+    Unsubscribe(LinkId, u64),
+    /// Request the peers' logs of a realm, because the station can write again.
+    Recovered(RealmId),
+    /// Close a link whose publication may or may not be stored.
+    Undecided(LinkId),
+    /// Answer a `subscribe`.
+    Attached(CursorId, Attached),
+    /// End all subscriptions of a realm.
+    Withdraw(RealmId),
+    /// Give a subscription a turn on its link.
+    Wake(CursorId),
+    Report(DiagnosticCode, &'static str),
+}

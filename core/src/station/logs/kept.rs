@@ -1,0 +1,391 @@
+//! The log of one kept realm, in a store that only this station writes (WIRE.md section 9.11).
+//!
+//! This file schedules the store's work, and passes on its results. A cursor reads the tail in
+//! memory or fetches pages, so a slow subscriber never holds up a publisher.
+
+mod appends;
+mod format;
+mod log;
+mod pages;
+mod peers;
+mod reader;
+mod readers;
+mod runs;
+mod sources;
+mod start;
+mod tail;
+
+use alloc::vec::Vec;
+
+use self::appends::{Appends, Batch};
+use self::format::{Content, Kind, State};
+use self::reader::View;
+use self::readers::{Readers, Turn};
+use self::runs::Runs;
+pub(in crate::station) use self::sources::FrameResult;
+use self::sources::Sources;
+use self::tail::Tail;
+use super::effect::Effect;
+use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::error::ConfigError;
+use crate::rng::Entropy;
+use crate::station::types::{CursorId, new_run};
+use crate::store::{Commit, Contents, Event, Extent, KeptRealm, Read, Request, Retention};
+use crate::time::{Duration, Instant, Now, soonest};
+use crate::wire::{NUMBER_LIMIT, Via};
+use crate::{RealmId, WallMs};
+
+/// Publishers wait while this many bytes wait for the next commit.
+const MAX_COMMIT: usize = 4 << 20;
+/// The wait before a store that has failed, or has removed nothing, is asked again.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The longest wait for the age limit, because the wall clock can jump.
+const CHECK_AGE_EVERY: Duration = Duration::from_secs(30);
+
+/// The settings of a kept realm, and what its store contained at the start.
+#[derive(Clone, Debug)]
+pub(in crate::station) struct Stored {
+    pub(in crate::station) retention: Retention,
+    pub(in crate::station) contents: Contents,
+}
+
+impl Stored {
+    pub(in crate::station) fn check(&self) -> Result<(), ConfigError> {
+        let refuse = |setting, must| Err(ConfigError { setting, must });
+        let extent = self.contents.extent;
+        if self.retention.age < Duration::from_secs(1) {
+            return refuse("keep", "at least 1 s");
+        }
+        if self.retention.bytes < 1 << 20 {
+            return refuse("keep_bytes", "at least 1 MiB");
+        }
+        let is_valid = extent.removed <= extent.last && extent.last < NUMBER_LIMIT / 2;
+        if !is_valid || State::parse(&self.contents.state).is_none() {
+            return refuse(
+                "keep",
+                "given a store that a station of this version has written",
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The request that the store has not answered.
+#[derive(Debug)]
+enum Outstanding {
+    Commit(Instant),
+    Locate(CursorId),
+    Read(CursorId, Read),
+}
+
+#[derive(Debug)]
+pub(in crate::station) struct KeptLog {
+    status: KeptRealm,
+    runs: Runs,
+    appends: Appends,
+    tail: Tail,
+    readers: Readers,
+    sources: Sources,
+    outstanding: Option<Outstanding>,
+    /// Commits and reads take turns.
+    committed_last: bool,
+    /// Whether the store has the current run.
+    has_run: bool,
+    /// Whether to commit even without entries, for the retention or to test the disk.
+    is_commit_due: bool,
+    /// When to check for that next.
+    check_at: Option<Instant>,
+    max_commit: usize,
+}
+
+impl KeptLog {
+    /// The waiting entries, the tail and the pages may each use `budget` bytes.
+    pub(super) fn new(
+        now: Now,
+        realm: RealmId,
+        stored: &Stored,
+        budget: usize,
+        entropy: &mut Entropy,
+    ) -> Self {
+        let Contents { id, extent, state } = &stored.contents;
+        let state = State::parse(state).unwrap_or_default();
+        Self {
+            status: KeptRealm {
+                realm,
+                retention: stored.retention,
+                extent: *extent,
+                is_writable: true,
+                commits: 0,
+                commit_time: Duration::ZERO,
+                failed_commits: 0,
+                damaged_reads: 0,
+            },
+            runs: Runs::new(&state.runs, *id, extent.last, new_run(entropy)),
+            appends: Appends::new(extent.last, extent.last_at),
+            tail: Tail::new(budget),
+            readers: Readers::new(budget),
+            sources: Sources::new(state.sources, stored.retention.age),
+            outstanding: None,
+            committed_last: false,
+            has_run: false,
+            is_commit_due: false,
+            check_at: extent.oldest_at.map(|_| now.mono),
+            max_commit: (budget / 2).min(MAX_COMMIT),
+        }
+    }
+
+    pub(in crate::station) fn status(&self) -> KeptRealm {
+        self.status
+    }
+
+    pub(in crate::station) fn is_writable(&self) -> bool {
+        self.status.is_writable
+    }
+
+    /// Lends out the readers, with what they see of the log.
+    fn readers(&mut self) -> (&mut Readers, View<'_>) {
+        let peers = self.sources.horizon();
+        let view = View {
+            extent: &self.status.extent,
+            runs: &self.runs,
+            tail: &self.tail,
+            horizon: peers.map(|peers| self.appends.horizon().map_or(peers, |own| own.min(peers))),
+        };
+        (&mut self.readers, view)
+    }
+
+    /// The horizon of an entry that is appended at `wall`.
+    fn horizon(&self, wall: WallMs) -> WallMs {
+        self.sources.horizon().map_or(wall, |peers| peers.min(wall))
+    }
+
+    /// The stored time before which entries are too old.
+    fn age_limit(&self, wall: WallMs) -> WallMs {
+        let age = u64::try_from(self.status.retention.age.as_millis()).unwrap_or(u64::MAX);
+        self.appends.stored_time(wall).saturating_sub(age)
+    }
+
+    pub(in crate::station) fn poll_request(
+        &mut self,
+        now: Now,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Request> {
+        while self.outstanding.is_none() {
+            let has_changes = self.appends.has_work() || self.sources.is_dirty();
+            let must_commit = self.is_commit_due || has_changes && self.is_writable();
+            if must_commit && !(self.committed_last && self.readers.is_waiting()) {
+                return Some(self.begin_commit(now));
+            }
+            self.committed_last = false;
+            let (readers, log) = self.readers();
+            match readers.poll(now.wall, log)? {
+                Turn::Done(effect) => effects.push(effect),
+                Turn::Request(id, request) => {
+                    self.outstanding = Some(match &request {
+                        Request::Read(read) => Outstanding::Read(id, read.clone()),
+                        _ => Outstanding::Locate(id),
+                    });
+                    return Some(request);
+                }
+            }
+        }
+        None
+    }
+
+    fn begin_commit(&mut self, now: Now) -> Request {
+        (self.is_commit_due, self.committed_last) = (false, true);
+        self.outstanding = Some(Outstanding::Commit(now.mono));
+        let mut commit = Commit {
+            entries: Vec::new(),
+            state: None,
+            remove_before: self.age_limit(now.wall),
+            max_bytes: self.status.retention.bytes,
+        };
+        if self.is_writable() {
+            commit.entries = self.appends.close(now.wall, self.horizon(now.wall));
+            let begins_run = !self.has_run && !commit.entries.is_empty();
+            let sources = self.sources.begin_commit().cloned();
+            let sources = sources.or_else(|| begins_run.then(|| self.sources.committed().clone()));
+            commit.state = sources.map(|sources| {
+                let runs = self.runs.retain(self.status.extent.removed);
+                State { runs, sources }.encode()
+            });
+        }
+        Request::Commit(commit)
+    }
+
+    /// Handles the store's answer. `subscribers` returns the subscriptions that match a topic.
+    ///
+    /// An answer of the wrong kind is ignored.
+    pub(in crate::station) fn handle_event(
+        &mut self,
+        now: Now,
+        event: Event,
+        subscribers: impl Fn(&str) -> Vec<CursorId>,
+    ) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        match (self.outstanding.take(), event) {
+            (Some(Outstanding::Commit(began)), Event::Committed { is_stored, extent }) => {
+                let before = core::mem::replace(&mut self.status.extent, extent);
+                if is_stored {
+                    let batch = self.finish_commit(now.mono.saturating_since(began), &mut effects);
+                    self.announce(batch, subscribers, &mut effects);
+                } else {
+                    self.abandon(now.mono, &mut effects);
+                }
+                self.schedule_retention(now, &before);
+            }
+            (Some(Outstanding::Locate(id)), Event::Located(located)) => {
+                let (readers, log) = self.readers();
+                effects.extend(readers.handle_located(now.wall, id, log, Some(located)));
+            }
+            (Some(Outstanding::Read(id, read)), Event::Read(page)) => {
+                if page.is_damaged {
+                    self.status.damaged_reads += 1;
+                    effects.push(Effect::Report(DeliveryGap, "log_damaged"));
+                }
+                self.readers.handle_page(id, &read, page, &mut effects);
+            }
+            (outstanding, _) => self.outstanding = outstanding,
+        }
+        effects
+    }
+
+    fn finish_commit(&mut self, took: Duration, effects: &mut Vec<Effect>) -> Batch {
+        let batch = self.appends.finish();
+        self.sources.finish_commit();
+        if !batch.entries.is_empty() {
+            self.has_run = true;
+            self.status.commits += 1;
+            self.status.commit_time += took;
+        }
+        if !core::mem::replace(&mut self.status.is_writable, true) {
+            effects.push(Effect::Report(DeliveryResumed, "log_writable"));
+            effects.push(Effect::Recovered(self.status.realm));
+        }
+        batch
+    }
+
+    /// Wakes the readers of committed entries, and answers their publishers.
+    fn announce(
+        &mut self,
+        batch: Batch,
+        subscribers: impl Fn(&str) -> Vec<CursorId>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let is_own = |bytes: &[u8]| {
+            let kind = Content::parse(bytes).map(|content| content.kind);
+            matches!(kind, Some(Kind::Publication(publication)) if publication.via == Via::Direct)
+        };
+        for run in batch.entries.chunk_by(|a, b| a.0.topic == b.0.topic) {
+            let (first, topic) = (run[0].0.number, &*run[0].0.topic);
+            let mut cursors = if topic.is_empty() {
+                self.readers.nodes()
+            } else {
+                subscribers(topic)
+            };
+            // The log is a subscriber too, so the outcome is always `routed`.
+            let subscribers = cursors.len().max(1) as u64;
+            let origins = run.iter().filter_map(|(.., origin)| *origin);
+            effects.extend(origins.map(|origin| Effect::Stored {
+                origin,
+                subscribers,
+            }));
+            if run.iter().any(|(entry, ..)| is_own(&entry.bytes)) {
+                cursors.extend(self.readers.peers());
+            }
+            for id in cursors {
+                if let Some(reader) = self.readers.get_mut(id) {
+                    reader.add_unread(first, first + run.len() as u64 - 1);
+                    effects.push(Effect::Wake(id));
+                }
+            }
+        }
+        effects.extend(batch.copies.into_iter().map(Effect::Copy));
+        for (entry, ..) in batch.entries {
+            self.tail.push(entry);
+        }
+    }
+
+    /// Forgets everything that is not stored, and stops taking publications.
+    fn abandon(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        self.status.failed_commits += 1;
+        let batches = self.appends.abandon(self.status.extent.last);
+        let lost_since = batches.iter().filter_map(|batch| batch.horizon).min();
+        for batch in batches {
+            for (entry, _, origin) in batch.entries {
+                effects.extend(origin.map(|(link, _)| Effect::Undecided(link)));
+                match Content::parse(&entry.bytes).map(|content| content.kind) {
+                    Some(Kind::Hole(peer, from)) => self.appends.add_hole(peer, from),
+                    Some(Kind::Publication(lost)) => {
+                        effects.push(Effect::Forget(entry.bytes.slice_ref(lost.object)));
+                    }
+                    None => {}
+                }
+            }
+            effects.extend(
+                batch
+                    .copies
+                    .into_iter()
+                    .map(|(link, _)| Effect::Undecided(link)),
+            );
+        }
+        let requests = self.sources.abandon(now, lost_since).into_iter();
+        effects.extend(requests.map(|(link, id)| Effect::Unsubscribe(link, id)));
+        self.collect_holes();
+        if core::mem::take(&mut self.status.is_writable) {
+            effects.push(Effect::Report(DeliveryInterrupted, "log_not_writable"));
+        }
+    }
+
+    fn collect_holes(&mut self) {
+        while let Some((peer, from)) = self.sources.poll_hole() {
+            self.appends.add_hole(peer, from);
+        }
+    }
+
+    /// Whether the store has entries that the retention does not allow.
+    fn exceeds_retention(&self, wall: WallMs) -> bool {
+        let Extent {
+            oldest_at, bytes, ..
+        } = self.status.extent;
+        oldest_at.is_some_and(|at| at < self.age_limit(wall) || bytes > self.status.retention.bytes)
+    }
+
+    /// Continues a removal that is under way, and otherwise waits for the next one.
+    fn schedule_retention(&mut self, now: Now, before: &Extent) {
+        let (extent, limit) = (self.status.extent, self.age_limit(now.wall));
+        self.tail.remove_before(limit);
+        self.is_commit_due = extent.removed > before.removed && self.exceeds_retention(now.wall);
+        let wait = match extent.oldest_at {
+            _ if !self.is_writable() || self.exceeds_retention(now.wall) => Some(RETRY_AFTER),
+            oldest => oldest.map(|at| Duration::from_millis(at.since(limit).unsigned_abs() + 1)),
+        };
+        let wait = wait.map(|wait| wait.clamp(RETRY_AFTER, CHECK_AGE_EVERY));
+        self.check_at = wait.map(|wait| now.mono.saturating_add(wait));
+    }
+
+    #[inline]
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.check_at, self.sources.poll_timeout())
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Now) {
+        self.sources.handle_timeout(now);
+        self.collect_holes();
+        if self.check_at.take_if(|at| *at <= now.mono).is_some() {
+            match !self.is_writable() || self.exceeds_retention(now.wall) {
+                true => self.is_commit_due = true,
+                false => self.schedule_retention(now, &{ self.status.extent }),
+            }
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.appends.memory()
+            + self.tail.memory()
+            + self.readers.memory()
+            + self.runs.memory()
+            + self.sources.memory()
+    }
+}

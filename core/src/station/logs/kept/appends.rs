@@ -1,0 +1,146 @@
+//! The entries that wait for a commit, and the publishers that wait for them.
+//!
+//! One commit is in flight at a time. Everything that arrives meanwhile shares the next one.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::format;
+use super::tail::weight;
+use crate::station::logs::interface::NewEntry;
+use crate::station::types::Origin;
+use crate::store::{Entry, Rank};
+use crate::{NodeId, WallMs};
+
+/// The entries of one commit.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    /// Each entry with its rank, and with the `publish` to answer.
+    pub(super) entries: Vec<(Entry, Option<Rank>, Option<Origin>)>,
+    /// The copies that arrived while their originals may have been in this batch.
+    pub(super) copies: Vec<Origin>,
+    /// The earliest horizon of the entries.
+    pub(super) horizon: Option<WallMs>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Appends {
+    open: Batch,
+    in_flight: Batch,
+    /// The holes that are not entries yet, at most one per peer.
+    holes: BTreeMap<NodeId, WallMs>,
+    /// The number and the stored time of the newest entry.
+    last: (u64, WallMs),
+}
+
+impl Appends {
+    pub(super) fn new(last: u64, last_at: WallMs) -> Self {
+        Self {
+            open: Batch::default(),
+            in_flight: Batch::default(),
+            holes: BTreeMap::new(),
+            last: (last, last_at),
+        }
+    }
+
+    /// The number of the newest entry, committed or not.
+    pub(super) fn last(&self) -> u64 {
+        self.last.0
+    }
+
+    /// The stored time of an entry that is appended at `wall`.
+    pub(super) fn stored_time(&self, wall: WallMs) -> WallMs {
+        self.last.1.max(wall)
+    }
+
+    /// The bytes that wait for the next commit.
+    pub(super) fn open_bytes(&self) -> usize {
+        self.open.bytes
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.open.entries.is_empty() || !self.holes.is_empty()
+    }
+
+    /// The earliest time from which something is known that readers cannot read yet.
+    pub(super) fn horizon(&self) -> Option<WallMs> {
+        let batches = self.open.horizon.into_iter().chain(self.in_flight.horizon);
+        batches.chain(self.holes.values().copied()).min()
+    }
+
+    pub(super) fn push(&mut self, wall: WallMs, horizon: WallMs, new: &NewEntry<'_>) {
+        let publication = new.publication;
+        let topic = match self.open.entries.last() {
+            Some((last, ..)) if *last.topic == *publication.topic => Arc::clone(&last.topic),
+            _ => publication.topic.into(),
+        };
+        let rank = publication.epoch.map(|epoch| Rank {
+            publisher: publication.publisher,
+            epoch,
+            seq: publication.seq,
+        });
+        // The holes follow the publications of their batch.
+        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
+        let bytes = format::publication(horizon, publication, new.via);
+        let entry = self.number(wall, horizon, topic, bytes);
+        self.open.entries.push((entry, rank, new.origin));
+    }
+
+    fn number(&mut self, wall: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {
+        self.last = (self.last.0 + 1, self.stored_time(wall));
+        let entry = Entry {
+            number: self.last.0,
+            stored_at: self.last.1,
+            topic,
+            bytes,
+        };
+        self.open.bytes += weight(&entry);
+        self.open.horizon = Some(self.open.horizon.map_or(horizon, |old| old.min(horizon)));
+        entry
+    }
+
+    pub(super) fn add_hole(&mut self, peer: NodeId, from: WallMs) {
+        let earliest = self.holes.entry(peer).or_insert(from);
+        *earliest = from.min(*earliest);
+    }
+
+    /// Lets a copy wait for the entries that are not committed. Returns `false` if there are none.
+    pub(super) fn push_copy(&mut self, origin: Origin) -> bool {
+        let mut batches = [&mut self.open, &mut self.in_flight].into_iter();
+        let latest = batches.find(|batch| !batch.entries.is_empty());
+        latest.map(|batch| batch.copies.push(origin)).is_some()
+    }
+
+    /// Starts a commit, and returns its entries.
+    pub(super) fn close(&mut self, wall: WallMs, horizon: WallMs) -> Vec<(Entry, Option<Rank>)> {
+        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
+        for (peer, from) in core::mem::take(&mut self.holes) {
+            let entry = self.number(wall, horizon, "".into(), format::hole(horizon, peer, from));
+            self.open.entries.push((entry, None, None));
+        }
+        self.in_flight = core::mem::take(&mut self.open);
+        let entries = self.in_flight.entries.iter();
+        entries
+            .map(|(entry, rank, _)| (entry.clone(), *rank))
+            .collect()
+    }
+
+    /// Ends a commit that has succeeded.
+    pub(super) fn finish(&mut self) -> Batch {
+        core::mem::take(&mut self.in_flight)
+    }
+
+    /// Gives up all entries after a failed commit. `last` is the newest entry in the store.
+    pub(super) fn abandon(&mut self, last: u64) -> [Batch; 2] {
+        self.last.0 = last;
+        [&mut self.in_flight, &mut self.open].map(core::mem::take)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.open.bytes + self.in_flight.bytes
+    }
+}

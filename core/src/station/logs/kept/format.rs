@@ -1,0 +1,182 @@
+//! What a station stores in a kept log: the bytes of an entry, and the state.
+//!
+//! Numbers are big-endian, and times are Unix ms. This is version 1 of the disk log.
+//!
+//! ```text
+//! publication = kind (1) ‖ horizon (8) ‖ expires_at (8) ‖ object
+//! hole        = 04       ‖ horizon (8) ‖ from (8) ‖ peer (32)
+//! state       = count (4) ‖ { first number (8) ‖ run (8) } ‖ { source }
+//! source      = peer (32) ‖ horizon (8) ‖ way (1) ‖ run (8) ‖ offset (8) ‖ floor (8)
+//! ```
+//!
+//! Bit 0 of `kind` marks a publication from a peer, and bit 1 a batch signature. `way` is 0 while it
+//! is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for 2.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use bytes::{Buf, BufMut, Bytes};
+
+use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
+use crate::{NodeId, RunId, WallMs};
+
+const FROM_PEER: u8 = 1;
+const BATCH_SIGNED: u8 = 2;
+const HOLE: u8 = 4;
+const HEADER_BYTES: usize = 17;
+
+/// The contents of an entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Content<'a> {
+    /// Neither this entry nor a later one entered the mesh before this time.
+    pub(super) horizon: WallMs,
+    pub(super) kind: Kind<'a>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Kind<'a> {
+    Publication(StoredPublication<'a>),
+    /// Publications that a peer admitted since this time may be missing.
+    Hole(NodeId, WallMs),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoredPublication<'a> {
+    pub(super) via: Via,
+    pub(super) is_batch_signed: bool,
+    pub(super) expires_at: WallMs,
+    pub(super) object: &'a [u8],
+}
+
+impl<'a> Content<'a> {
+    #[inline]
+    pub(super) fn parse(mut bytes: &'a [u8]) -> Option<Self> {
+        let (kind, horizon) = (bytes.try_get_u8().ok()?, wall(&mut bytes)?);
+        let time = wall(&mut bytes)?;
+        let kind = match kind {
+            HOLE => Kind::Hole(NodeId::new(bytes.try_into().ok()?), time),
+            ..HOLE => Kind::Publication(StoredPublication {
+                via: if kind & FROM_PEER == 0 {
+                    Via::Direct
+                } else {
+                    Via::Mesh
+                },
+                is_batch_signed: kind & BATCH_SIGNED != 0,
+                expires_at: time,
+                object: bytes,
+            }),
+            _ => return None,
+        };
+        Some(Self { horizon, kind })
+    }
+}
+
+pub(super) fn publication(horizon: WallMs, publication: &Publication<'_>, via: Via) -> Bytes {
+    let bit = |is_set, bit| if is_set { bit } else { 0 };
+    let kind = bit(via == Via::Mesh, FROM_PEER) | bit(publication.batch.is_some(), BATCH_SIGNED);
+    entry(kind, horizon, publication.expires_at(), publication.bytes)
+}
+
+pub(super) fn hole(horizon: WallMs, peer: NodeId, from: WallMs) -> Bytes {
+    entry(HOLE, horizon, from, peer.as_bytes())
+}
+
+fn entry(kind: u8, horizon: WallMs, time: WallMs, body: &[u8]) -> Bytes {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
+    bytes.put_u8(kind);
+    bytes.put_u64(horizon.as_millis());
+    bytes.put_u64(time.as_millis());
+    bytes.put_slice(body);
+    bytes.into()
+}
+
+/// What a station has of one peer's publications.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Source {
+    /// Everything that the peer admitted before this time is in the log, or in one of its holes.
+    pub(super) horizon: WallMs,
+    pub(super) way: Way,
+}
+
+/// How the publications of a peer arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// The peer has never answered.
+    Unknown,
+    Feed,
+    /// The place in the peer's log, and the floor of the publications after it.
+    Log(Position, WallMs),
+}
+
+/// What a station must know about its log before it reads an entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct State {
+    /// The runs in order, each with the number of its first entry.
+    pub(super) runs: Vec<(u64, RunId)>,
+    pub(super) sources: BTreeMap<NodeId, Source>,
+}
+
+impl State {
+    pub(super) fn encode(&self) -> Bytes {
+        let mut bytes = Vec::new();
+        bytes.put_u32(self.runs.len() as u32);
+        for (first, run) in &self.runs {
+            bytes.put_u64(*first);
+            bytes.put_slice(run.as_bytes());
+        }
+        for (peer, source) in &self.sources {
+            bytes.put_slice(peer.as_bytes());
+            bytes.put_u64(source.horizon.as_millis());
+            let (way, run, offset, floor) = match source.way {
+                Way::Unknown => (0, [0; 8], 0, 0),
+                Way::Feed => (1, [0; 8], 0, 0),
+                Way::Log(at, floor) => (2, *at.run.as_bytes(), at.offset, floor.as_millis()),
+            };
+            bytes.put_u8(way);
+            bytes.put_slice(&run);
+            bytes.put_u64(offset);
+            bytes.put_u64(floor);
+        }
+        bytes.into()
+    }
+
+    pub(super) fn parse(mut bytes: &[u8]) -> Option<Self> {
+        let (mut state, bytes) = (Self::default(), &mut bytes);
+        if bytes.is_empty() {
+            return Some(state);
+        }
+        // Each round takes bytes, so their length bounds the loop.
+        for _ in 0..bytes.try_get_u32().ok()? {
+            state.runs.push((number(bytes)?, RunId::new(array(bytes)?)));
+        }
+        while !bytes.is_empty() {
+            let (peer, horizon) = (NodeId::new(array(bytes)?), wall(bytes)?);
+            let (way, run) = (bytes.try_get_u8().ok()?, RunId::new(array(bytes)?));
+            let (offset, floor) = (number(bytes)?, wall(bytes)?);
+            let way = match way {
+                0 => Way::Unknown,
+                1 => Way::Feed,
+                2 => Way::Log(Position { run, offset }, floor),
+                _ => return None,
+            };
+            state.sources.insert(peer, Source { horizon, way });
+        }
+        state.runs.is_sorted_by(|a, b| a.0 < b.0).then_some(state)
+    }
+}
+
+fn number(bytes: &mut &[u8]) -> Option<u64> {
+    bytes
+        .try_get_u64()
+        .ok()
+        .filter(|number| *number < NUMBER_LIMIT)
+}
+
+#[inline]
+fn wall(bytes: &mut &[u8]) -> Option<WallMs> {
+    bytes.try_get_u64().ok().map(WallMs::new)
+}
+
+fn array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}

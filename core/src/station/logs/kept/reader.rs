@@ -1,0 +1,421 @@
+//! The place of one accepted subscription in a kept log, and the frames that it sends.
+
+use alloc::sync::Arc;
+
+use super::format::{Content, Kind, StoredPublication};
+use super::pages::{Fetched, Pages};
+use super::runs::Runs;
+use super::tail::Tail;
+use crate::code::SkipReason;
+use crate::station::cursor::Cursor;
+use crate::station::logs::interface::Written;
+use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
+use crate::station::logs::output::Output;
+use crate::store::{Entry, Extent, Page, Read};
+use crate::time::Duration;
+use crate::wire::{Freshness, Position, Via};
+use crate::{RunId, WallMs, topic};
+
+/// A replay sends a `progress` after this many bytes, so that the subscriber's floor rises.
+const PROGRESS_BYTES: usize = 512 * 1024;
+
+/// The parts of a log that its readers see.
+#[derive(Clone, Copy)]
+pub(super) struct View<'a> {
+    pub(super) extent: &'a Extent,
+    pub(super) runs: &'a Runs,
+    pub(super) tail: &'a Tail,
+    /// The time up to which the log has the publications of all peers. `None` without peers.
+    pub(super) horizon: Option<WallMs>,
+}
+
+/// Where a reader begins.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Beginning {
+    /// The subscriber's position.
+    pub(super) position: Position,
+    /// No unsent entry is older than this, as far as the station knows.
+    pub(super) since: WallMs,
+    /// The end of a counted replay.
+    pub(super) counted: Option<u64>,
+    /// A loss to report first.
+    pub(super) loss: Option<OpenLoss>,
+    /// Whether the subscription begins at the end of the log.
+    pub(super) is_live: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Reader {
+    /// `None` for a peer, which gets every topic.
+    filter: Option<Arc<str>>,
+    /// Everything up to this number was sent or passed over.
+    after: u64,
+    /// Nothing above this number matches.
+    last_wanted: u64,
+    /// While the reader sends last values, the position from which it continues afterwards.
+    last_values: Option<u64>,
+    pages: Pages,
+    /// No unsent entry is older than this.
+    since: WallMs,
+    /// The run in the subscriber's position.
+    run: RunId,
+    /// The number after which a `progress` is due.
+    counted: Option<u64>,
+    /// The number after which `replayed` is due.
+    replay_end: Option<u64>,
+    /// The bytes that were sent since the last `progress`.
+    unconfirmed: usize,
+    losses: Losses,
+    /// When a live subscription began, and otherwise 0. Earlier holes do not concern it.
+    began: WallMs,
+    /// A link without `batch` is not owed the batch-signed entries up to this number.
+    joined: u64,
+}
+
+impl Reader {
+    pub(super) fn new(wants: &Wants, beginning: &Beginning, last: u64) -> Self {
+        let start = beginning.position.offset;
+        Self {
+            filter: wants.filter.clone(),
+            after: if wants.last_values { 0 } else { start },
+            last_wanted: last,
+            last_values: wants.last_values.then_some(start),
+            pages: Pages::default(),
+            since: beginning.since,
+            run: beginning.position.run,
+            counted: beginning.counted,
+            replay_end: wants.history.then_some(last),
+            unconfirmed: 0,
+            losses: Losses(beginning.loss),
+            began: if beginning.is_live {
+                beginning.since
+            } else {
+                WallMs::new(0)
+            },
+            joined: 0,
+        }
+    }
+
+    /// Records the newest entry that was admitted before a live subscription got its answer.
+    pub(super) fn join(&mut self, admitted: u64) {
+        if self.began > WallMs::new(0) {
+            self.joined = admitted;
+        }
+    }
+
+    pub(super) fn is_peer(&self) -> bool {
+        self.filter.is_none()
+    }
+
+    pub(super) fn filter(&self) -> Option<&str> {
+        self.filter.as_deref()
+    }
+
+    /// An upper bound on the number of unsent entries.
+    pub(super) fn lag(&self) -> u64 {
+        self.last_wanted.saturating_sub(self.after)
+    }
+
+    /// Records that the new entries from `first` to `last` match.
+    pub(super) fn add_unread(&mut self, first: u64, last: u64) {
+        if self.is_at_end() {
+            self.after = first - 1;
+        }
+        self.last_wanted = last;
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.last_values.is_none() && self.after >= self.last_wanted && self.pages.front().is_none()
+    }
+
+    /// The number above which the reader has not fetched anything, and the last one that it wants.
+    fn unfetched(&self) -> (u64, u64) {
+        let until = self.last_values.unwrap_or(self.last_wanted);
+        (self.after.max(self.pages.through()), until)
+    }
+
+    /// Whether the reader needs a page soon. It fetches one while it still sends the previous one.
+    pub(super) fn needs_page(&self, tail: &Tail, page_bytes: usize) -> bool {
+        let (after, until) = self.unfetched();
+        let is_cached = self.last_values.is_none() && tail.get(after + 1).is_some();
+        after < until && !is_cached && self.pages.bytes() < page_bytes / 2
+    }
+
+    /// The next read. `None` if the retention has left nothing to read.
+    pub(super) fn poll_read(&mut self, extent: &Extent, max_bytes: usize) -> Option<Read> {
+        let (after, until) = self.unfetched();
+        if after < extent.removed {
+            match self.last_values {
+                Some(_) => self.after = extent.removed.min(until).max(self.after),
+                None => self.pages.add_removed(extent.removed, extent.removed_at),
+            }
+        }
+        let after = after.max(extent.removed);
+        (after < until).then(|| Read {
+            after,
+            until,
+            filter: self.filter.clone(),
+            last_values: self.last_values.is_some(),
+            max_bytes,
+        })
+    }
+
+    /// Takes the answer to a read, unless the reader has moved since.
+    pub(super) fn handle_page(&mut self, read: &Read, page: Page) {
+        if self.unfetched().0 == read.after && self.last_values.is_some() == read.last_values {
+            self.pages.add(page, (read.after, read.until));
+        }
+    }
+
+    /// Frees the fetched entries. The reader fetches them again when it needs them.
+    pub(super) fn drop_pages(&mut self) {
+        self.pages = Pages::default();
+    }
+
+    pub(super) fn page_bytes(&self) -> usize {
+        self.pages.bytes()
+    }
+
+    pub(super) fn write(
+        &mut self,
+        to: &mut Cursor,
+        log: View<'_>,
+        out: &mut Output<'_>,
+    ) -> Written {
+        let has_more = self.write_events(to, log, out);
+        let is_caught_up = self.is_at_end();
+        // A loss may continue on the next page.
+        if is_caught_up || to.progress_due {
+            self.losses.write(to, out);
+        }
+        if to.progress_due {
+            self.write_progress(to, log, out);
+        }
+        Written {
+            has_more,
+            is_caught_up,
+            ring: None,
+        }
+    }
+
+    /// Returns whether the output or the credit has stopped the reader.
+    fn write_events(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) -> bool {
+        loop {
+            if self.pages.front().is_none() {
+                self.after = self.unfetched().0;
+                if let Some(start) = self.last_values.take_if(|start| self.after >= *start) {
+                    // The stream has the last values that have changed meanwhile.
+                    (self.after, self.pages) = (start, Pages::default());
+                    self.replay_end = Some(log.extent.last);
+                }
+            }
+            self.write_milestones(to, log, out);
+            if self.is_at_end() {
+                return false;
+            }
+            let cached = match self.pages.front() {
+                Some(_) => None,
+                None => match log
+                    .tail
+                    .get(self.after + 1)
+                    .filter(|_| self.last_values.is_none())
+                {
+                    Some(entry) if !self.matches(entry) => {
+                        self.after += 1;
+                        continue;
+                    }
+                    None => return false,
+                    entry => entry,
+                },
+            };
+            if out.is_full() || !out.credit.is_left() {
+                return true;
+            }
+            match cached {
+                Some(entry) => self.write_entry(to, entry, log, out),
+                None => self.write_fetched(to, log, out),
+            }
+        }
+    }
+
+    fn matches(&self, entry: &Entry) -> bool {
+        let filter = self.filter.as_ref().filter(|_| !entry.topic.is_empty());
+        filter.is_none_or(|filter| topic::matches(filter, &entry.topic))
+    }
+
+    /// Sends the `progress` that ends a count or a replay, or that is due after many bytes.
+    #[inline]
+    fn write_milestones(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
+        if self.last_values.is_some() {
+            return;
+        }
+        let at = if self.is_at_end() {
+            u64::MAX
+        } else {
+            self.after
+        };
+        let is_counted = self.counted.take_if(|end| at >= *end).is_some();
+        let is_replayed = self.replay_end.take_if(|end| at >= *end).is_some();
+        if is_counted || is_replayed || self.unconfirmed >= PROGRESS_BYTES {
+            // The frames of this turn must still end with a due `progress`.
+            let is_due = to.progress_due;
+            self.write_progress(to, log, out);
+            to.progress_due = is_due;
+        }
+        if is_replayed {
+            out.replayed(to);
+        }
+    }
+
+    fn write_fetched(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
+        let (after, loss) = match self.pages.pop() {
+            Some(Fetched::Entry(entry)) => return self.write_entry(to, &entry, log, out),
+            Some(Fetched::Damaged(last)) => (last, OpenLoss::unknown(self.since)),
+            Some(Fetched::Removed(last, at)) => (last, removed(self.since, at)),
+            None => return,
+        };
+        self.after = self.after.max(after);
+        self.losses.add(to, loss, out);
+    }
+
+    fn write_entry(&mut self, to: &mut Cursor, entry: &Entry, log: View<'_>, out: &mut Output<'_>) {
+        self.after = self.after.max(entry.number);
+        let Some(content) = Content::parse(&entry.bytes) else {
+            return self.losses.add(to, OpenLoss::unknown(self.since), out);
+        };
+        if self.last_values.is_none() {
+            self.since = self.time_of(entry, &content);
+        }
+        match content.kind {
+            Kind::Publication(publication) if self.wants(to, entry, &publication) => {
+                self.write_publication(to, entry, &publication, log, out);
+            }
+            Kind::Hole(peer, from) if !self.is_peer() => {
+                let now = out.now.wall;
+                self.losses.write(to, out);
+                let from = age(now, from.max(self.began));
+                out.hole(to, peer, from, elapsed(now, entry.stored_at));
+                to.progress_due = true;
+            }
+            _ => {}
+        }
+    }
+
+    /// A peer has its own links to the other stations, so their horizons do not concern it.
+    fn time_of(&self, entry: &Entry, content: &Content<'_>) -> WallMs {
+        if self.is_peer() {
+            entry.stored_at
+        } else {
+            content.horizon
+        }
+    }
+
+    fn wants(&self, to: &Cursor, entry: &Entry, publication: &StoredPublication<'_>) -> bool {
+        let is_too_old = to
+            .floor()
+            .is_some_and(|floor| Freshness::at(floor).is_expired(publication.expires_at));
+        let is_unreadable = to.support.needs_single && publication.is_batch_signed;
+        !(self.is_peer() && publication.via == Via::Mesh
+            || is_too_old && self.last_values.is_none()
+            || is_unreadable && entry.number <= self.joined)
+    }
+
+    fn write_publication(
+        &mut self,
+        to: &mut Cursor,
+        entry: &Entry,
+        publication: &StoredPublication<'_>,
+        log: View<'_>,
+        out: &mut Output<'_>,
+    ) {
+        let is_history = to.floor().is_some();
+        let is_expired =
+            !is_history && Freshness::at(out.now.wall).is_expired(publication.expires_at);
+        // An unreadable entry counts as expired, because every node knows that reason.
+        let reason = if is_expired || to.support.needs_single && publication.is_batch_signed {
+            SkipReason::Expired
+        } else if publication.object.len() > out.max_object {
+            SkipReason::TooLarge
+        } else {
+            self.losses.write(to, out);
+            let offset = if self.last_values.is_some() {
+                0
+            } else {
+                entry.number
+            };
+            if offset > 0 {
+                self.write_checkpoint(to, log.runs.of(offset), offset - 1, out);
+            }
+            self.unconfirmed += if is_history {
+                publication.object.len()
+            } else {
+                0
+            };
+            return out.event(to, publication.via, offset, publication.object);
+        };
+        self.losses.add(
+            to,
+            OpenLoss::one(self.since.min(entry.stored_at), reason),
+            out,
+        );
+    }
+
+    #[cold]
+    fn write_progress(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
+        self.losses.write(to, out);
+        (to.progress_due, self.unconfirmed) = (false, 0);
+        let now = out.now.wall;
+        let (offset, is_complete) = match self.last_values {
+            Some(start) => (start, false),
+            None if self.is_at_end() => {
+                let horizon = log.horizon.filter(|_| !self.is_peer());
+                self.since = horizon.map_or(now, |horizon| horizon.min(now));
+                (log.extent.last, horizon.is_none())
+            }
+            None => {
+                let next = match self.pages.front() {
+                    Some(Fetched::Entry(entry)) => Some(entry),
+                    Some(_) => None,
+                    None => log.tail.get(self.after + 1),
+                };
+                let time =
+                    next.and_then(|next| Some(self.time_of(next, &Content::parse(&next.bytes)?)));
+                self.since = time.unwrap_or(self.since);
+                (self.after, false)
+            }
+        };
+        // A node takes 0 to mean that it has everything.
+        let behind = match is_complete {
+            true => Duration::ZERO,
+            false => elapsed(now, self.since).max(Duration::from_millis(1)),
+        };
+        self.write_checkpoint(to, log.runs.of(offset), offset, out);
+        out.progress(to, offset, behind);
+    }
+
+    #[inline]
+    fn write_checkpoint(&mut self, to: &Cursor, run: RunId, offset: u64, out: &mut Output<'_>) {
+        if to.support.history && core::mem::replace(&mut self.run, run) != run {
+            out.checkpoint(to, Position { run, offset });
+        }
+    }
+}
+
+/// What a subscription asks of the log.
+#[derive(Clone, Debug)]
+pub(super) struct Wants {
+    /// `None` for a peer.
+    pub(super) filter: Option<Arc<str>>,
+    pub(super) history: bool,
+    pub(super) last_values: bool,
+}
+
+/// The loss of the entries that the retention has removed, up to the stored time `until`.
+pub(super) fn removed(since: WallMs, until: WallMs) -> OpenLoss {
+    OpenLoss {
+        since: since.min(until),
+        until: Some(until),
+        count: 0,
+        reason: SkipReason::Expired,
+    }
+}

@@ -1,0 +1,223 @@
+//! The cursors of one kept log, and their turns at the store.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::Bound::{Excluded, Unbounded};
+
+use super::reader::{Reader, View};
+use super::start::Start;
+use crate::WallMs;
+use crate::station::cursor::Cursor;
+use crate::station::logs::effect::Effect;
+use crate::station::logs::interface::Written;
+use crate::station::logs::output::Output;
+use crate::station::status::TopicInfo;
+use crate::station::types::{Attached, CursorId};
+use crate::store::{Located, Page, Read, Request};
+
+/// The most bytes that one read fetches. A commit waits for at most one read.
+const MAX_PAGE: usize = 512 * 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct Readers {
+    starting: BTreeMap<CursorId, Start>,
+    reading: BTreeMap<CursorId, Reader>,
+    /// The cursors of peers.
+    peers: BTreeSet<CursorId>,
+    /// The cursors that wait for the store. They take turns.
+    waiting: BTreeSet<CursorId>,
+    last_served: Option<CursorId>,
+    /// The cursors that may have pages.
+    paged: BTreeSet<CursorId>,
+    /// The bytes that all pages may use.
+    budget: usize,
+}
+
+/// The result of a cursor's turn at the store.
+pub(super) enum Turn {
+    Request(CursorId, Request),
+    /// The cursor needs no request after all.
+    Done(Effect),
+}
+
+impl Readers {
+    pub(super) fn new(budget: usize) -> Self {
+        Self {
+            budget,
+            ..Self::default()
+        }
+    }
+
+    fn page_bytes(&self) -> usize {
+        (self.budget / 4).clamp(2, MAX_PAGE)
+    }
+
+    /// Adds a cursor. Returns its answer unless the store must be asked first.
+    pub(super) fn insert(
+        &mut self,
+        now: WallMs,
+        id: CursorId,
+        start: Start,
+        log: View<'_>,
+    ) -> Option<Attached> {
+        if start.locate(log).is_none() {
+            return Some(self.accept(now, id, &start, log, None));
+        }
+        self.starting.insert(id, start);
+        self.waiting.insert(id);
+        None
+    }
+
+    fn accept(
+        &mut self,
+        now: WallMs,
+        id: CursorId,
+        start: &Start,
+        log: View<'_>,
+        located: Option<Located>,
+    ) -> Attached {
+        let (attached, beginning) = start.finish(now, log, located);
+        let reader = Reader::new(&start.wants, &beginning, log.extent.last);
+        self.peers.extend(reader.is_peer().then_some(id));
+        self.reading.insert(id, reader);
+        attached
+    }
+
+    pub(super) fn remove(&mut self, id: CursorId) {
+        self.starting.remove(&id);
+        self.reading.remove(&id);
+        for set in [&mut self.peers, &mut self.waiting, &mut self.paged] {
+            set.remove(&id);
+        }
+    }
+
+    pub(super) fn get_mut(&mut self, id: CursorId) -> Option<&mut Reader> {
+        self.reading.get_mut(&id)
+    }
+
+    pub(super) fn peers(&self) -> impl Iterator<Item = CursorId> {
+        self.peers.iter().copied()
+    }
+
+    /// The cursors of nodes.
+    pub(super) fn nodes(&self) -> Vec<CursorId> {
+        let all = self.reading.keys().copied();
+        all.filter(|id| !self.peers.contains(id)).collect()
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Serves the next cursor that waits for the store.
+    pub(super) fn poll(&mut self, now: WallMs, log: View<'_>) -> Option<Turn> {
+        let mut later = self
+            .waiting
+            .range((self.last_served.map_or(Unbounded, Excluded), Unbounded));
+        let id = *later.next().or_else(|| self.waiting.first())?;
+        self.waiting.remove(&id);
+        self.last_served = Some(id);
+        if let Some(start) = self.starting.get(&id) {
+            return Some(match start.locate(log) {
+                Some(locate) => Turn::Request(id, Request::Locate(locate)),
+                None => Turn::Done(self.handle_located(now, id, log, None)?),
+            });
+        }
+        let page_bytes = self.page_bytes();
+        let reader = self.reading.get_mut(&id)?;
+        let read = reader
+            .needs_page(log.tail, page_bytes)
+            .then(|| reader.poll_read(log.extent, page_bytes));
+        Some(match read.flatten() {
+            Some(read) => Turn::Request(id, Request::Read(read)),
+            None => Turn::Done(Effect::Wake(id)),
+        })
+    }
+
+    pub(super) fn handle_located(
+        &mut self,
+        now: WallMs,
+        id: CursorId,
+        log: View<'_>,
+        located: Option<Located>,
+    ) -> Option<Effect> {
+        let start = self.starting.remove(&id)?;
+        Some(Effect::Attached(
+            id,
+            self.accept(now, id, &start, log, located),
+        ))
+    }
+
+    /// Gives a cursor its page. Others lose theirs if there are too many.
+    pub(super) fn handle_page(
+        &mut self,
+        id: CursorId,
+        read: &Read,
+        page: Page,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(reader) = self.reading.get_mut(&id) else {
+            return;
+        };
+        reader.handle_page(read, page);
+        effects.push(Effect::Wake(id));
+        self.paged.insert(id);
+        let mut bytes = 0;
+        // The cursors take turns in rising order, so these go from the newest page to the oldest.
+        let newest_first = self
+            .paged
+            .range(..=id)
+            .rev()
+            .chain(self.paged.range((Excluded(id), Unbounded)).rev());
+        for other in newest_first.copied().collect::<Vec<_>>() {
+            let Some(reader) = self.reading.get_mut(&other) else {
+                continue;
+            };
+            bytes += reader.page_bytes();
+            if reader.page_bytes() == 0 {
+                self.paged.remove(&other);
+            } else if bytes > self.budget && other != id {
+                reader.drop_pages();
+            }
+        }
+    }
+
+    pub(super) fn write(
+        &mut self,
+        id: CursorId,
+        cursor: &mut Cursor,
+        log: View<'_>,
+        out: &mut Output<'_>,
+    ) -> Written {
+        let page_bytes = self.page_bytes();
+        let Some(reader) = self.reading.get_mut(&id) else {
+            cursor.progress_due = false;
+            return Written::default();
+        };
+        let mut written = reader.write(cursor, log, out);
+        if reader.needs_page(log.tail, page_bytes) {
+            // A subscriber without credit would only take pages away from those that read.
+            match out.credit.is_left() {
+                true => drop(self.waiting.insert(id)),
+                false => written.has_more = true,
+            }
+        }
+        written
+    }
+
+    /// Fills in the lag of each subscribed filter. `topics` is sorted by name.
+    pub(super) fn describe(&self, topics: &mut [TopicInfo]) {
+        for reader in self.reading.values() {
+            if let Some(filter) = reader.filter()
+                && let Ok(index) = topics.binary_search_by_key(&filter, |info| &info.name)
+            {
+                topics[index].lag = topics[index].lag.max(reader.lag());
+            }
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let pages: usize = self.reading.values().map(Reader::page_bytes).sum();
+        pages + (self.reading.len() + self.starting.len()) * 2 * size_of::<Reader>()
+    }
+}

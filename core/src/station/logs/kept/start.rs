@@ -1,0 +1,138 @@
+//! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
+
+use super::reader::{Beginning, View, Wants, removed};
+use crate::WallMs;
+use crate::station::cursor::{Cursor, Pacing};
+use crate::station::types::Attached;
+use crate::store::{Locate, Located};
+use crate::wire::{History, Position, ResumeOutcome};
+
+/// A subscription that has no answer yet.
+#[derive(Clone, Debug)]
+pub(super) struct Start {
+    pub(super) wants: Wants,
+    resume: Option<Position>,
+    pacing: Option<Pacing>,
+    /// Whether the link understands the runs of earlier starts.
+    knows_runs: bool,
+}
+
+/// What a request amounts to in the log as it is.
+#[derive(Clone, Copy, Debug)]
+enum Plan {
+    Live,
+    Resume(Position),
+    /// The entries above a number that were stored at or after a time.
+    Replay(u64, WallMs),
+}
+
+impl Start {
+    pub(super) fn new(cursor: &Cursor, resume: Option<Position>) -> Self {
+        let history = cursor.pacing.and_then(|pacing| pacing.history);
+        Self {
+            wants: Wants {
+                filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
+                history: history.is_some(),
+                last_values: history == Some(History::Last),
+            },
+            resume,
+            pacing: cursor.pacing,
+            knows_runs: cursor.support.history,
+        }
+    }
+
+    fn plan(&self, log: View<'_>) -> Plan {
+        let (removed, last) = (log.extent.removed, log.extent.last);
+        let Some(resume) = self.resume else {
+            let since = self
+                .pacing
+                .filter(|pacing| pacing.history == Some(History::Since));
+            return since.map_or(Plan::Live, |pacing| Plan::Replay(removed, pacing.since));
+        };
+        let is_usable = self.knows_runs || resume.run == log.runs.current();
+        let shared = log.runs.shared_until(resume, last).filter(|_| is_usable);
+        match (shared, self.pacing) {
+            (Some(shared), _) if shared == resume.offset && shared >= removed => {
+                Plan::Resume(resume)
+            }
+            (_, None) => Plan::Live,
+            (Some(shared), Some(_)) => Plan::Replay(shared.max(removed), WallMs::new(0)),
+            (None, Some(pacing)) => Plan::Replay(removed, pacing.since),
+        }
+    }
+
+    /// What the store must find out before the subscription can be answered, if anything.
+    pub(super) fn locate(&self, log: View<'_>) -> Option<Locate> {
+        let (after, since, filter) = match self.plan(log) {
+            Plan::Live => return None,
+            Plan::Resume(resume) => (
+                resume.offset,
+                WallMs::new(0),
+                Some(self.wants.filter.clone()?),
+            ),
+            Plan::Replay(after, since) => (after, since, None),
+        };
+        let is_needed = filter.is_some() || since > WallMs::new(0);
+        (is_needed && after < log.extent.last).then_some(Locate {
+            after,
+            since,
+            filter,
+        })
+    }
+
+    /// The answer, and the place of the reader. `located` is the store's answer to `locate`.
+    pub(super) fn finish(
+        &self,
+        now: WallMs,
+        log: View<'_>,
+        located: Option<Located>,
+    ) -> (Attached, Beginning) {
+        let (extent, plan) = (log.extent, self.plan(log));
+        let at = |offset| Position {
+            run: if self.knows_runs {
+                log.runs.of(offset)
+            } else {
+                log.runs.current()
+            },
+            offset,
+        };
+        let mut beginning = Beginning {
+            position: at(extent.last),
+            since: self.pacing.map_or(extent.removed_at, |pacing| pacing.since),
+            counted: None,
+            loss: None,
+            is_live: false,
+        };
+        let mut attached = Attached {
+            position: beginning.position,
+            resume: match self.resume {
+                Some(_) => ResumeOutcome::Expired {
+                    oldest: extent.removed + 1,
+                },
+                None => ResumeOutcome::None,
+            },
+        };
+        match plan {
+            Plan::Live => (beginning.since, beginning.is_live) = (now, true),
+            Plan::Resume(resume) => {
+                let counted =
+                    located.filter(|found| found.count > 0 && found.until > resume.offset);
+                let count = counted.map_or(0, |found| found.count);
+                let offset = counted.map_or(resume.offset, |found| found.until.min(extent.last));
+                (beginning.position, beginning.counted) = (resume, Some(offset));
+                attached.position = Position { offset, ..resume };
+                attached.resume = ResumeOutcome::Resumed { count };
+            }
+            Plan::Replay(after, since) => {
+                let after = located.map_or(after, |found| found.after.clamp(after, extent.last));
+                (beginning.position, attached.position) = (at(after), at(after));
+                let is_cut =
+                    since > WallMs::new(0) && extent.removed > 0 && extent.removed_at >= since;
+                // After a failed resume, the outcome already gives a gap.
+                beginning.loss =
+                    (is_cut && self.resume.is_none()).then(|| removed(since, extent.removed_at));
+            }
+        }
+        (attached, beginning)
+    }
+}
