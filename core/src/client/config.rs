@@ -70,11 +70,14 @@ pub struct ClientConfig {
     pub(crate) max_frame: u32,
     pub(crate) probe_every: Duration,
     pub(crate) verification: Verification,
+    is_verification_set: bool,
     pub(crate) batches: Batches,
     pub(crate) last_epoch: u64,
     pub(crate) keep_epochs: bool,
     pub(crate) realm_keys: BTreeMap<RealmId, KeyId>,
     pub(crate) limits: ClientLimits,
+    held_per_key: Option<u32>,
+    lookups_per_window: Option<u32>,
 }
 
 impl ClientConfig {
@@ -90,11 +93,14 @@ impl ClientConfig {
             max_frame: DEFAULT_MAX_FRAME,
             probe_every: PROBE_EVERY,
             verification: Verification::Here,
+            is_verification_set: false,
             batches: Batches::Off,
             last_epoch: 0,
             keep_epochs: false,
             realm_keys: BTreeMap::new(),
             limits: ClientLimits::default(),
+            held_per_key: None,
+            lookups_per_window: None,
         }
     }
 
@@ -162,6 +168,7 @@ impl ClientConfig {
     #[must_use]
     pub fn verification(mut self, verification: Verification) -> Self {
         self.verification = verification;
+        self.is_verification_set = true;
         self
     }
 
@@ -205,6 +212,30 @@ impl ClientConfig {
         self
     }
 
+    /// Sets [`SourceLimits::held_per_key`] to exactly this value. Neither [`limits`](Self::limits)
+    /// nor [`trust`](Self::trust) changes it.
+    #[must_use]
+    pub fn held_per_key(mut self, facts: u32) -> Self {
+        self.held_per_key = Some(facts);
+        self
+    }
+
+    /// Sets [`SourceLimits::lookups_per_window`] to exactly this value. Neither
+    /// [`limits`](Self::limits) nor [`trust`](Self::trust) changes it.
+    #[must_use]
+    pub fn lookups_per_window(mut self, lookups: u32) -> Self {
+        self.lookups_per_window = Some(lookups);
+        self
+    }
+
+    /// The limits, the last epoch, and the verification if it was set. A driver reads them so that
+    /// it does not overwrite them.
+    #[doc(hidden)]
+    pub fn chosen(&self) -> (&ClientLimits, u64, Option<Verification>) {
+        let verification = self.is_verification_set.then_some(self.verification);
+        (&self.limits, self.last_epoch, verification)
+    }
+
     /// Sets the key that signs a realm's records.
     ///
     /// The client then resolves [`Members`](crate::Sources::Members) and
@@ -213,6 +244,10 @@ impl ClientConfig {
     /// A whole burst can arrive before a station's answer. If `held_per_key` has its default, it
     /// therefore rises to 32,768. The default queue of such a subscription grows by `held_per_key`,
     /// unless it pauses when full. A default `lookups_per_window` rises to 4096.
+    ///
+    /// A field of [`ClientLimits`] cannot show whether it was assigned. To keep either limit at 64,
+    /// call [`held_per_key`](Self::held_per_key) or
+    /// [`lookups_per_window`](Self::lookups_per_window).
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
         self.realm_keys.insert(realm, realm_key);
@@ -224,10 +259,12 @@ impl ClientConfig {
             return self;
         }
         let (limits, defaults) = (&mut self.limits.sources, SourceLimits::default());
-        if limits.held_per_key == defaults.held_per_key {
+        if self.held_per_key.is_none() && limits.held_per_key == defaults.held_per_key {
             limits.held_per_key = HELD_PER_KEY;
         }
-        if limits.lookups_per_window == defaults.lookups_per_window {
+        if self.lookups_per_window.is_none()
+            && limits.lookups_per_window == defaults.lookups_per_window
+        {
             limits.lookups_per_window = LOOKUPS_PER_WINDOW;
         }
         self
@@ -237,7 +274,12 @@ impl ClientConfig {
     ///
     /// # Errors
     /// Names the first setting that is out of range or conflicts with another.
-    pub fn build(self) -> Result<ValidClientConfig, ConfigError> {
+    pub fn build(mut self) -> Result<ValidClientConfig, ConfigError> {
+        let sources = &mut self.limits.sources;
+        sources.held_per_key = self.held_per_key.unwrap_or(sources.held_per_key);
+        sources.lookups_per_window = self
+            .lookups_per_window
+            .unwrap_or(sources.lookups_per_window);
         let refuse = |setting, must| Err(ConfigError { setting, must });
         let limits = &self.limits;
         if self.stations.len() > limits.links {
@@ -319,5 +361,26 @@ impl ValidClientConfig {
             .iter()
             .enumerate()
             .map(|(n, pin)| (StationRef(n as u16), *pin))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crypto::SecretKey;
+
+    #[test]
+    fn a_realm_key_raises_only_the_limits_that_were_not_set() {
+        let fitted = |change: fn(ClientConfig) -> ClientConfig| {
+            let config = change(ClientConfig::new(SecretKey::from_seed([1; 32])))
+                .trust(RealmId::of_name("demo"), KeyId::new([2; 32]))
+                .limits(ClientLimits::default());
+            let sources = config.build().unwrap().0.fit_to_resolver().limits.sources;
+            (sources.held_per_key, sources.lookups_per_window)
+        };
+        assert_eq!(fitted(|config| config), (32_768, 4096));
+        assert_eq!(fitted(|config| config.held_per_key(64)), (64, 4096));
+        assert_eq!(fitted(|config| config.lookups_per_window(64)), (32_768, 64));
+        assert_eq!(fitted(|config| config.held_per_key(7)), (7, 4096));
     }
 }
