@@ -48,7 +48,7 @@ impl Victim {
         let facts = self.facts.many(after(0), count + PUBLISHERS.count());
         let pairs = facts.iter().zip(&facts[PUBLISHERS.count()..]);
         pairs
-            .map(|(fact, next)| signed_as(fact, view(next).signature))
+            .map(|(fact, next)| signed_as(fact, view(next).raw_signature()))
             .collect()
     }
 }

@@ -54,7 +54,7 @@ fn received(bytes: &[u8], profile: Profile) {
     let parsed = Publication::parse(bytes, profile).expect("what opens parses");
     assert_eq!(parsed.key[..], decoded.key);
     assert_eq!(parsed.tbs, decoded.tbs);
-    assert_eq!(parsed.signature, signature);
+    assert_eq!(parsed.raw_signature(), signature);
     assert_eq!(parsed.batch.is_some(), decoded.signature.len() > 64);
     assert_eq!(parsed.publisher.as_bytes()[..], decoded.publisher);
     assert_eq!(parsed.realm.as_bytes()[..], decoded.realm);

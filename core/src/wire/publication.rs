@@ -57,7 +57,10 @@ pub struct Publication<'a> {
     pub key: &'a [u8; 32],
     /// The signed bytes ("to be signed").
     pub tbs: &'a [u8],
-    /// The signature. All publications of a batch share it.
+    /// The signature without a batch's path. All publications of a batch share it.
+    #[deprecated(
+        note = "`key`, `tbs` and `signature` do not prove a batch-signed publication: store `bytes`, or call `raw_signature`"
+    )]
     pub signature: &'a [u8; 64],
     /// The place in its batch, or `None` if the publication is signed singly.
     pub batch: Option<BatchProof<'a>>,
@@ -132,7 +135,7 @@ impl<'a> Publication<'a> {
                 .is_some_and(|root| root.verify(key)),
             None => {
                 key.as_bytes() == self.key
-                    && key.verify(PUBLICATION_LABEL, self.tbs, self.signature)
+                    && key.verify(PUBLICATION_LABEL, self.tbs, self.raw_signature())
             }
         }
     }
@@ -155,14 +158,23 @@ impl<'a> Publication<'a> {
     /// Computes the root of a batch-signed publication from its `hash` and its own path.
     pub(crate) fn signed_root(&self, hash: &PublicationHash) -> Option<SignedRoot> {
         let proof = self.batch?;
-        Some(proof.signed_root(self.key, self.signature, proof.root(hash)))
+        Some(proof.signed_root(self.key, self.raw_signature(), proof.root(hash)))
+    }
+
+    /// Returns the 64 bytes of the signature. In a batch they sign the root, not `tbs`.
+    ///
+    /// To keep a proof of the publication, store [`bytes`](Self::bytes).
+    #[inline]
+    #[allow(deprecated, reason = "the field's replacement")]
+    pub const fn raw_signature(&self) -> &'a [u8; 64] {
+        self.signature
     }
 
     /// Returns a value for recognising copies by their signature.
     ///
-    /// Unlike [`signature`](Self::signature), it differs between the publications of a batch.
+    /// Unlike [`raw_signature`](Self::raw_signature), it differs within a batch.
     pub fn signature_id(&self) -> [u8; 64] {
-        signature_id(self.signature, self.batch)
+        signature_id(self.raw_signature(), self.batch)
     }
 
     /// Returns the publication's identity: SHA-384 of `tbs` as received.

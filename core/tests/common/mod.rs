@@ -572,7 +572,7 @@ pub fn other_signature(object: &[u8], with: u8) -> Vec<u8> {
     let parsed = Publication::parse(object, signer(1).profile()).expect("well formed");
     let place = object
         .windows(64)
-        .position(|window| window == parsed.signature);
+        .position(|window| window == parsed.raw_signature());
     let mut twin = object.to_vec();
     twin[place.expect("it is in there")] ^= with;
     twin

@@ -24,6 +24,6 @@ impl PathMemo {
             Some(slot) => slot.insert([*left, *right, parent(left, right)])[2],
             None => parent(left, right),
         });
-        Some(proof.signed_root(publication.key, publication.signature, root))
+        Some(proof.signed_root(publication.key, publication.raw_signature(), root))
     }
 }

@@ -39,6 +39,7 @@ impl<'a> Publication<'a> {
         let published_at = fields.required("published_at", Strict::uint)?;
         fields.finish()?;
         check_topic(topic).ok()?;
+        #[allow(deprecated, reason = "the field is still filled")]
         let publication = Self {
             bytes: object.bytes,
             key,
