@@ -65,7 +65,7 @@ impl NodeSettings {
         }
     }
 
-    /// Changes the core's settings, except for stations and epochs.
+    /// Changes the core's settings, except for stations.
     pub fn configure(mut self, change: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         self.config = change(self.config);
         self
@@ -136,7 +136,10 @@ impl NodeSettings {
         let claim = |path| EpochFile::claim(path, clock.now().wall);
         let epochs = self.epoch_file.map(claim).transpose()?;
         if let Some(epochs) = &epochs {
-            config = config.last_epoch(epochs.kept()).keep_epochs(true);
+            let (_, last_epoch, _) = config.chosen();
+            config = config
+                .last_epoch(last_epoch.max(epochs.kept()))
+                .keep_epochs(true);
         }
         let config = config.build()?;
         let (seed, entropy) = crate::generate_seeds()?;

@@ -137,26 +137,26 @@ impl Host for NodeHost {
     }
 }
 
-/// Configures a node. Created by [`Node::builder`].
+/// Configures a node. Created by [`Node::builder`], or from [`NodeSettings`].
 #[derive(Debug)]
 #[must_use = "nothing runs before `start`"]
 pub struct NodeBuilder {
     settings: NodeSettings,
-    limits: ClientLimits,
     verify_threads: Option<usize>,
     tuning: Tuning,
 }
 
-impl NodeBuilder {
-    fn new(signer: impl Signer + 'static) -> Self {
+impl From<NodeSettings> for NodeBuilder {
+    fn from(settings: NodeSettings) -> Self {
         Self {
-            settings: NodeSettings::new(signer),
-            limits: ClientLimits::default(),
+            settings,
             verify_threads: None,
             tuning: Tuning::default(),
         }
     }
+}
 
+impl NodeBuilder {
     /// Adds a station, up to `ClientLimits::links`. See [`StationAddress`]
     /// for the syntax.
     ///
@@ -170,7 +170,7 @@ impl NodeBuilder {
         Ok(self)
     }
 
-    /// Changes the core's settings, except for stations, limits and epochs.
+    /// Changes the core's settings, except for stations.
     pub fn configure(mut self, change: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         self.settings = self.settings.configure(change);
         self
@@ -188,9 +188,8 @@ impl NodeBuilder {
     }
 
     /// Sets the limits. Default: `ClientLimits::default()`.
-    pub fn limits(mut self, limits: ClientLimits) -> Self {
-        self.limits = limits;
-        self
+    pub fn limits(self, limits: ClientLimits) -> Self {
+        self.configure(|config| config.limits(limits))
     }
 
     /// Sets how long to wait for a missing sequence number. Default 250 ms, 1 ms to 1 min.
@@ -235,7 +234,8 @@ impl NodeBuilder {
     /// verifies all of them.
     ///
     /// Default: the number of cores minus one, at most 4. No threads are used if
-    /// `ClientLimits::pending_verifications` is below 512 or `held_bytes` is below 1 MiB.
+    /// `ClientLimits::pending_verifications` is below 512 or `held_bytes` is below 1 MiB, or if
+    /// [`configure`](Self::configure) sets [`Verification::Here`].
     pub fn verify_threads(mut self, threads: usize) -> Self {
         self.verify_threads = Some(threads);
         self
@@ -263,15 +263,17 @@ impl NodeBuilder {
     pub fn start(self) -> Result<Node, StartError> {
         let runtime = crate::runtime::current()?;
         let threads = self.verify_threads.unwrap_or_else(verify::default_threads);
-        let asked = threads > 0 && verify::fits_limits(&self.limits);
-        let pool = asked.then(|| Pool::new(threads, &self.limits));
-        let verification = match asked {
-            true => Verification::Asked,
-            false => Verification::Here,
-        };
-        let settings = self
-            .settings
-            .configure(|config| config.verification(verification).limits(self.limits));
+        let mut pool = None;
+        let settings = self.settings.configure(|config| {
+            let (limits, _, wanted) = config.chosen();
+            let asked =
+                wanted != Some(Verification::Here) && threads > 0 && verify::fits_limits(limits);
+            pool = asked.then(|| Pool::new(threads, limits));
+            config.verification(match asked {
+                true => Verification::Asked,
+                false => Verification::Here,
+            })
+        });
         let resolver = settings.resolver_thread();
         let parts = settings.build()?;
         crate::runtime::check_drivers()?;
@@ -331,12 +333,12 @@ impl Node {
     /// A node that signs with `key`. Publications that are ready together share one signature,
     /// unless [`ClientConfig::batches`] turns that off.
     pub fn builder(key: SecretKey) -> NodeBuilder {
-        NodeBuilder::new(key)
+        NodeSettings::new(key).into()
     }
 
     /// A node that uses an external signer. By default it signs each publication singly.
     pub fn builder_with_signer(signer: impl Signer + 'static) -> NodeBuilder {
-        NodeBuilder::new(signer)
+        NodeSettings::new(signer).into()
     }
 
     /// The node's id.
@@ -468,6 +470,24 @@ mod tests {
     use tidings_suite::help::{TIMEOUT, key};
 
     use super::*;
+
+    #[tokio::test]
+    async fn start_keeps_what_configure_has_set() {
+        let start = |change: fn(ClientConfig) -> ClientConfig| {
+            let builder = Node::builder(key(2)).verify_threads(1).configure(change);
+            builder.station("tcp://127.0.0.1:1").unwrap().start()
+        };
+        let has_pool = |node: Node| node.engine().lock().host.pool.is_some();
+        assert!(has_pool(start(|config| config).unwrap()));
+        let here = start(|config| config.verification(Verification::Here));
+        assert!(!has_pool(here.unwrap()));
+        let refused = start(|config| {
+            let mut limits = ClientLimits::default();
+            limits.tickets = 0;
+            config.limits(limits)
+        });
+        assert!(refused.unwrap_err().to_string().contains("limits.tickets"));
+    }
 
     #[tokio::test]
     async fn a_silent_first_address_is_overtaken_and_closed() {
