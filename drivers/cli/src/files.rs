@@ -1,8 +1,6 @@
-//! The formats of the files that the command reads and writes.
+//! The formats of the files that only the command uses. The library has the others.
 
-pub(crate) mod groupfile;
 pub(crate) mod keyfile;
 pub(crate) mod signedfile;
-pub(crate) mod sourcefile;
-pub(crate) mod textfile;
-pub(crate) mod tomlfile;
+
+pub(crate) use tidings_common::formats::{textfile, tomlfile};

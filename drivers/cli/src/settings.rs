@@ -6,8 +6,8 @@ mod changes;
 pub(crate) mod config;
 mod defaults;
 pub(crate) mod example;
-mod node;
 pub(crate) mod node_args;
-mod readers;
 pub(crate) mod sealing;
 pub(crate) mod station;
+
+use tidings_common::formats::readers;

@@ -16,6 +16,11 @@ mod deprecated;
 mod distributor;
 mod epoch;
 mod error;
+#[cfg(feature = "files")]
+pub mod files;
+#[cfg(feature = "files")]
+#[doc(hidden)]
+pub mod formats;
 mod handlers;
 mod link_io;
 mod link_log;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
-use tidings::{Batches, Client, ClientConfig, Station, StationConfig};
+use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
 use crate::{
@@ -22,6 +22,8 @@ pub struct NodeSettings {
     config: ClientConfig,
     epoch_file: Option<PathBuf>,
     targets: Vec<StationAddress>,
+    /// The groups to join at the start.
+    pub(crate) groups: Vec<Group>,
     resolver: ResolverThread,
     reporter: Reporter,
 }
@@ -60,6 +62,7 @@ impl NodeSettings {
             key,
             epoch_file: None,
             targets: Vec::new(),
+            groups: Vec::new(),
             resolver: ResolverThread::default(),
             reporter: Reporter::default(),
         }
@@ -143,8 +146,16 @@ impl NodeSettings {
         }
         let config = config.build()?;
         let (seed, entropy) = crate::generate_seeds()?;
+        let mut client = Client::new(config, seed, entropy, clock.now());
+        for group in self.groups {
+            let joined = client.join_group(clock.now(), group);
+            joined.map_err(|_| ConfigError {
+                setting: "limits.groups",
+                must: "at least the number of groups in the keys file",
+            })?;
+        }
         Ok(NodeParts {
-            client: Client::new(config, seed, entropy, clock.now()),
+            client,
             clock,
             targets: self.targets,
             tls,

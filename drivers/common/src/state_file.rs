@@ -141,7 +141,8 @@ impl StateFile {
     }
 
     /// Takes the lock, waiting at most `within` for its holder.
-    pub(crate) fn lock(&self, within: Duration) -> Result<StateFileLock, StateFileError> {
+    #[doc(hidden)]
+    pub fn lock(&self, within: Duration) -> Result<StateFileLock, StateFileError> {
         let start = Instant::now();
         loop {
             match self.try_lock() {

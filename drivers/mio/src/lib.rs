@@ -35,6 +35,15 @@ pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
 pub use server::StationServer;
 pub use subscription::Subscription;
+pub use tidings::crypto::SecretKey;
+pub use tidings::{
+    self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
+    OnFull, Outcome, Publish, RealmId, Refusal, Refused, Sources, StationConfig, StationLimits,
+    Subscribe,
+};
+#[cfg(feature = "files")]
+#[doc(inline)]
+pub use tidings_common::files;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, Distributor, DistributorError, EpochFile,
     EpochFileError, Handlers, IncomingCall, IoCounters, LimitReached, NoResolver, NodeError,
@@ -42,4 +51,6 @@ pub use tidings_common::{
     SharedKeysFault, StartError, StateFileError, StaticResolver, StationSettings, WaitError,
     generate_key,
 };
+#[cfg(feature = "files")]
+pub use tidings_common::{CheckpointFile, CheckpointFileError};
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -39,14 +39,23 @@ pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
 pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
+pub use tidings::crypto::SecretKey;
+pub use tidings::{
+    self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
+    OnFull, Outcome, Publish, RealmId, Refusal, Refused, Sources, StationConfig, StationLimits,
+    Subscribe,
+};
+#[cfg(feature = "files")]
+#[doc(inline)]
+pub use tidings_common::files;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, Distributor, DistributorError, EpochFile,
     EpochFileError, Handlers, IncomingCall, IoCounters, LimitReached, NoResolver, NodeError,
-    PeerError, RejectedConnections, RemovedFile, Reply, Resolver, SharedKeys, SharedKeysFault,
-    StartError, StateFileError, StaticResolver, StationAddress, StationSettings, WaitError,
-    generate_key,
+    NodeSettings, PeerError, RejectedConnections, RemovedFile, Reply, Resolver, SharedKeys,
+    SharedKeysFault, StartError, StateFileError, StaticResolver, StationAddress, StationSettings,
+    WaitError, generate_key,
 };
-#[cfg(feature = "hub")]
+#[cfg(any(feature = "files", feature = "hub"))]
 pub use tidings_common::{CheckpointFile, CheckpointFileError};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use serde_json::json;
 
-use crate::files::tomlfile;
+use crate::files::tomlfile::Fault;
 use crate::settings::config::Config;
 use crate::settings::example;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -37,7 +38,7 @@ pub(crate) fn run(command: ConfigCommand) -> Result<Exit, Failure> {
 fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
     let faults = Config::load(file).err().unwrap_or_default();
     if json {
-        print(&tomlfile::json(file, &faults))?;
+        print(&as_json(file, &faults))?;
     } else {
         faults.iter().for_each(log);
         if faults.is_empty() {
@@ -49,4 +50,15 @@ fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
     } else {
         Exit::Usage
     })
+}
+
+/// The result of checking `file`, as a JSON object.
+fn as_json(file: &Path, faults: &[Fault]) -> String {
+    let faults: Vec<_> = faults
+        .iter()
+        .map(|fault| json!({ "line": fault.line, "key": fault.key, "what": fault.what }))
+        .collect();
+    let found =
+        json!({ "file": file.display().to_string(), "valid": faults.is_empty(), "faults": faults });
+    format!("{found}\n")
 }

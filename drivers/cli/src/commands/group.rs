@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
+use tidings_common::files;
 
-use crate::files::groupfile;
 use crate::settings::sealing::Policy;
-use crate::terminal::exit::{Exit, Failure};
-use crate::values::parse;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::values::{parse, realm};
+
+const ROTATION: Duration = Duration::from_secs(900);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
@@ -40,5 +42,13 @@ pub(crate) fn run(command: GroupCommand) -> Result<Exit, Failure> {
         rotation,
         policy,
     } = command;
-    groupfile::generate(&file, &prefix, realm.as_deref(), rotation, policy.into())
+    let name = realm::name(realm.as_deref(), &prefix);
+    realm::select(Some(name), &prefix)?;
+    let rotation = rotation.unwrap_or(ROTATION);
+    files::create_group_keys(&file, name, &prefix, policy.into(), rotation)?;
+    print(&format!(
+        "keys of {prefix:?}, changing every {}: give {} to every member, and to nobody else\n",
+        parse::in_one_unit(rotation),
+        file.display()
+    ))
 }

@@ -11,9 +11,9 @@ mod template;
 
 use tidings::{OnFull, RealmId, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;
+use tidings_common::files::SourcesFile;
 
 use crate::files::keyfile;
-use crate::files::sourcefile::{self, AllowedPublishers};
 use crate::startup::{node, sealing};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::signals::Shutdown;
@@ -91,14 +91,14 @@ fn stopped_early(args: &SubArgs) -> Exit {
 const WILDCARDS: &str = "* matches one whole segment, and a final ** matches one or more";
 
 /// Loads the sources file, if `sources` needs one.
-fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<AllowedPublishers, Failure> {
+fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<SourcesFile, Failure> {
     if !matches!(sources, Sources::Members | Sources::Org(_)) {
-        return Ok(AllowedPublishers::default());
+        return Ok(SourcesFile::default());
     }
     let realm = realm::name(args.node.realm.as_deref(), &args.filter);
     if args.node.trusts(RealmId::of_name(realm)) {
         return match args.sources {
-            None => Ok(AllowedPublishers::default()),
+            None => Ok(SourcesFile::default()),
             Some(_) => Err(Failure::usage(format!(
                 "cannot subscribe: both --sources and a trusted key define the members of {realm:?}. keep one of the two"
             ))),
@@ -109,7 +109,7 @@ fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<AllowedPublis
             "cannot subscribe: the members are unknown. pass --trust {realm}=KEYID, or --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.trust or node.sources in the configuration"
         )));
     };
-    let publishers = sourcefile::load(file)?;
+    let publishers = SourcesFile::load(file)?;
     publishers.check(file, realm, sources)?;
     Ok(publishers)
 }

@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tidings::RealmId;
+use tidings_common::formats::secret;
 use tidings_nats::{Backbone, BackboneError, Credentials};
 
 use super::readers::{file_path, report_error};
+use crate::files::textfile;
 use crate::files::tomlfile::{Context, Section};
-use crate::files::{keyfile, textfile};
 use crate::terminal::exit::Failure;
 use crate::values::realm;
 
@@ -157,7 +158,7 @@ fn credentials(
 fn read_secret(file: &Path) -> Result<String, Failure> {
     // No subcommand creates these files, so the advice for a missing key file does not apply.
     check_file(file)?;
-    let text = keyfile::read_secret(file, "credentials", "", MAX_SECRET_BYTES)?;
+    let text = secret::read_secret(file, "credentials", "", MAX_SECRET_BYTES)?;
     Ok(text.trim().to_owned())
 }
 

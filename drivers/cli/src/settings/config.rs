@@ -5,19 +5,17 @@
 
 use std::path::Path;
 
-use super::node::NodePart;
+use tidings_common::files::NodeConfig;
+
 use super::station::StationPart;
-use crate::files::textfile;
 use crate::files::tomlfile::{self, Fault};
 use crate::terminal::exit::Failure;
-
-const MAX_BYTES: u64 = 1 << 20;
 
 /// A validated configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Config {
     pub(crate) station: StationPart,
-    pub(crate) node: NodePart,
+    pub(crate) node: NodeConfig,
 }
 
 impl Config {
@@ -26,27 +24,12 @@ impl Config {
         let Some(file) = file else {
             return Ok(Self::default());
         };
-        Self::load(file).map_err(|faults| {
-            let first = tomlfile::first(&faults);
-            Failure::usage(format!(
-                "{first}. see tidings config check {}",
-                file.display()
-            ))
-        })
+        Self::load(file).map_err(|faults| tomlfile::config_error(file, &faults).into())
     }
 
     /// Loads `file`, or returns every error in it.
     pub(crate) fn load(file: &Path) -> Result<Self, Vec<Fault>> {
-        let text = textfile::read(file, MAX_BYTES).map_err(|error| {
-            let what = format!("cannot be read: {}", textfile::describe(&error));
-            vec![Fault {
-                file: file.to_owned(),
-                line: 0,
-                key: String::new(),
-                what,
-            }]
-        })?;
-        Self::parse(file, &text)
+        Self::parse(file, &tomlfile::read_config(file)?)
     }
 
     fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
@@ -57,7 +40,7 @@ impl Config {
                 config.station = StationPart::read(section, folder, context);
             }
             if let Some(section) = top.section("node", context) {
-                config.node = NodePart::read(section, folder, context);
+                config.node = NodeConfig::read(section, folder, context);
             }
             config
         })

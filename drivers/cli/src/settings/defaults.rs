@@ -1,17 +1,15 @@
 //! Adjusts defaults that would contradict a key in the file. Keys that the file sets never change.
 
-use tidings::{ClientLimits, StationLimits};
+use tidings::StationLimits;
+use tidings::wire::MIN_MAX_FRAME;
+use tidings_common::formats::readers::{DEFAULT_FRAME, nearest_frame};
 use tidings_tokio::ConnectionLimits;
 
 use crate::files::tomlfile::Context;
 
-const DEFAULT_FRAME: usize = 1 << 20;
-const MIN_FRAME: usize = 512;
-const MAX_FRAME: usize = (1 << 24) - 1;
+const MIN_FRAME: usize = MIN_MAX_FRAME as usize;
 /// Bytes of a frame that are reserved for the fields around a publication.
 const FRAME_OVERHEAD: usize = 128;
-/// The largest table that the core accepts.
-const MAX_ENTRIES: usize = 1 << 30;
 
 /// Adjusts a station's limits, and returns its `max_frame`.
 pub(super) fn adjust_station(
@@ -21,7 +19,7 @@ pub(super) fn adjust_station(
 ) -> u32 {
     let unset = |key: &str| !context.has_key(&format!("station.{key}"));
     let needed = limits.publication_bytes.saturating_add(FRAME_OVERHEAD);
-    let fitting = frame(DEFAULT_FRAME.max(needed).min(limits.read_bytes));
+    let fitting = nearest_frame(DEFAULT_FRAME.max(needed).min(limits.read_bytes));
     let max_frame = max_frame.unwrap_or(fitting);
     if unset("limits.publication_bytes") {
         let room = (max_frame as usize)
@@ -49,37 +47,4 @@ pub(super) fn adjust_connections(
     if unset("links_per_address") {
         limits.links_per_address = limits.links_per_address.max(limits.handshakes_per_address);
     }
-}
-
-/// Adjusts a node's limits, and returns its `max_frame`.
-pub(super) fn adjust_node(
-    limits: &mut ClientLimits,
-    max_frame: Option<u32>,
-    stations: usize,
-    context: &Context<'_>,
-) -> u32 {
-    let unset = |key: &str| !context.has_key(&format!("node.limits.{key}"));
-    let fitting = frame(DEFAULT_FRAME.min(limits.held_bytes / 4));
-    if unset("links") {
-        limits.links = limits.links.max(stations);
-    }
-    if unset("order_max_buffer") {
-        limits.order_max_buffer = (limits.dedup_entries / 2).clamp(1, limits.order_max_buffer);
-    }
-    if unset("dedup_entries") {
-        let needed = limits.order_max_buffer.saturating_mul(2);
-        limits.dedup_entries = needed.clamp(limits.dedup_entries, MAX_ENTRIES);
-    }
-
-    let sources = &mut limits.sources;
-    // `cache_ttl_ms` never follows: raising it would admit a revoked publisher for longer.
-    if unset("sources.refresh_margin_ms") && sources.refresh_margin_ms >= sources.cache_ttl_ms {
-        // The defaults have the same ratio.
-        sources.refresh_margin_ms = sources.cache_ttl_ms / 10;
-    }
-    max_frame.unwrap_or(fitting)
-}
-
-fn frame(bytes: usize) -> u32 {
-    bytes.clamp(MIN_FRAME, MAX_FRAME) as u32
 }

@@ -98,8 +98,8 @@ group_publishers = 1024                # cached publisher subkeys per group
 
 [node.limits.sources]                  # lookups of publishers, for --from members and org:NAME
 max_publishers = 4096                  # publishers admitted or being looked up
-held_per_key = 64                      # facts waiting for one lookup
-lookups_per_window = 64                # per realm; half are reserved for publishers admitted before
+#held_per_key = 64                     # facts waiting for one lookup; default: 64, or 32768 with trust
+#lookups_per_window = 64               # per realm, half for known publishers; default: 64, or 4096 with trust
 window_ms = 1000
 cache_ttl_ms = 300000                  # the longest time that an admission is cached
 refresh_margin_ms = 30000              # how long before its expiry an admission is renewed

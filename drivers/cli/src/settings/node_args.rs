@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use tidings::{ClientConfig, KeyId, RealmId};
+use tidings::{KeyId, RealmId};
+use tidings_common::files::NodeConfig;
 
 use super::config::Config;
-use super::node::NodePart;
 use super::station::DEFAULT_LISTEN;
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
@@ -21,7 +21,7 @@ pub(crate) struct NodeArgs {
     pub(crate) config: Option<PathBuf>,
     /// The settings from `--config`.
     #[arg(skip)]
-    pub(crate) file: NodePart,
+    pub(crate) file: NodeConfig,
     /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
     /// tcp://127.0.0.1:7400]
     #[arg(long = "station", value_name = "ADDRESS")]
@@ -78,7 +78,19 @@ impl NodeArgs {
         self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
         self.key = self.key.take().or_else(|| self.file.key.clone());
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());
-        self.file.core.set(self.probe, ClientConfig::probe_every);
         Ok(())
+    }
+
+    /// The node's configuration, with the flags in place of the file's keys. It has no group keys
+    /// and no sources, because each subcommand selects those for its topic.
+    pub(crate) fn merged(&self) -> NodeConfig {
+        let mut config = self.file.clone();
+        config.stations.clone_from(&self.stations);
+        config.key.clone_from(&self.key);
+        config.epochs.clone_from(&self.epochs);
+        config.trust.clone_from(&self.trust);
+        config.probe_every = self.probe.or(config.probe_every);
+        (config.keys, config.sources) = (None, None);
+        config
     }
 }

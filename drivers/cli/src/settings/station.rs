@@ -12,13 +12,14 @@ use super::backbone::BackboneSettings;
 use super::changes::Changes;
 use super::defaults;
 use super::readers::{
-    Limit, addresses, bounds, frame, key, limits, placeholder_key, report_error, report_setting,
+    Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
+    report_setting,
 };
+use crate::files::keyfile;
 use crate::files::tomlfile::{Context, Section};
 use crate::values::{parse, realm};
 
-/// The default address of a station, for listening and for connecting.
-pub(crate) const DEFAULT_LISTEN: &str = "tcp://127.0.0.1:7400";
+pub(crate) use super::readers::DEFAULT_ADDRESS as DEFAULT_LISTEN;
 
 pub(super) const STATION_LIMITS: &[Limit<StationLimits>] = limits![
     answers,
@@ -86,7 +87,7 @@ impl StationPart {
     fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
         let core = &mut self.core;
         self.listen = section.text("listen", context);
-        self.key = key(section, folder, context);
+        self.key = file_path(section, "key", folder, context, |file| keyfile::load(file));
         self.metrics = metrics(section, context);
         core.set(
             section.duration("probe_every", context),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use tidings::code::HandshakeRefusal;
 use tidings::{Group, GroupId, LinkError, LinkState};
-use tidings_tokio::{Node, StaticResolver, TlsFault, WaitError};
+use tidings_common::NodeSettings;
+use tidings_common::files::NodeConfig;
+use tidings_tokio::{Node, NodeBuilder, StaticResolver, TlsFault, WaitError};
 
 use super::failure::start_failure;
-use crate::files::keyfile;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
@@ -18,7 +19,7 @@ use crate::terminal::stderr::log;
 /// The default of `--wait` for the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `--wait` for resending, and for a publisher that has lost all stations.
-const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
+const OUTAGE_TIMEOUT: Duration = NodeConfig::RESEND_FOR;
 /// How long to wait for the links to close after a signal.
 const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
@@ -32,32 +33,21 @@ pub(crate) fn start(
     publishes: bool,
     resolver: StaticResolver,
 ) -> Result<Node, Failure> {
-    let key = keyfile::load_or_generate(args.key.as_deref())?;
-    let mut builder = args.file.apply(Node::builder(key)).resolver(resolver);
-    if publishes {
-        builder = builder.resend_for(outage_timeout(args));
-    }
-    for (realm, key) in &args.trust {
-        builder = builder.trust(*realm, *key);
-    }
-    for address in &args.stations {
-        builder = builder
-            .station(address)
-            .map_err(|error| Failure::usage(format!("cannot use station {error}")))?;
-    }
-    match (&args.key, args.epoch_file()) {
-        (Some(key), Some(epochs)) if publishes => {
-            keyfile::prepare_epochs(key, &epochs)?;
-            builder = builder.epoch_file(epochs);
-        }
-        (None, _) if publishes && args.epochs.is_some() => {
-            return Err(Failure::usage(
-                "cannot record epochs: a temporary key has none. add --key FILE, or omit --epochs",
-            ));
-        }
-        _ => {}
-    }
+    let settings = match publishes {
+        true => publisher_settings(args)?,
+        false => args.merged().subscriber()?,
+    };
+    let builder = NodeBuilder::from(settings).resolver(resolver);
     builder.start().map_err(|error| start_failure(&error))
+}
+
+fn publisher_settings(args: &NodeArgs) -> Result<NodeSettings, Failure> {
+    let missing = args.epoch_file().filter(|file| !file.exists());
+    let settings = args.merged().publisher()?;
+    if let Some(file) = missing {
+        log(format_args!("created epoch file {}", file.display()));
+    }
+    Ok(settings.resend_for(outage_timeout(args)))
 }
 
 pub(super) fn join_group(node: &Node, group: Group, prefix: &str) -> Result<GroupId, Failure> {

@@ -3,12 +3,12 @@
 mod pulled;
 
 use tidings::{Group, GroupId, RealmId};
+use tidings_common::files::load_group_keys;
 use tidings_tokio::{Node, SharedKeys, StaticResolver};
 
 pub(crate) use self::pulled::KeyWait;
 use self::pulled::PulledGroup;
 use super::node;
-use crate::files::groupfile;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
 use crate::terminal::exit::Failure;
@@ -72,7 +72,7 @@ pub(crate) fn choose(
             None => Ok(Sealing::default()),
         };
     };
-    let keys = groupfile::load(file)?;
+    let keys = load_group_keys(file)?;
     let here = keys.iter().filter(|keys| keys.realm() == realm);
     let fitting = here.filter(|keys| wanted.is_none_or(|prefix| keys.prefix() == prefix));
     let covering = fitting.filter(|keys| keys.covers(name));

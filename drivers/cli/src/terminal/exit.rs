@@ -54,6 +54,12 @@ impl From<tidings_common::CheckpointFileError> for Failure {
     }
 }
 
+impl From<tidings_common::files::FileError> for Failure {
+    fn from(error: tidings_common::files::FileError) -> Self {
+        Self::usage(error.to_string())
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.line)

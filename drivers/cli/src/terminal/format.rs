@@ -3,22 +3,11 @@
 use std::io::IsTerminal;
 use std::time::{Duration, UNIX_EPOCH};
 
+pub(crate) use tidings_common::formats::parse::grouped as count;
+
 /// The end of year 9999, in Unix milliseconds.
 const LAST_DATE: u64 = 253_402_300_799_999;
 const DAY_MS: u64 = 86_400_000;
-
-/// `1461` as `1,461`.
-pub(crate) fn count(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (n, digit) in digits.chars().enumerate() {
-        if n > 0 && (digits.len() - n).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
 
 /// Unix milliseconds as `2026-11-29T23:12:56.123Z`, or as a number if that is after year 9999.
 pub(crate) fn utc(millis: u64) -> String {

@@ -1,52 +1,13 @@
-//! Parses the values that users type. Flags and files accept the same forms.
+//! Parses the values of flags. The library parses those that files also hold.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bytesize::ByteSize;
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use tidings::{KeyId, NodeId};
-
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
-
-/// A duration such as `500ms`, `1.5s`, `10 min` or `1h30m`. A bare number means seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    // In upper case, `humantime` would read `5M` as months.
-    let mut text = ungrouped(text).to_lowercase();
-    if !text.contains(char::is_alphabetic) {
-        text.push('s');
-    }
-    // `humantime` panics on a sum of exactly 2^64 seconds, which takes more digits than this.
-    if text
-        .trim_start_matches('0')
-        .matches(char::is_numeric)
-        .count()
-        > 16
-    {
-        return Err("too many digits; the limit is a year".to_owned());
-    }
-    match humantime::parse_duration(&text) {
-        Ok(duration) if duration <= YEAR => Ok(duration),
-        Ok(_) => Err("at most a year".to_owned()),
-        Err(_) => Err("write it as 500ms, 30s, 10m or 1h".to_owned()),
-    }
-}
-
-/// A size in bytes, such as `65536`, `64KiB` or `1.5 MB`.
-pub(crate) fn size(text: &str) -> Result<u64, String> {
-    let size = ungrouped(text).parse::<ByteSize>();
-    size.map(|size| size.as_u64())
-        .map_err(|_| "write it as 65536, 64KiB, 256MiB or 1GiB".to_owned())
-}
-
-/// A whole number such as `10000`, `10,000` or `10_000`.
-pub(crate) fn count(text: &str) -> Result<u64, String> {
-    ungrouped(text)
-        .parse()
-        .map_err(|_| "write a whole number, such as 10000 or 10,000".to_owned())
-}
+use tidings::NodeId;
+pub(crate) use tidings_common::formats::parse::*;
 
 /// Restricts a parser of numbers to `range`.
 pub(crate) fn within<T: TryFrom<u64>>(
@@ -63,47 +24,9 @@ pub(crate) fn within<T: TryFrom<u64>>(
     }
 }
 
-/// Removes thousands separators from the number at the start of `text`. A comma in any other place
-/// may be a decimal comma, so it stays and makes the value invalid.
-fn ungrouped(text: &str) -> String {
-    let text = text.trim();
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',' || c == '_');
-    let number = &text[..text.len() - unit.len()];
-    let mut groups = number.split([',', '_']);
-    let first = groups.next().unwrap_or_default();
-    if (1..=3).contains(&first.len())
-        && !first.starts_with('0')
-        && groups.all(|group| group.len() == 3)
-    {
-        number.replace([',', '_'], "") + unit
-    } else {
-        text.to_owned()
-    }
-}
-
-/// A node id in upper or lower case.
-pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
-    let id = NodeId::from_hex(text.trim());
-    id.map_err(|_| "a node id is 64 hex digits".to_owned())
-}
-
 /// A node id, with or without `node:` before it.
 pub(crate) fn node(text: &str) -> Result<NodeId, String> {
     node_id(text.trim().strip_prefix("node:").unwrap_or(text))
-}
-
-/// The id of a realm's or an organisation's key.
-pub(crate) fn key_id(text: &str) -> Result<KeyId, String> {
-    KeyId::from_hex(text.trim()).map_err(|_| "a key id is 64 hex digits".to_owned())
-}
-
-/// Resolves `path` against `folder`. A leading `~` is the home folder, unless `folder` really
-/// contains an entry named `~`.
-pub(crate) fn path(folder: &Path, path: &Path) -> PathBuf {
-    match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) if !folder.join("~").exists() => home.join(rest),
-        _ => folder.join(path),
-    }
 }
 
 /// A keepalive interval.
@@ -130,72 +53,4 @@ pub(crate) fn socket_address(text: &str) -> Result<SocketAddr, String> {
     found
         .min_by_key(SocketAddr::is_ipv6)
         .ok_or_else(|| "the host has no address".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations() {
-        for (text, ms) in [
-            ("0", 0),
-            ("500ms", 500),
-            ("30", 30_000),
-            ("007s", 7000),
-            ("10m", 600_000),
-            ("1h", 3_600_000),
-            ("8760h", 31_536_000_000),
-            ("1.5", 1500),
-            ("5M", 300_000),
-            ("2 min", 120_000),
-            ("1m30s", 90_000),
-            ("1,500ms", 1500),
-            ("1d", 86_400_000),
-        ] {
-            assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
-        }
-        for bad in [
-            "",
-            "s",
-            "-1s",
-            "1,5s",
-            "0,500s",
-            "1h30",
-            "99999999999999999999",
-            "99999999999h",
-            "18446744073709551615s 1000ms",
-        ] {
-            assert!(duration(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn sizes() {
-        for (text, bytes) in [
-            ("65536", 65_536),
-            ("7B", 7),
-            ("64KiB", 65_536),
-            ("256 MiB", 268_435_456),
-            ("3GiB", 3_221_225_472),
-            ("1.5mb", 1_500_000),
-            ("64Ki", 65_536),
-            ("1,024", 1024),
-        ] {
-            assert_eq!(size(text), Ok(bytes), "{text}");
-        }
-        for bad in ["", "KiB", "-1", "1,5MiB", "2 apples"] {
-            assert!(size(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn counts() {
-        for text in ["10000", "+10000", "010000", "10,000", "10_000"] {
-            assert_eq!(count(text), Ok(10_000), "{text}");
-        }
-        for bad in ["", "1,5", "10.000", ",100", "1,0000", "-1"] {
-            assert!(count(bad).is_err(), "{bad}");
-        }
-    }
 }

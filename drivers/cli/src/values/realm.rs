@@ -1,44 +1,9 @@
-//! Realm names and their ids.
+//! Selects the realm of a run.
 
-use tidings::{KeyId, RealmId};
+use tidings::RealmId;
+pub(crate) use tidings_common::formats::realm::*;
 
 use crate::terminal::exit::Failure;
-
-pub(crate) const NAME_RULE: &str = "a realm's name has 1 to 255 bytes";
-
-/// The realm with this name, or `None` if the name is invalid (WIRE.md section 4).
-pub(crate) fn of_name(name: &str) -> Option<RealmId> {
-    (1..=255)
-        .contains(&name.len())
-        .then(|| RealmId::of_name(name))
-}
-
-/// Like [`of_name`], with a message for an invalid name.
-pub(crate) fn parse(name: &str) -> Result<RealmId, String> {
-    of_name(name).ok_or_else(|| NAME_RULE.to_owned())
-}
-
-/// Splits `REALM=VALUE`. Spaces around the name are dropped, because they would select another
-/// realm.
-pub(crate) fn split_setting(text: &str) -> Result<(Option<RealmId>, &str), String> {
-    match text.rsplit_once('=') {
-        Some((name, value)) => Ok((Some(parse(name.trim())?), value)),
-        None => Ok((None, text)),
-    }
-}
-
-/// Parses `REALM=KEYID`.
-pub(crate) fn parse_trust(text: &str) -> Result<(RealmId, KeyId), String> {
-    match split_setting(text)? {
-        (Some(realm), key) => Ok((realm, super::parse::key_id(key)?)),
-        _ => Err("write REALM=KEYID, as tidings realm id prints it".to_owned()),
-    }
-}
-
-/// The name given, or the first segment of `topic`.
-pub(crate) fn name<'a>(named: Option<&'a str>, topic: &'a str) -> &'a str {
-    named.unwrap_or_else(|| topic.split('/').next().unwrap_or_default())
-}
 
 /// The realm named, or the first segment of `topic`.
 pub(crate) fn select(named: Option<&str>, topic: &str) -> Result<RealmId, Failure> {

@@ -188,7 +188,7 @@ impl Issuer {
     ) -> Result<(), Failure> {
         let failed = |error: StateFileError| unusable(&self.list, error);
         let file = StateFile::new(&self.list).map_err(failed)?;
-        let _lock = keyfile::lock(&file, LOCK_TIMEOUT).map_err(failed)?;
+        let _lock = file.lock(LOCK_TIMEOUT).map_err(failed)?;
         let entry = |issued: &Issued| ListEntry {
             renew: issued.renew,
             record: base16ct::lower::encode_string(issued.record.as_bytes()),

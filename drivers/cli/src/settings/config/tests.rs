@@ -1,11 +1,11 @@
 use std::time::Duration;
 
 use tidings::{ClientConfig, ClientLimits, StationConfig, StationLimits};
+use tidings_common::formats::node_limits::{NODE_LIMITS, SOURCE_LIMITS};
 use tidings_tokio::ConnectionLimits;
 
 use super::*;
 use crate::settings::example;
-use crate::settings::node::*;
 use crate::settings::readers::placeholder_key;
 use crate::settings::station::*;
 
@@ -28,11 +28,11 @@ fn the_example_is_valid_and_says_the_defaults() {
         parsed.station.connection_limits,
         plain.station.connection_limits
     );
-    assert_eq!(parsed.node.limits, plain.node.limits);
     let core =
         |part: &StationPart| format!("{:?}", part.core(StationConfig::new(placeholder_key())));
     assert_eq!(core(&parsed.station), core(&plain.station));
-    let core = |part: &NodePart| format!("{:?}", part.core(ClientConfig::new(placeholder_key())));
+    // The output includes the limits.
+    let core = |part: &NodeConfig| format!("{:?}", part.core(ClientConfig::new(placeholder_key())));
     assert_eq!(core(&parsed.node), core(&plain.node));
     assert_eq!(parsed.station.listen.as_deref(), Some(DEFAULT_LISTEN));
     assert_eq!(parsed.node.stations, [DEFAULT_LISTEN]);
@@ -79,8 +79,13 @@ fn the_example_names_every_bound_of_the_core() {
     assert_eq!(listed, known);
     listed.retain(|name| *name != "sources");
     for name in listed {
+        // These two have no fixed default, so they are commented out.
+        let mark = match name {
+            "held_per_key" | "lookups_per_window" => "#",
+            _ => "",
+        };
         assert!(
-            example::TEXT[node..].contains(&format!("\n{name} = ")),
+            example::TEXT[node..].contains(&format!("\n{mark}{name} = ")),
             "{name}"
         );
     }

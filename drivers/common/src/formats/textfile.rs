@@ -7,18 +7,18 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::terminal::format::count;
+use super::parse::grouped;
 
 /// How many bytes at the start of the input identify its encoding.
-pub(crate) const HEAD_BYTES: usize = 16;
+pub const HEAD_BYTES: usize = 16;
 
 /// Removes a leading byte order mark. Concatenated files can have one on any line.
-pub(crate) fn without_bom(line: &[u8]) -> &[u8] {
+pub fn without_bom(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)
 }
 
 /// Refuses input that starts like UTF-16 or UTF-32.
-pub(crate) fn check_encoding(input: &[u8]) -> io::Result<()> {
+pub fn check_encoding(input: &[u8]) -> io::Result<()> {
     let head = &input[..input.len().min(HEAD_BYTES)];
     // Without a mark, Latin letters in UTF-16 have a zero in every other byte.
     let alternates = |zero: usize| {
@@ -41,7 +41,7 @@ pub(crate) fn check_encoding(input: &[u8]) -> io::Result<()> {
 
 /// Reads a text file of at most `limit` bytes. The message of an `InvalidData` error includes the
 /// next step. The file may hold a secret, so all buffers are wiped when dropped.
-pub(crate) fn read(path: &Path, limit: u64) -> io::Result<Zeroizing<String>> {
+pub fn read(path: &Path, limit: u64) -> io::Result<Zeroizing<String>> {
     let file = File::open(path)?;
     let length = file.metadata()?.len();
     // A buffer that grows would leave copies behind.
@@ -49,7 +49,7 @@ pub(crate) fn read(path: &Path, limit: u64) -> io::Result<Zeroizing<String>> {
     file.take(limit + 1).read_to_end(&mut bytes)?;
     check_encoding(&bytes)?;
     if bytes.len() as u64 > limit {
-        let (length, limit) = (length.max(limit + 1), count(limit));
+        let (length, limit) = (length.max(limit + 1), grouped(limit));
         return Err(invalid(format!(
             "{length} bytes exceed the limit of {limit}. check that it is the right file"
         )));
@@ -71,7 +71,7 @@ fn invalid(message: String) -> io::Error {
 }
 
 /// Describes an error of [`read`], with the next step.
-pub(crate) fn describe(error: &io::Error) -> String {
+pub fn describe(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::InvalidData => error.to_string(),
         _ => format!("{error}. check the path and its permissions"),

@@ -7,21 +7,22 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::json;
 use strsim::osa_distance;
 use toml::de::{DeTable, DeValue};
 
-use crate::values::parse;
+use super::{FileError, parse, textfile};
+
+const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 /// An error in a file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
-    pub(crate) file: PathBuf,
+pub struct Fault {
+    pub file: PathBuf,
     /// The line, counted from 1. Zero means the whole file.
-    pub(crate) line: usize,
+    pub line: usize,
     /// The dotted key. Empty if the error concerns no key.
-    pub(crate) key: String,
-    pub(crate) what: String,
+    pub key: String,
+    pub what: String,
 }
 
 impl fmt::Display for Fault {
@@ -38,7 +39,7 @@ impl fmt::Display for Fault {
 }
 
 /// One line with the first error and the number of further errors.
-pub(crate) fn first(faults: &[Fault]) -> String {
+pub fn first(faults: &[Fault]) -> String {
     let first = faults.first().map_or_else(String::new, Fault::to_string);
     match faults.len() {
         0 | 1 => first,
@@ -46,8 +47,42 @@ pub(crate) fn first(faults: &[Fault]) -> String {
     }
 }
 
+/// Reads the text of a configuration file.
+pub fn read_config(file: &Path) -> Result<String, Vec<Fault>> {
+    match textfile::read(file, MAX_CONFIG_BYTES) {
+        Ok(text) => Ok(text.to_string()),
+        Err(error) => Err(vec![Fault {
+            file: file.to_owned(),
+            line: 0,
+            key: String::new(),
+            what: format!("cannot be read: {}", textfile::describe(&error)),
+        }]),
+    }
+}
+
+/// One line for the errors of a configuration file, with the next step.
+pub fn config_error(file: &Path, faults: &[Fault]) -> FileError {
+    let (first, file) = (first(faults), file.display());
+    FileError::new(format!("{first}. see tidings config check {file}"))
+}
+
+/// Quotes a TOML string.
+pub(crate) fn quoted(text: &str) -> String {
+    let mut quoted = String::with_capacity(text.len() + 2);
+    quoted.push('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' => quoted.extend(['\\', c]),
+            c if c.is_control() => quoted += &format!("\\u{:04X}", u32::from(c)),
+            c => quoted.push(c),
+        }
+    }
+    quoted.push('"');
+    quoted
+}
+
 /// Parses `text` and passes its top-level table to `read`. Returns all errors, sorted by line.
-pub(crate) fn parse<T>(
+pub fn parse<T>(
     file: &Path,
     text: &str,
     read: impl FnOnce(&mut Section<'_>, &mut Context<'_>) -> T,
@@ -73,28 +108,17 @@ pub(crate) fn parse<T>(
     }
 }
 
-/// The result of checking `file`, as a JSON object.
-pub(crate) fn json(file: &Path, faults: &[Fault]) -> String {
-    let faults: Vec<_> = faults
-        .iter()
-        .map(|fault| json!({ "line": fault.line, "key": fault.key, "what": fault.what }))
-        .collect();
-    let found =
-        json!({ "file": file.display().to_string(), "valid": faults.is_empty(), "faults": faults });
-    format!("{found}\n")
-}
-
 /// The errors found in one file, and the line of each key.
 #[derive(Debug)]
-pub(crate) struct Context<'t> {
+pub struct Context<'t> {
     file: &'t Path,
     text: &'t str,
     lines: BTreeMap<String, usize>,
-    pub(crate) faults: Vec<Fault>,
+    pub faults: Vec<Fault>,
 }
 
 impl<'t> Context<'t> {
-    pub(crate) fn new(file: &'t Path, text: &'t str) -> Self {
+    pub fn new(file: &'t Path, text: &'t str) -> Self {
         Self {
             file,
             text,
@@ -104,18 +128,18 @@ impl<'t> Context<'t> {
     }
 
     /// The line that contains byte offset `at`, counted from 1.
-    pub(crate) fn line(&self, at: usize) -> usize {
+    pub fn line(&self, at: usize) -> usize {
         let before = self.text.as_bytes().iter().take(at);
         1 + before.filter(|byte| **byte == b'\n').count()
     }
 
     /// Whether the file sets this dotted key in a table that has been read.
-    pub(crate) fn has_key(&self, key: &str) -> bool {
+    pub fn has_key(&self, key: &str) -> bool {
         self.lines.contains_key(key)
     }
 
     /// Records an error at the key's line. A missing key is reported at the line of its table.
-    pub(crate) fn report(&mut self, key: &str, what: impl Into<String>) {
+    pub fn report(&mut self, key: &str, what: impl Into<String>) {
         let mut named = key;
         let line = loop {
             if let Some(line) = self.lines.get(named) {
@@ -129,7 +153,7 @@ impl<'t> Context<'t> {
         self.report_at(line, key, what);
     }
 
-    pub(crate) fn report_at(&mut self, line: usize, key: &str, what: impl Into<String>) {
+    pub fn report_at(&mut self, line: usize, key: &str, what: impl Into<String>) {
         self.faults.push(Fault {
             file: self.file.to_owned(),
             line,
@@ -141,7 +165,7 @@ impl<'t> Context<'t> {
 
 /// A TOML table. Reading a key removes it, so only unknown keys remain at the end.
 #[derive(Debug)]
-pub(crate) struct Section<'t> {
+pub struct Section<'t> {
     /// The dotted name. Empty for the top level.
     name: String,
     values: BTreeMap<String, (Range<usize>, DeValue<'t>)>,
@@ -149,7 +173,7 @@ pub(crate) struct Section<'t> {
 }
 
 impl<'t> Section<'t> {
-    pub(crate) fn new(name: String, table: DeTable<'t>, context: &mut Context<'_>) -> Self {
+    pub fn new(name: String, table: DeTable<'t>, context: &mut Context<'_>) -> Self {
         let mut section = Self {
             name,
             values: BTreeMap::new(),
@@ -165,7 +189,7 @@ impl<'t> Section<'t> {
     }
 
     /// The dotted name of `key` in this table.
-    pub(crate) fn key(&self, key: &str) -> String {
+    pub fn key(&self, key: &str) -> String {
         match self.name.is_empty() {
             true => key.to_owned(),
             false => format!("{}.{key}", self.name),
@@ -191,13 +215,13 @@ impl<'t> Section<'t> {
     }
 
     /// Reads an optional sub-table.
-    pub(crate) fn section(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<Self> {
+    pub fn section(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<Self> {
         Self::table(self.key(key), self.take(key)?, context)
     }
 
     /// Reads an optional sub-table that also has a former name. Returns the name that the file
     /// uses. A file must not use both.
-    pub(crate) fn renamed_section(
+    pub fn renamed_section(
         &mut self,
         key: &'static str,
         former: &'static str,
@@ -231,7 +255,7 @@ impl<'t> Section<'t> {
     }
 
     /// Reads an array of tables. A missing key gives an empty list.
-    pub(crate) fn sections(&mut self, key: &'static str, context: &mut Context<'_>) -> Vec<Self> {
+    pub fn sections(&mut self, key: &'static str, context: &mut Context<'_>) -> Vec<Self> {
         let name = self.key(key);
         let values = match self.take(key) {
             None => return Vec::new(),
@@ -252,7 +276,7 @@ impl<'t> Section<'t> {
     }
 
     /// Reads a required string and converts it with `read`.
-    pub(crate) fn required<T>(
+    pub fn required<T>(
         &mut self,
         key: &'static str,
         context: &mut Context<'_>,
@@ -263,22 +287,18 @@ impl<'t> Section<'t> {
     }
 
     /// Reports `key` if it is missing.
-    pub(crate) fn require(&self, key: &str, context: &mut Context<'_>) {
+    pub fn require(&self, key: &str, context: &mut Context<'_>) {
         if !self.values.contains_key(key) {
             context.report(&self.key(key), "it is missing");
         }
     }
 
-    pub(crate) fn text(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<String> {
+    pub fn text(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<String> {
         self.read(key, context, |value| text(value).map(str::to_owned))
     }
 
     /// Reads a duration. A bare number means seconds, as it does on the command line.
-    pub(crate) fn duration(
-        &mut self,
-        key: &'static str,
-        context: &mut Context<'_>,
-    ) -> Option<Duration> {
+    pub fn duration(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<Duration> {
         self.read(key, context, |value| match value {
             DeValue::Integer(seconds) if seconds.radix() == 10 => parse::duration(seconds.as_str()),
             DeValue::Float(seconds) => parse::duration(seconds.as_str()),
@@ -286,7 +306,7 @@ impl<'t> Section<'t> {
         })
     }
 
-    pub(crate) fn boolean(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<bool> {
+    pub fn boolean(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<bool> {
         self.read(key, context, |value| {
             value
                 .as_bool()
@@ -295,7 +315,7 @@ impl<'t> Section<'t> {
     }
 
     /// Reads a whole number. Keys for bytes and milliseconds also accept a string with a unit.
-    pub(crate) fn number(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<usize> {
+    pub fn number(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<usize> {
         let sized = key.ends_with("_bytes") || key == "max_frame";
         self.read(key, context, |value| match value {
             DeValue::Integer(digits) => {
@@ -322,7 +342,7 @@ impl<'t> Section<'t> {
     }
 
     /// Reads an array of strings and converts each with `read`.
-    pub(crate) fn list<T>(
+    pub fn list<T>(
         &mut self,
         key: &'static str,
         context: &mut Context<'_>,
@@ -348,7 +368,7 @@ impl<'t> Section<'t> {
     }
 
     /// Reports the remaining keys as unknown.
-    pub(crate) fn end(self, context: &mut Context<'_>) {
+    pub fn end(self, context: &mut Context<'_>) {
         let all: Vec<&String> = self.values.keys().collect();
         for key in all {
             let near = self

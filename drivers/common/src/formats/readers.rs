@@ -1,29 +1,36 @@
 //! Reads the kinds of values that several tables share.
 
+use std::convert::Infallible;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use super::parse;
+use super::tomlfile::{Context, Section};
+use crate::{AddressError, StationAddress};
 use tidings::ConfigError;
 use tidings::crypto::SecretKey;
-use tidings_tokio::{AddressError, StationAddress};
+use tidings::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
 
-use crate::files::keyfile;
-use crate::files::tomlfile::{Context, Section};
-use crate::terminal::exit::Failure;
-use crate::values::parse;
+/// The default address of a station, for listening and for connecting.
+pub const DEFAULT_ADDRESS: &str = "tcp://127.0.0.1:7400";
+
+pub const DEFAULT_FRAME: usize = DEFAULT_MAX_FRAME as usize;
 
 /// A limit's key and an accessor for its field.
-pub(super) type Limit<L> = (&'static str, fn(&mut L) -> &mut usize);
+pub type Limit<L> = (&'static str, fn(&mut L) -> &mut usize);
 
 /// Lists limits whose keys have the names of their fields.
-macro_rules! limits {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! named_limits {
     ($($field:ident),+ $(,)?) => {
         &[$((stringify!($field), |limits| &mut limits.$field)),+]
     };
 }
-pub(super) use limits;
+pub use named_limits as limits;
 
 /// Reads a list of addresses. Each must pass `check` and name a different station.
-pub(crate) fn addresses<T>(
+pub fn addresses<T>(
     section: &mut Section<'_>,
     key: &'static str,
     context: &mut Context<'_>,
@@ -42,22 +49,23 @@ pub(crate) fn addresses<T>(
     })
 }
 
-/// Reads `key` and validates the key file.
-pub(crate) fn key(
-    section: &mut Section<'_>,
-    folder: &Path,
-    context: &mut Context<'_>,
-) -> Option<PathBuf> {
-    file_path(section, "key", folder, context, keyfile::load)
-}
-
-/// Reads a path relative to `folder`, and validates the file with `load`.
-pub(crate) fn file_path<T>(
+/// Reads a path relative to `folder`, without looking at the file.
+pub fn path(
     section: &mut Section<'_>,
     key: &'static str,
     folder: &Path,
     context: &mut Context<'_>,
-    load: impl FnOnce(&Path) -> Result<T, Failure>,
+) -> Option<PathBuf> {
+    file_path(section, key, folder, context, |_| Ok::<_, Infallible>(()))
+}
+
+/// Reads a path relative to `folder`, and validates the file with `load`.
+pub fn file_path<T, E: Display>(
+    section: &mut Section<'_>,
+    key: &'static str,
+    folder: &Path,
+    context: &mut Context<'_>,
+    load: impl FnOnce(&Path) -> Result<T, E>,
 ) -> Option<PathBuf> {
     let name = section.text(key, context)?;
     if name.is_empty() {
@@ -70,13 +78,18 @@ pub(crate) fn file_path<T>(
     Some(file)
 }
 
-pub(crate) fn frame(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<u32> {
+pub fn frame(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<u32> {
     let bytes = section.number("max_frame", context)?;
     Some(u32::try_from(bytes).unwrap_or(u32::MAX))
 }
 
+/// The valid `max_frame` that is nearest to `bytes`.
+pub fn nearest_frame(bytes: usize) -> u32 {
+    bytes.clamp(MIN_MAX_FRAME as usize, MAX_MAX_FRAME as usize) as u32
+}
+
 /// Overrides `limits` with the values in `table`.
-pub(crate) fn bounds<L>(
+pub fn bounds<L>(
     table: Option<Section<'_>>,
     context: &mut Context<'_>,
     mut limits: L,
@@ -95,26 +108,18 @@ pub(crate) fn bounds<L>(
 }
 
 /// A key for validating settings. It never signs anything.
-pub(crate) fn placeholder_key() -> SecretKey {
+pub fn placeholder_key() -> SecretKey {
     SecretKey::from_seed([1; 32])
 }
 
-pub(crate) fn report_error(
-    context: &mut Context<'_>,
-    key: &str,
-    refused: Option<impl std::fmt::Display>,
-) {
+pub fn report_error(context: &mut Context<'_>, key: &str, refused: Option<impl Display>) {
     if let Some(why) = refused {
         context.report(key, why.to_string());
     }
 }
 
 /// Reports the core's refusal of a setting under the matching key of the file.
-pub(crate) fn report_setting(
-    context: &mut Context<'_>,
-    section: &str,
-    refused: Option<ConfigError>,
-) {
+pub fn report_setting(context: &mut Context<'_>, section: &str, refused: Option<ConfigError>) {
     if let Some(error) = refused {
         let setting = match error.setting {
             "station" => "stations",

@@ -8,49 +8,53 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidings::code::SealPolicy;
-use tidings_tokio::SharedKeys;
 
-use super::keyfile;
-use super::tomlfile::{self, Context, Section};
-use crate::terminal::exit::{Exit, Failure, print};
-use crate::values::realm;
+use crate::SharedKeys;
+use crate::formats::parse::in_one_unit;
+use crate::formats::secret::{hex, random_seed, read_secret, unhex, write_new};
+use crate::formats::tomlfile::{self, Context, Section, quoted};
+use crate::formats::{FileError, realm};
 
 const MAX_BYTES: u64 = 64 << 10;
-const ROTATION: Duration = Duration::from_secs(900);
 
-/// Runs `tidings group keygen`.
-pub(crate) fn generate(
-    file: &Path,
+/// Generates the secret of a sealed group and saves it, as `tidings group keygen` does.
+///
+/// The group covers `prefix` and all topics below it, in the realm named `realm`. Its keys change
+/// every `rotation`, from 1 minute to 24 hours. The command uses 15 minutes.
+///
+/// # Errors
+/// An argument is invalid, or the file exists or cannot be written.
+pub fn create_group_keys(
+    file: impl AsRef<Path>,
+    realm: &str,
     prefix: &str,
-    realm: Option<&str>,
-    rotation: Option<Duration>,
     policy: SealPolicy,
-) -> Result<Exit, Failure> {
-    let name = realm::name(realm, prefix);
-    let rotation = rotation.unwrap_or(ROTATION);
-    let secret = keyfile::random_seed()?;
-    let id = realm::select(Some(name), prefix)?;
-    SharedKeys::new(id, prefix, policy, millis(rotation), &secret)
-        .map_err(|fault| Failure::usage(format!("cannot make keys for {prefix:?}: {fault}")))?;
-    let (prefix, name) = (toml_text(prefix), toml_text(name));
-    let (policy, secret) = (policy.text(), keyfile::hex(&*secret));
+    rotation: Duration,
+) -> Result<SharedKeys, FileError> {
+    let refuse = |why: String| FileError::new(format!("cannot make keys for {prefix:?}: {why}"));
+    let (id, secret) = (realm::parse(realm).map_err(refuse)?, random_seed()?);
+    let keys = SharedKeys::new(id, prefix, policy, millis(rotation), &secret)
+        .map_err(|fault| refuse(fault.to_string()))?;
+    let (prefix, name) = (quoted(prefix), quoted(realm));
+    let (policy, secret) = (policy.text(), hex(&*secret));
     let text = zeroize::Zeroizing::new(format!(
         "# A tidings group secret. Anyone with this file can read and seal the publications of the group.\n\
         [[group]]\nrealm = {name}\nprefix = {prefix}\npolicy = \"{policy}\"\nrotation = \"{}\"\nsecret = \"{}\"\n",
-        toml_duration(rotation),
+        in_one_unit(rotation),
         secret.as_str(),
     ));
-    keyfile::write_new(file, "keys", &text)?;
-    print(&format!(
-        "keys of {prefix}, changing every {}: give {} to every member, and to nobody else\n",
-        toml_duration(rotation),
-        file.display()
-    ))
+    write_new(file.as_ref(), "keys", &text)?;
+    Ok(keys)
 }
 
-/// Loads all secrets in `file`.
-pub(crate) fn load(file: &Path) -> Result<Vec<SharedKeys>, Failure> {
-    let text = keyfile::read_secret(file, "keys", "group keygen PREFIX", MAX_BYTES)?;
+/// Loads all secrets in a file from [`create_group_keys`] or `tidings group keygen`. Pass them to
+/// [`StaticResolver::group`](crate::StaticResolver::group) in this order.
+///
+/// # Errors
+/// The file is missing or malformed. On Unix, other users must not have access to it.
+pub fn load_group_keys(file: impl AsRef<Path>) -> Result<Vec<SharedKeys>, FileError> {
+    let file = file.as_ref();
+    let text = read_secret(file, "keys", "group keygen PREFIX", MAX_BYTES)?;
     let groups = tomlfile::parse(file, &text, |top, context| {
         let groups = top.sections("group", context);
         let groups: Vec<_> = groups
@@ -63,7 +67,7 @@ pub(crate) fn load(file: &Path) -> Result<Vec<SharedKeys>, Failure> {
         groups
     });
     groups.map_err(|faults| {
-        Failure::usage(format!(
+        FileError::new(format!(
             "cannot use keys: {}. name the file group keygen wrote",
             tomlfile::first(&faults)
         ))
@@ -84,7 +88,7 @@ fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<SharedKey
     let rotation = section.duration("rotation", context);
     // The error omits the value, which may be most of the secret.
     let secret = section.required("secret", context, |text| {
-        keyfile::unhex(text).ok_or_else(|| "64 hex digits are expected".to_owned())
+        unhex(text).ok_or_else(|| "64 hex digits are expected".to_owned())
     });
     let name = section.key("prefix");
     let named = section.key("realm");
@@ -102,30 +106,6 @@ fn read(mut section: Section<'_>, context: &mut Context<'_>) -> Option<SharedKey
 
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Formats a duration with a single unit, which every release can read.
-fn toml_duration(span: Duration) -> String {
-    match millis(span) {
-        ms if ms % 60_000 == 0 => format!("{}m", ms / 60_000),
-        ms if ms % 1000 == 0 => format!("{}s", ms / 1000),
-        ms => format!("{ms}ms"),
-    }
-}
-
-/// Quotes a TOML string.
-fn toml_text(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if c.is_control() => quoted += &format!("\\u{:04X}", u32::from(c)),
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
 }
 
 #[cfg(test)]
@@ -176,7 +156,7 @@ mod tests {
     #[test]
     fn quoted_strings_are_read_back() {
         for text in ["demo/acme", "a\"b\\c", "tab\there", "ü/ö"] {
-            let line = format!("x = {}", toml_text(text));
+            let line = format!("x = {}", quoted(text));
             let read =
                 tomlfile::parse(Path::new("t"), &line, |top, context| top.text("x", context));
             assert_eq!(read, Ok(Some(text.to_owned())));

@@ -1,0 +1,314 @@
+//! The `[node]` table of a configuration file.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tidings::{ClientConfig, ClientLimits, Group, KeyId, RealmId};
+
+use super::group_keys::load_group_keys;
+use super::key::{epoch_file, load_key, prepare_epochs};
+use super::sources::SourcesFile;
+use crate::formats::node_limits::{self, SOURCE_LIMITS};
+use crate::formats::readers::{
+    DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting,
+};
+use crate::formats::tomlfile::{self, Context, Section};
+use crate::formats::{FileError, realm};
+use crate::{NodeSettings, StaticResolver, generate_key};
+
+/// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The `[node]` table that `tidings pub --config` and `tidings sub --config` read.
+///
+/// `tidings config example` lists its keys and their defaults. A program may change the fields
+/// before it calls [`publisher`](Self::publisher) or [`subscriber`](Self::subscriber).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The addresses of the stations. If it is empty, the node dials `tcp://127.0.0.1:7400`.
+    pub stations: Vec<String>,
+    /// The key file. Without it, the node gets a temporary key.
+    pub key: Option<PathBuf>,
+    /// A publisher's epoch file, if it is not `KEY.epoch`. It is created on first use.
+    pub epochs: Option<PathBuf>,
+    /// The name of the realm. It is for the program's requests, and does not affect the node.
+    pub realm: Option<String>,
+    /// Realms and their keys. A later key for a realm replaces an earlier one.
+    pub trust: Vec<(RealmId, KeyId)>,
+    /// The group keys file.
+    pub keys: Option<PathBuf>,
+    /// The file that lists members and organisations.
+    pub sources: Option<PathBuf>,
+    /// The keepalive interval.
+    pub probe_every: Option<Duration>,
+    replication_factor: Option<usize>,
+    order_timeout: Option<Duration>,
+    max_frame: Option<u32>,
+    limits: ClientLimits,
+    /// The values that the file sets for the two limits that a realm key would raise.
+    held_per_key: Option<u32>,
+    lookups_per_window: Option<u32>,
+}
+
+impl Default for NodeConfig {
+    fn default() -> Self {
+        Self {
+            stations: Vec::new(),
+            key: None,
+            epochs: None,
+            realm: None,
+            trust: Vec::new(),
+            keys: None,
+            sources: None,
+            probe_every: None,
+            replication_factor: None,
+            order_timeout: None,
+            max_frame: None,
+            limits: node_limits::default_limits(),
+            held_per_key: None,
+            lookups_per_window: None,
+        }
+    }
+}
+
+impl NodeConfig {
+    /// How long a [`publisher`](Self::publisher) resends: 5 minutes.
+    pub const RESEND_FOR: Duration = Duration::from_secs(300);
+
+    /// Reads `[node]` and checks the files that it names. Paths start at the file's folder. A
+    /// `[station]` table is ignored.
+    ///
+    /// # Errors
+    /// The message gives the first error with its line and key, and counts the others.
+    pub fn load(file: impl AsRef<Path>) -> Result<Self, FileError> {
+        let file = file.as_ref();
+        let folder = file.parent().unwrap_or_else(|| Path::new(""));
+        let config = tomlfile::read_config(file).and_then(|text| {
+            tomlfile::parse(file, &text, |top, context| {
+                top.section("station", context);
+                let node = top.section("node", context);
+                node.map_or_else(Self::default, |node| Self::read(node, folder, context))
+            })
+        });
+        config.map_err(|faults| tomlfile::config_error(file, &faults))
+    }
+
+    /// The settings of a node like that of `tidings pub`. Beyond those of a
+    /// [`subscriber`](Self::subscriber), it resends and records the epochs of its key.
+    ///
+    /// # Errors
+    /// The errors of `subscriber`, or the epoch file is missing or cannot be replaced.
+    pub fn publisher(&self) -> Result<NodeSettings, FileError> {
+        let settings = self.subscriber()?.resend_for(Self::RESEND_FOR);
+        match (&self.key, &self.epochs) {
+            (Some(key), epochs) => {
+                let epochs = epochs.clone().unwrap_or_else(|| epoch_file(key));
+                prepare_epochs(key, &epochs)?;
+                Ok(settings.epoch_file(epochs))
+            }
+            (None, Some(_)) => Err(FileError::new(
+                "cannot record epochs: a temporary key has none. add --key FILE or node.key, or omit --epochs and node.epochs",
+            )),
+            (None, None) => Ok(settings),
+        }
+    }
+
+    /// The settings of a node like that of `tidings sub`. It writes no file.
+    ///
+    /// Its resolver holds the group keys and the sources. The node joins every group of the keys
+    /// file, so it refuses to publish there unsealed. `join_group` returns such a group's id.
+    ///
+    /// # Errors
+    /// A file or an address cannot be used.
+    pub fn subscriber(&self) -> Result<NodeSettings, FileError> {
+        let key = match &self.key {
+            Some(file) => load_key(file)?,
+            None => generate_key().map_err(|error| FileError::new(error.to_string()))?,
+        };
+        let mut settings = NodeSettings::new(key).configure(|config| self.core(config));
+        let default = self.stations.is_empty().then_some(DEFAULT_ADDRESS);
+        for address in self.stations.iter().map(String::as_str).chain(default) {
+            settings = settings
+                .station(address)
+                .map_err(|error| FileError::new(format!("cannot use station {error}")))?;
+        }
+        let mut resolver = StaticResolver::new();
+        if let Some(file) = &self.keys {
+            for keys in load_group_keys(file)? {
+                settings
+                    .groups
+                    .push(Group::new(keys.realm(), keys.prefix()));
+                resolver = resolver.group(keys);
+            }
+        }
+        if let Some(file) = &self.sources {
+            resolver = SourcesFile::load(file)?.add_to(resolver);
+        }
+        Ok(settings.resolver(resolver))
+    }
+
+    /// Reads and validates the table.
+    #[doc(hidden)]
+    pub fn read(mut section: Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
+        let mut node = Self::default();
+        node.read_keys(&mut section, folder, context);
+        let stations = node.stations.iter();
+        let dialling = stations.fold(ClientConfig::new(placeholder_key()), |config, _| {
+            config.station(None)
+        });
+        section.end(context);
+        let refused = node.core(dialling).build().err();
+        let setting = refused.as_ref().map(|error| error.setting);
+        let table = match SOURCE_LIMITS.iter().any(|(name, _)| Some(*name) == setting) {
+            true => "node.limits.sources",
+            false => "node",
+        };
+        report_setting(context, table, refused);
+        node
+    }
+
+    /// Reads the keys in the order in which an error lists them.
+    fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
+        self.stations = addresses(section, "stations", context, |_| Ok(()));
+        self.key = file_path(section, "key", folder, context, |file| load_key(file));
+        self.epochs = path(section, "epochs", folder, context);
+        self.realm = realm(section, context);
+        self.trust = section.list("trust", context, realm::parse_trust);
+        self.keys = file_path(section, "keys", folder, context, |file| {
+            load_group_keys(file)
+        });
+        self.sources = file_path(section, "sources", folder, context, |file| {
+            SourcesFile::load(file)
+        });
+        self.probe_every = section.duration("probe_every", context);
+        self.replication_factor = section.number("replication_factor", context);
+        self.order_timeout = section.duration("order_timeout", context);
+        let max_frame = frame(section, context);
+        self.limits = node_limits::read(section.section("limits", context), context);
+        let stations = self.stations.len();
+        self.max_frame = Some(node_limits::adjust(
+            &mut self.limits,
+            max_frame,
+            stations,
+            context,
+        ));
+        let is_set = |key: &str| context.has_key(&format!("node.limits.sources.{key}"));
+        let sources = self.limits.sources;
+        self.held_per_key = is_set("held_per_key").then_some(sources.held_per_key);
+        self.lookups_per_window =
+            is_set("lookups_per_window").then_some(sources.lookups_per_window);
+    }
+
+    /// Applies these settings to the core's configuration.
+    #[doc(hidden)]
+    pub fn core(&self, mut config: ClientConfig) -> ClientConfig {
+        for (realm, key) in &self.trust {
+            config = config.trust(*realm, *key);
+        }
+        config = set(config, self.probe_every, ClientConfig::probe_every);
+        config = set(
+            config,
+            self.replication_factor,
+            ClientConfig::replication_factor,
+        );
+        config = set(config, self.max_frame, ClientConfig::max_frame);
+        config = set(config, self.held_per_key, ClientConfig::held_per_key);
+        config = set(
+            config,
+            self.lookups_per_window,
+            ClientConfig::lookups_per_window,
+        );
+        config
+            .order_timeout(self.order_timeout.unwrap_or(ORDER_TIMEOUT))
+            .limits(self.limits.clone())
+    }
+}
+
+/// Calls `setter` if there is a value.
+fn set<C, T>(config: C, value: Option<T>, setter: fn(C, T) -> C) -> C {
+    value.into_iter().fold(config, setter)
+}
+
+/// Reads and validates `realm`.
+fn realm(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String> {
+    let name = section.text("realm", context)?;
+    if realm::of_name(&name).is_none() {
+        context.report(&section.key("realm"), realm::NAME_RULE);
+    }
+    Some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings::code::SealPolicy;
+    use tidings::{Publish, Refusal};
+
+    use super::*;
+    use crate::files::{create_group_keys, create_key};
+
+    fn load(folder: &Path, text: &str) -> Result<NodeConfig, FileError> {
+        std::fs::write(folder.join("node.toml"), text).unwrap();
+        NodeConfig::load(folder.join("node.toml"))
+    }
+
+    #[test]
+    fn only_a_publisher_needs_the_epoch_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let key = folder.path().join("node.key");
+        let id = create_key(&key).unwrap().node_id();
+        let text = "[station]\nkey = 'elsewhere'\n[node]\nkey = 'node.key'\n";
+        let config = load(folder.path(), text).unwrap();
+        let parts = config.publisher().unwrap().build().unwrap();
+        assert_eq!((parts.client.id(), parts.epochs.is_some()), (id, true));
+        std::fs::remove_file(epoch_file(&key)).unwrap();
+        assert_eq!(
+            config.subscriber().unwrap().build().unwrap().client.id(),
+            id
+        );
+        let message = config.publisher().unwrap_err().to_string();
+        assert!(message.contains("the epoch file is missing"), "{message}");
+    }
+
+    #[test]
+    fn a_configured_group_refuses_unsealed_publications() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, rotation) = (folder.path().join("group.keys"), Duration::from_secs(900));
+        create_group_keys(file, "demo", "demo/acme", SealPolicy::Required, rotation).unwrap();
+        let config = load(folder.path(), "[node]\nkeys = 'group.keys'\n").unwrap();
+        let mut parts = config.publisher().unwrap().build().unwrap();
+        let mut publish = |topic| {
+            let request = Publish::new(RealmId::of_name("demo"), topic, "text").unwrap();
+            let published = parts.client.publish(parts.clock.now(), request);
+            published.map_err(|refused| refused.reason)
+        };
+        assert!(matches!(
+            publish("demo/acme/pay"),
+            Err(Refusal::GroupHeld { .. })
+        ));
+        assert!(publish("demo/other").is_ok());
+    }
+
+    #[test]
+    fn a_limit_that_the_file_sets_to_its_default_counts_as_set() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = load(folder.path(), "[node.limits.sources]\nheld_per_key = 64\n").unwrap();
+        let core = format!("{:?}", config.core(ClientConfig::new(placeholder_key())));
+        assert!(
+            core.contains("held_per_key: Some(64), lookups_per_window: None"),
+            "{core}"
+        );
+    }
+
+    #[test]
+    fn an_error_names_its_line_and_key() {
+        let folder = tempfile::tempdir().unwrap();
+        let message = load(folder.path(), "[node]\nkye = 'a'\n")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            message.contains("node.toml:2: node.kye: no such key"),
+            "{message}"
+        );
+    }
+}

@@ -1,0 +1,14 @@
+//! The syntax that all files share: text, TOML, values and secrets.
+//!
+//! This module serves `files` and the `tidings` command. It is not part of the public interface.
+
+mod error;
+pub mod node_limits;
+pub mod parse;
+pub mod readers;
+pub mod realm;
+pub mod secret;
+pub mod textfile;
+pub mod tomlfile;
+
+pub use error::FileError;
