@@ -22,6 +22,8 @@ pub mod files;
 #[doc(hidden)]
 pub mod formats;
 mod handlers;
+#[cfg(feature = "json")]
+pub mod json;
 mod link_io;
 mod link_log;
 mod node_error;

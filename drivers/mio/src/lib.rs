@@ -44,6 +44,9 @@ pub use tidings::{
 #[cfg(feature = "files")]
 #[doc(inline)]
 pub use tidings_common::files;
+#[cfg(feature = "json")]
+#[doc(inline)]
+pub use tidings_common::json;
 pub use tidings_common::{
     AddressError, ConnectionCounts, ConnectionLimits, Distributor, DistributorError, EpochFile,
     EpochFileError, Handlers, IncomingCall, IoCounters, LimitReached, NoResolver, NodeError,

@@ -4,12 +4,11 @@
 //! lines unless `--json` is given.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::io::Write as _;
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
 use tidings::{Delivery, Notice, SequenceId, WallMs};
+use tidings_common::json;
 
 use super::args::SubArgs;
 use super::template::Template;
@@ -52,7 +51,7 @@ impl Printer {
         if self.raw {
             payload::write_raw(out, fact.payload());
         } else if self.json {
-            write_fact(out, fact);
+            json::write_fact(out, fact);
         } else {
             self.template.write(out, fact, self.terminal);
         }
@@ -61,18 +60,10 @@ impl Printer {
     /// Appends a notice with `--json`, and otherwise logs it to standard error.
     pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
         if self.json {
-            out.extend_from_slice(self.notice_json(notice).as_bytes());
-            out.push(b'\n');
+            json::write_notice(out, notice, &self.stations);
         } else {
             log(self.notice_line(notice, format::now()));
         }
-    }
-
-    fn station(&self, index: u16) -> String {
-        self.stations
-            .get(usize::from(index))
-            .cloned()
-            .unwrap_or_else(|| format!("station {index}"))
     }
 
     /// Describes a notice. The line starts with a code that `tidings explain` accepts. `now` is in
@@ -177,7 +168,8 @@ impl Printer {
             }
             Notice::SubscriptionRefused { station, reason } => {
                 let why = means(reason.text(), reason.explain().means);
-                format!("{code} by {} ({why})", self.station(station.0))
+                let station = json::station_name(*station, &self.stations);
+                format!("{code} by {station} ({why})")
             }
             Notice::TwoCounters { of } => {
                 let of = sequence(of);
@@ -187,111 +179,6 @@ impl Printer {
             _ => format!("{code}: see tidings explain"),
         }
     }
-
-    fn notice_json(&self, notice: &Notice) -> String {
-        let mut object = serde_json::json!({ "notice": notice.code().text() });
-        let mut put = |key: &str, value: serde_json::Value| {
-            object[key] = value;
-        };
-        let put_window =
-            |from: WallMs, to: WallMs, put: &mut dyn FnMut(&str, serde_json::Value)| {
-                put("from", from.as_millis().into());
-                put("to", to.as_millis().into());
-            };
-        match notice {
-            Notice::Conflict {
-                of,
-                first,
-                last,
-                count,
-            } => {
-                put_sequence(of, &mut put);
-                put("first", (*first).into());
-                put("last", (*last).into());
-                put("count", (*count).into());
-            }
-            Notice::Dropped {
-                reason,
-                count,
-                publishers,
-                from,
-                to,
-            } => {
-                put("reason", reason.text().into());
-                put("count", (*count).into());
-                put("publishers", (*publishers).into());
-                put_window(*from, *to, &mut put);
-            }
-            Notice::Ended { reason } => put("reason", reason.text().into()),
-            Notice::Gap {
-                from,
-                to,
-                reason,
-                count,
-            } => {
-                put("reason", reason.text().into());
-                put_window(*from, *to, &mut put);
-                if let Some(count) = count {
-                    put("count", (*count).into());
-                }
-            }
-            Notice::Interrupted { from, reason } => {
-                put("reason", reason.text().into());
-                put("from", from.as_millis().into());
-            }
-            Notice::Lagged {
-                missed,
-                notices,
-                first,
-                from,
-                to,
-            } => {
-                put("missed", (*missed).into());
-                put("notices", (*notices).into());
-                if let Some(first) = first {
-                    put_sequence(&first.0, &mut put);
-                    put("first", first.1.into());
-                }
-                put_window(*from, *to, &mut put);
-            }
-            Notice::Restarted { of, greater } => {
-                put_sequence(of, &mut put);
-                put("greater", (*greater).into());
-            }
-            Notice::Resumed { recovered } => put("recovered", (*recovered).into()),
-            Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(of, &mut put),
-            Notice::Skipped { of, first, last } => {
-                put_sequence(of, &mut put);
-                put("first", (*first).into());
-                put("last", (*last).into());
-            }
-            Notice::SubscriptionRefused { station, reason } => {
-                put("station", self.station(station.0).into());
-                put("reason", reason.text().into());
-            }
-            Notice::Unopened {
-                of,
-                seq,
-                seal_key_id,
-                reason,
-            } => {
-                put_sequence(of, &mut put);
-                put("seq", (*seq).into());
-                put("seal_key_id", key_id(seal_key_id).into());
-                put("reason", reason.text().into());
-            }
-            Notice::Warning { table, fill } => {
-                put("table", (*table).into());
-                put("fill", (*fill).into());
-            }
-            _ => {}
-        }
-        object.to_string()
-    }
-}
-
-fn key_id(id: &[u8; 8]) -> String {
-    base16ct::lower::encode_string(id)
 }
 
 /// Advice for an unopened fact, in terms of this command's flags.
@@ -303,12 +190,6 @@ fn advice(reason: UnopenedReason, otherwise: &'static str) -> &'static str {
         }
         _ => otherwise,
     }
-}
-
-fn put_sequence(of: &SequenceId, put: &mut impl FnMut(&str, serde_json::Value)) {
-    put("publisher", of.publisher.to_string().into());
-    put("topic", of.topic.as_str().into());
-    put("epoch", of.epoch.into());
 }
 
 fn sequence(of: &SequenceId) -> String {
@@ -329,37 +210,6 @@ fn window(from: WallMs, to: WallMs, now: u64) -> String {
     }
     let lasted = format::duration(Duration::from_millis(to.saturating_sub(from)));
     format!("{}–{} UTC, {lasted}", clock(from, now), clock(to, now))
-}
-
-fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
-    let mut head = String::with_capacity(160);
-    out.extend_from_slice(b"{\"topic\":");
-    payload::write_text(out, fact.topic());
-    write!(head, ",\"publisher\":\"{}\",\"epoch\":", fact.publisher()).unwrap_or_default();
-    match fact.epoch() {
-        Some(epoch) => write!(head, "{epoch}").unwrap_or_default(),
-        None => head.push_str("null"),
-    }
-    let (seq, at, late) = (fact.seq(), fact.published_at().as_millis(), fact.late());
-    write!(
-        head,
-        ",\"seq\":{seq},\"published_at\":{at},\"late\":{late},"
-    )
-    .unwrap_or_default();
-    if let Some(id) = fact.seal_key_id() {
-        let id = key_id(&id);
-        write!(head, "\"sealed\":true,\"seal_key_id\":\"{id}\",").unwrap_or_default();
-    }
-    let kind = payload::type_name(fact.payload());
-    write!(head, "\"payload_type\":\"{kind}\",").unwrap_or_default();
-    if payload::is_ambiguous_as_json(fact.payload()) {
-        let cbor = base16ct::lower::encode_string(fact.payload());
-        write!(head, "\"payload_cbor\":\"{cbor}\",").unwrap_or_default();
-    }
-    head.push_str("\"payload\":");
-    out.extend_from_slice(head.as_bytes());
-    payload::write_json(out, fact.payload());
-    out.write_all(b"}\n").unwrap_or_default();
 }
 
 #[cfg(test)]
@@ -451,20 +301,5 @@ mod tests {
             line.starts_with("dropped until 12:00:00 UTC: 3 from"),
             "{line}"
         );
-    }
-
-    #[test]
-    fn a_gap_in_json_has_codes_and_milliseconds() {
-        let gap = Notice::Gap {
-            from: WallMs::new(NOON),
-            to: WallMs::new(NOON + 41_200),
-            reason: GapReason::StationSkipped,
-            count: Some(3),
-        };
-        let object: serde_json::Value = serde_json::from_str(&printer().notice_json(&gap)).unwrap();
-        let expected = serde_json::json!({
-            "notice": "gap", "from": NOON, "to": NOON + 41_200, "reason": "station_skipped", "count": 3
-        });
-        assert_eq!(object, expected);
     }
 }

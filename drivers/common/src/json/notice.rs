@@ -1,0 +1,144 @@
+//! The JSON form of a notice.
+
+use tidings::{Notice, SequenceId, StationRef, WallMs};
+
+use super::object::Object;
+
+/// Appends a notice as one line. Its field `notice` holds a code that `tidings explain` accepts.
+///
+/// `stations` names the node's stations in the order in which they were added. It may be empty.
+pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
+    let mut object = Object::new(out);
+    object.put("notice", notice.code().text());
+    match notice {
+        Notice::Conflict {
+            of,
+            first,
+            last,
+            count,
+        } => {
+            put_sequence(&mut object, of);
+            object.put("first", first);
+            object.put("last", last);
+            object.put("count", count);
+        }
+        Notice::Dropped {
+            reason,
+            count,
+            publishers,
+            from,
+            to,
+        } => {
+            object.put("reason", reason.text());
+            object.put("count", count);
+            object.put("publishers", publishers);
+            put_window(&mut object, *from, *to);
+        }
+        Notice::Ended { reason } => object.put("reason", reason.text()),
+        Notice::Gap {
+            from,
+            to,
+            reason,
+            count,
+        } => {
+            object.put("reason", reason.text());
+            put_window(&mut object, *from, *to);
+            if let Some(count) = count {
+                object.put("count", count);
+            }
+        }
+        Notice::Interrupted { from, reason } => {
+            object.put("reason", reason.text());
+            object.put("from", from.as_millis());
+        }
+        Notice::Lagged {
+            missed,
+            notices,
+            first,
+            from,
+            to,
+        } => {
+            object.put("missed", missed);
+            object.put("notices", notices);
+            if let Some(first) = first {
+                put_sequence(&mut object, &first.0);
+                object.put("first", first.1);
+            }
+            put_window(&mut object, *from, *to);
+        }
+        Notice::Restarted { of, greater } => {
+            put_sequence(&mut object, of);
+            object.put("greater", greater);
+        }
+        Notice::Resumed { recovered } => object.put("recovered", recovered),
+        Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(&mut object, of),
+        Notice::Skipped { of, first, last } => {
+            put_sequence(&mut object, of);
+            object.put("first", first);
+            object.put("last", last);
+        }
+        Notice::SubscriptionRefused { station, reason } => {
+            object.put("station", station_name(*station, stations));
+            object.put("reason", reason.text());
+        }
+        Notice::Unopened {
+            of,
+            seq,
+            seal_key_id,
+            reason,
+        } => {
+            put_sequence(&mut object, of);
+            object.put("seq", seq);
+            object.put_hex("seal_key_id", seal_key_id);
+            object.put("reason", reason.text());
+        }
+        Notice::Warning { table, fill } => {
+            object.put("table", table);
+            object.put("fill", fill);
+        }
+        _ => {}
+    }
+    object.end();
+}
+
+/// The name of a station, or its number if it has none.
+pub fn station_name(station: StationRef, names: &[String]) -> String {
+    let name = names.get(usize::from(station.0)).cloned();
+    name.unwrap_or_else(|| format!("station {}", station.0))
+}
+
+fn put_sequence(object: &mut Object<'_>, of: &SequenceId) {
+    object.put_hex("publisher", of.publisher.as_bytes());
+    object.put("topic", of.topic.as_str());
+    object.put("epoch", of.epoch);
+}
+
+fn put_window(object: &mut Object<'_>, from: WallMs, to: WallMs) {
+    object.put("from", from.as_millis());
+    object.put("to", to.as_millis());
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings::code::GapReason;
+
+    use super::*;
+
+    #[test]
+    fn a_gap_has_codes_and_milliseconds() {
+        let gap = Notice::Gap {
+            from: WallMs::new(1_796_040_000_000),
+            to: WallMs::new(1_796_040_041_200),
+            reason: GapReason::StationSkipped,
+            count: Some(3),
+        };
+        let mut out = Vec::new();
+        write_notice(&mut out, &gap, &[]);
+        let expected = concat!(
+            r#"{"notice":"gap","reason":"station_skipped","#,
+            r#""from":1796040000000,"to":1796040041200,"count":3}"#,
+            "\n"
+        );
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+}
