@@ -1,5 +1,4 @@
-//! Shared parts of the tidings drivers: addresses, clocks, timeouts, connection limits, state files
-//! and the I/O of one link.
+//! Shared parts of the tidings drivers: addresses, clocks, timeouts, connection limits and files.
 //!
 //! Drivers add the sockets, threads and tasks. They re-export the types that applications need.
 
@@ -42,42 +41,51 @@ mod settings;
 mod shared_keys;
 mod state_file;
 mod static_resolver;
+#[doc(hidden)]
 pub mod tcp;
 pub mod timeouts;
 mod transport;
 
 pub use address::{AddressError, ListenAddress, StationAddress};
-pub use calls::{ClientRef, IncomingCall, OutgoingCall};
+pub use calls::IncomingCall;
 #[cfg(feature = "checkpoint-file")]
 pub use checkpoint_file::{CheckpointFile, CheckpointFileError};
 pub use clock::Clock;
-pub use connecting::Connecting;
 pub use connection_limits::{
     ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, LimitReached,
     RejectedConnections,
 };
-pub use connections::{Connections, Dial, Step};
 pub use counters::IoCounters;
+#[doc(hidden)]
 pub use deprecated::*;
 pub use distributor::{Distributor, DistributorError};
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};
 pub use handlers::Handlers;
-pub use link_io::LinkTask;
-pub use link_log::LinkLog;
 pub use node_error::NodeError;
-pub use peers::{PeerAddress, PeerError, PeerTable};
+pub use peers::{PeerAddress, PeerError};
 pub use random::{generate_key, generate_seeds};
 #[cfg(feature = "store")]
 pub use record_store::{RecordStore, RecordStoreError};
 pub use removed_file::RemovedFile;
-pub use report::Reporter;
-pub use resolver::{NoResolver, Reply, Resolver, ResolverThread};
-pub use run::{Run, keys_pending, links_up, log_subscription};
-pub use settings::{NodeParts, NodeSettings, StationParts, StationSettings};
+pub use resolver::{NoResolver, Reply, Resolver};
+pub use settings::{NodeSettings, StationSettings};
 pub use shared_keys::{SharedKeys, SharedKeysFault};
 pub use state_file::{StateFile, StateFileError, StateFileLock};
 pub use static_resolver::StaticResolver;
-pub use transport::{
-    MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block,
+
+// Plumbing of the tokio and mio drivers. It stays public for programs that already use it.
+#[doc(hidden)]
+pub use self::{
+    calls::{ClientRef, OutgoingCall},
+    connecting::Connecting,
+    connections::{Connections, Dial, Step},
+    link_io::LinkTask,
+    link_log::LinkLog,
+    peers::PeerTable,
+    report::Reporter,
+    resolver::ResolverThread,
+    run::{Run, keys_pending, links_up, log_subscription},
+    settings::{NodeParts, StationParts},
+    transport::{MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block},
 };

@@ -119,6 +119,7 @@ impl NodeSettings {
     }
 
     /// The handle through which a driver calls the resolver.
+    #[doc(hidden)]
     pub fn resolver_thread(&self) -> ResolverThread {
         self.resolver.clone()
     }
@@ -127,6 +128,7 @@ impl NodeSettings {
     ///
     /// # Errors
     /// [`StartError`].
+    #[doc(hidden)]
     pub fn build(self) -> Result<NodeParts, StartError> {
         if self.targets.is_empty() {
             return Err(StartError::NoStation);
@@ -281,6 +283,7 @@ impl StationSettings {
     ///
     /// # Errors
     /// [`StartError`].
+    #[doc(hidden)]
     pub fn build(self) -> Result<StationParts, StartError> {
         let listen = self.listen.ok_or(StartError::NotListening)?;
         let tls = listen.secure.then(|| Tls::new(&self.key)).transpose()?;

@@ -1,8 +1,9 @@
 //! A station, a node and one fact, in one process and without a runtime.
 
 use std::time::Duration;
-use tidings::{Item, Sources};
-use tidings_mio::{Node, NodeSettings, StationServer, StationSettings, generate_key};
+use tidings_mio::{
+    Item, Node, NodeSettings, Sources, StationServer, StationSettings, generate_key,
+};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let settings = StationSettings::new(generate_key()?).listen("127.0.0.1:0")?;

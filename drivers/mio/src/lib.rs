@@ -9,6 +9,16 @@
 #![doc = include_str!("../examples/hello.rs")]
 //! ```
 //!
+//! This crate re-exports the core's everyday types, and the whole core as [`tidings`].
+//!
+//! # Features
+//!
+//! | Feature | Adds |
+//! |---|---|
+//! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
+//! | `json` (default) | the lines of `tidings sub --json` |
+//! | `sim` | the simulator, as `tidings::sim` |
+//!
 //! # In your own event loop
 //!
 //! [`PollDriver::node`] and [`PollDriver::station`] start no thread. They register their sockets

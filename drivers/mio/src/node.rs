@@ -63,6 +63,16 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`].
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f() -> Result<(), Box<dyn std::error::Error>> {
+    /// let settings = NodeSettings::new(generate_key()?).station("tcp://127.0.0.1:7400")?;
+    /// let node = Node::start(settings.resend_for(Duration::from_secs(300)))?;
+    /// # Ok(()) }
+    /// ```
     pub fn start(settings: NodeSettings) -> Result<Self, StartError> {
         let resolver = settings.resolver_thread();
         let (shared, epochs) = Shared::start("tidings-node", resolver, |registry| {
@@ -121,6 +131,15 @@ impl Node {
     ///
     /// # Errors
     /// The timeout expired or the node was closed.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let links = node.connected(2, Duration::from_secs(5))?;
+    /// # Ok(()) }
+    /// ```
     pub fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.wait_for_count(stations, within, |client| Some(links_up(client)))
     }
@@ -146,6 +165,19 @@ impl Node {
     ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Publish::new(RealmId::of_name("demo"), "demo/orders", "a kettle")?;
+    /// match node.publish(request)? {
+    ///     Outcome::Routed { .. } => println!("a station has it"),
+    ///     Outcome::NoSubscriber => println!("nobody has subscribed"),
+    ///     other => eprintln!("it may be lost: {other:?}"),
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn publish(&self, mut request: Publish) -> Result<Outcome, Refused<Publish>> {
         let (start, shared) = (Instant::now(), self.shared());
         // Asking for the timeout takes the lock, so only a refusal pays for that.
@@ -185,6 +217,21 @@ impl Node {
     ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut pending = Vec::new();
+    /// for number in 0..100 {
+    ///     let request = Publish::new(RealmId::of_name("demo"), "demo/numbers", &number)?;
+    ///     pending.push(node.try_publish(request)?);
+    /// }
+    /// for publication in pending {
+    ///     println!("{:?}", publication.wait());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let publish = |request: Publish, kept: Option<u64>| {
             let mut state = self.shared().lock();
@@ -220,6 +267,18 @@ impl Node {
     ///
     /// # Errors
     /// Returns the request with the reason for its refusal.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let realm = RealmId::of_name("demo");
+    /// let group = node.join_group(Group::new(realm, "demo/acme"))?;
+    /// let request = Subscribe::new(realm, "demo/acme/**", Sources::Open).group(group);
+    /// let items = node.subscribe(request)?;
+    /// node.publish(Publish::new(realm, "demo/acme/pay", &100)?.group(group))?;
+    /// # Ok(()) }
+    /// ```
     pub fn join_group(&self, group: Group) -> Result<GroupId, Refused<Group>> {
         self.with(|client, now| client.join_group(now, group))
     }
@@ -234,6 +293,15 @@ impl Node {
 
     /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
     /// their queued items, followed by `Ended`.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.publish_to("demo/status", "stopping")?;
+    /// node.close();
+    /// # Ok(()) }
+    /// ```
     pub fn close(&self) {
         self.shared().close();
     }

@@ -14,6 +14,15 @@ impl Node {
     ///
     /// # Errors
     /// The address is invalid, the node cannot start, or the station is unreachable.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::connect("tcp://127.0.0.1:7400")?;
+    /// println!("connected as {}", node.id());
+    /// # Ok(()) }
+    /// ```
     pub fn connect(address: &str) -> Result<Self, NodeError> {
         let node = Self::start(crate::NodeSettings::new(generate_key()?).station(address)?)?;
         match node.connected(1, timeouts::STATION) {
@@ -27,6 +36,14 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError::NoRealm`], and the errors of [`Node::subscribe_and_wait`].
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node, publisher: NodeId) -> Result<(), Box<dyn std::error::Error>> {
+    /// let items = node.subscribe_to("demo/**", Sources::Nodes(vec![publisher]))?;
+    /// # Ok(()) }
+    /// ```
     pub fn subscribe_to(&self, filter: &str, sources: Sources) -> Result<Subscription, NodeError> {
         let request = requests::subscribe_to(filter, sources)?;
         self.subscribe_and_wait(request, timeouts::STATION)
@@ -37,6 +54,17 @@ impl Node {
     ///
     /// # Errors
     /// The node refused the request, or no station accepted in time. No subscription remains.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let request = request.on_full(OnFull::Pause);
+    /// let items = node.subscribe_and_wait(request, Duration::from_secs(10))?;
+    /// # Ok(()) }
+    /// ```
     pub fn subscribe_and_wait(
         &self,
         request: Subscribe,
@@ -54,6 +82,14 @@ impl Node {
     ///
     /// # Errors
     /// The topic names no realm, the value cannot be encoded, or [`Node::publish`] refuses it.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let outcome = node.publish_to("demo/temperature", &21.5)?;
+    /// # Ok(()) }
+    /// ```
     pub fn publish_to<T: Serialize + ?Sized>(
         &self,
         topic: &str,

@@ -15,6 +15,15 @@ impl Node {
     ///
     /// # Errors
     /// Returns the request with the reason for its refusal.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let items = node.subscribe(request.mode(Mode::LatestOnly))?;
+    /// # Ok(()) }
+    /// ```
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
@@ -40,6 +49,21 @@ impl Subscription {
 
     /// Waits for the next item. Returns `None` if the timeout expires, and after the `Ended`
     /// notice.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(mut items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// while let Some(item) = items.next(Duration::MAX) {
+    ///     match item {
+    ///         Item::Fact(fact) => println!("{}: {}", fact.topic(), fact.decode::<&str>()?),
+    ///         Item::Notice(notice) => eprintln!("{notice:?}"),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn next(&mut self, within: Duration) -> Option<Item> {
         if self.reader.has_ended() {
             return None;
@@ -61,6 +85,16 @@ impl Subscription {
     /// Passes every item to `handlers` until the subscription ends, and returns the reason.
     /// Returns `None` if the `Ended` notice was read before. To stop it, close the node from a
     /// handler or another thread.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// let handlers = Handlers::new(|fact| println!("{}", fact.topic()))
+    ///     .on_gap(|notice| eprintln!("may have missed something: {notice}"));
+    /// let reason = items.run(handlers);
+    /// # Ok(()) }
+    /// ```
     pub fn run(mut self, mut handlers: Handlers<'_>) -> Option<EndReason> {
         loop {
             if let Some(reason) = handlers.handle(self.next(Duration::MAX)?) {
@@ -84,6 +118,18 @@ impl Subscription {
     ///
     /// # Errors
     /// The errors of `Client::commit`.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(mut items: Subscription, process: fn(&Delivery), store: fn(&[u8])) -> Result<(), Box<dyn std::error::Error>> {
+    /// if let Some(Item::Fact(fact)) = items.next(Duration::MAX) {
+    ///     process(&fact);
+    ///     store(&items.commit(&fact)?);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
         let mut state = self.node.shared().lock();
         state
@@ -96,6 +142,21 @@ impl Subscription {
     ///
     /// # Errors
     /// The errors of `commit`.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let first = node.subscribe_and_wait(request.committing(), Duration::from_secs(10))?;
+    /// let checkpoint = first.checkpoint()?;
+    /// drop(first);
+    ///
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let second = node.subscribe(request.resume_from(&checkpoint)?)?;
+    /// # Ok(()) }
+    /// ```
     pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
         self.node.with(|client, _| client.checkpoint(self.id()))
     }
@@ -105,6 +166,16 @@ impl Subscription {
     ///
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Two stations now carry the subscription, so one of them may fail.
+    /// items.wait_accepted(2, Duration::from_secs(10))?;
+    /// # Ok(()) }
+    /// ```
     pub fn wait_accepted(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.node
             .wait_for_count(stations, within, |client| self.reader.accepted_by(client))

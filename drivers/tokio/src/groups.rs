@@ -10,6 +10,18 @@ impl Node {
     ///
     /// # Errors
     /// Returns the request with the reason for its refusal.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let realm = RealmId::of_name("demo");
+    /// let group = node.join_group(Group::new(realm, "demo/acme"))?;
+    /// let request = Subscribe::new(realm, "demo/acme/**", Sources::Open).group(group);
+    /// let items = node.subscribe(request)?;
+    /// node.publish(Publish::new(realm, "demo/acme/pay", &100)?.group(group)).await?;
+    /// # Ok(()) }
+    /// ```
     pub fn join_group(&self, group: Group) -> Result<GroupId, Refused<Group>> {
         self.with(|client, now| client.join_group(now, group))
     }

@@ -10,6 +10,24 @@
 //! ```
 #![doc = include_str!("../examples/hello.rs")]
 //! ```
+//!
+//! This crate re-exports the core's everyday types, and the whole core as [`tidings`]. The
+//! repository's `docs/guide.md` continues with stable keys, resuming, sealing and tests.
+//!
+//! # Features
+//!
+//! | Feature | Adds |
+//! |---|---|
+//! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
+//! | `json` (default) | the lines of `tidings sub --json` |
+//! | `hub` (default) | in-process topics with workers and acknowledgements |
+//! | `store` | a station's records on disk |
+//! | `sim` | the simulator, as `tidings::sim` |
+
+/// Compiles the programs of the guide.
+#[cfg(all(doctest, feature = "files", feature = "json"))]
+#[doc = include_str!("../../../docs/guide.md")]
+mod guide {}
 
 mod calls;
 mod deprecated;

@@ -332,6 +332,18 @@ pub struct Node {
 impl Node {
     /// A node that signs with `key`. Publications that are ready together share one signature,
     /// unless [`ClientConfig::batches`] turns that off.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # use std::time::Duration;
+    /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::builder(generate_key()?)
+    ///     .station("tcp://127.0.0.1:7400")?
+    ///     .resend_for(Duration::from_secs(300))
+    ///     .start()?;
+    /// # Ok(()) }
+    /// ```
     pub fn builder(key: SecretKey) -> NodeBuilder {
         NodeSettings::new(key).into()
     }
@@ -383,6 +395,15 @@ impl Node {
     ///
     /// # Errors
     /// The timeout expired or the node was closed.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # use std::time::Duration;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let links = node.connected(2, Duration::from_secs(5)).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn connected(&self, stations: usize, within: Duration) -> Result<usize, WaitError> {
         self.wait_for_count(stations, within, |client| Some(links_up(client)))
             .await
@@ -405,6 +426,15 @@ impl Node {
 
     /// Closes all links and waits up to 2 s for the sockets to close. Subscriptions still yield
     /// their queued items, followed by `Ended`. The call may be repeated or cancelled.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.publish_to("demo/status", "stopping").await?;
+    /// node.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn close(&self) {
         self.engine().begin_close();
         self.engine().ended().await;

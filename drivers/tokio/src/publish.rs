@@ -31,6 +31,19 @@ impl Node {
     ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Publish::new(RealmId::of_name("demo"), "demo/orders", "a kettle")?;
+    /// match node.publish(request).await? {
+    ///     Outcome::Routed { .. } => println!("a station has it"),
+    ///     Outcome::NoSubscriber => println!("nobody has subscribed"),
+    ///     other => eprintln!("it may be lost: {other:?}"),
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn publish(&self, request: Publish) -> Result<Outcome, Refused<Publish>> {
         let mut refused = match self.try_publish(request) {
             Ok(pending) => return Ok(pending.await),
@@ -72,6 +85,21 @@ impl Node {
     /// Returns the publication with the reason for its refusal. No sequence number was used. After
     /// `WouldBlock` or `GroupPending`, await [`Node::ready_to_publish`] and retry. `EpochNotKept`
     /// means that the epoch file cannot be written.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut pending = Vec::new();
+    /// for number in 0..100 {
+    ///     let request = Publish::new(RealmId::of_name("demo"), "demo/numbers", &number)?;
+    ///     pending.push(node.try_publish(request)?);
+    /// }
+    /// for publication in pending {
+    ///     println!("{:?}", publication.await);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);

@@ -22,6 +22,15 @@ impl Node {
     ///
     /// # Errors
     /// Returns the request with the reason for its refusal.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let items = node.subscribe(request.mode(Mode::LatestOnly))?;
+    /// # Ok(()) }
+    /// ```
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
@@ -45,6 +54,20 @@ impl Subscription {
     }
 
     /// Returns the next item, or `None` after the `Ended` notice. Cancel safe.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(mut items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// while let Some(item) = items.next().await {
+    ///     match item {
+    ///         Item::Fact(fact) => println!("{}: {}", fact.topic(), fact.decode::<&str>()?),
+    ///         Item::Notice(notice) => eprintln!("{notice:?}"),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn next(&mut self) -> Option<Item> {
         poll_fn(|cx| self.poll_item(cx)).await
     }
@@ -68,6 +91,17 @@ impl Subscription {
     /// - `Misuse::NotCommitting` without `committing` or `resume_from`.
     /// - `Misuse::NotCommittable` for an earlier fact, or if the next item must be read first.
     /// - `Misuse::DeadHandle` after the subscription has ended.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(mut items: Subscription, process: fn(&Delivery), store: fn(&[u8])) -> Result<(), Box<dyn std::error::Error>> {
+    /// if let Some(Item::Fact(fact)) = items.next().await {
+    ///     process(&fact);
+    ///     store(&items.commit(&fact)?);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
         let id = self.id();
         let engine = self.node.engine();
@@ -78,6 +112,21 @@ impl Subscription {
     ///
     /// # Errors
     /// The errors of `commit`.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # use std::time::Duration;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let first = node.subscribe_and_wait(request.committing(), Duration::from_secs(10)).await?;
+    /// let checkpoint = first.checkpoint()?;
+    /// drop(first);
+    ///
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let second = node.subscribe(request.resume_from(&checkpoint)?)?;
+    /// # Ok(()) }
+    /// ```
     pub fn checkpoint(&self) -> Result<Vec<u8>, Misuse> {
         self.node
             .engine()
@@ -89,6 +138,16 @@ impl Subscription {
     ///
     /// # Errors
     /// The timeout expired, or the subscription or node has ended.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # use std::time::Duration;
+    /// # async fn f(mut items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Two stations now carry the subscription, so one of them may fail.
+    /// items.wait_accepted(2, Duration::from_secs(10)).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn wait_accepted(
         &mut self,
         stations: usize,
@@ -100,6 +159,16 @@ impl Subscription {
 
     /// Passes every item to `handlers` until the subscription ends, and returns the reason.
     /// Returns `None` if the `Ended` notice was read before. Dropping the future unsubscribes.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
+    /// let handlers = Handlers::new(|fact| println!("{}", fact.topic()))
+    ///     .on_gap(|notice| eprintln!("may have missed something: {notice}"));
+    /// let reason = items.run(handlers).await;
+    /// # Ok(()) }
+    /// ```
     pub async fn run(mut self, mut handlers: Handlers<'_>) -> Option<EndReason> {
         loop {
             if let Some(reason) = handlers.handle(self.next().await?) {
