@@ -21,8 +21,6 @@ pub mod files;
 #[doc(hidden)]
 pub mod formats;
 mod handlers;
-#[cfg(feature = "json")]
-pub mod json;
 mod link_io;
 mod link_log;
 mod node_error;
@@ -73,6 +71,9 @@ pub use settings::{NodeSettings, StationSettings};
 pub use shared_keys::{SharedKeys, SharedKeysFault};
 pub use state_file::{StateFile, StateFileError, StateFileLock};
 pub use static_resolver::StaticResolver;
+#[cfg(feature = "json")]
+#[doc(inline)]
+pub use tidings_json as json;
 
 // Plumbing of the tokio and mio drivers. It stays public for programs that already use it.
 #[doc(hidden)]

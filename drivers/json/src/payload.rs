@@ -7,7 +7,7 @@ use minicbor::Decoder;
 use minicbor::data::Type;
 
 /// The name of the payload's top-level type.
-pub(super) fn type_name(payload: &[u8]) -> &'static str {
+pub(crate) fn type_name(payload: &[u8]) -> &'static str {
     match Decoder::new(payload).datatype() {
         Ok(Type::String) => "text",
         Ok(Type::Bytes) => "bytes",
@@ -22,7 +22,7 @@ pub(super) fn type_name(payload: &[u8]) -> &'static str {
 
 /// Whether the payload contains a nested byte string or an integer key. JSON shows these in the
 /// same way as a map and a text key.
-pub(super) fn is_ambiguous_as_json(payload: &[u8]) -> bool {
+pub(crate) fn is_ambiguous_as_json(payload: &[u8]) -> bool {
     type_name(payload) != "bytes" && find_ambiguity(&mut Decoder::new(payload)).unwrap_or(true)
 }
 
@@ -47,7 +47,7 @@ pub fn write_payload(out: &mut Vec<u8>, payload: &[u8]) {
 }
 
 /// Appends a JSON string.
-pub(super) fn write_text(out: &mut Vec<u8>, text: &str) {
+pub(crate) fn write_text(out: &mut Vec<u8>, text: &str) {
     // Writing text into memory cannot fail.
     serde_json::to_writer(out, text).unwrap_or_default();
 }

@@ -2,8 +2,8 @@
 
 use tidings::Delivery;
 
-use super::object::Object;
-use super::payload;
+use crate::object::Object;
+use crate::payload;
 
 /// Appends a fact as one line.
 pub fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {

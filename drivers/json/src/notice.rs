@@ -2,7 +2,7 @@
 
 use tidings::{Notice, SequenceId, StationRef, WallMs};
 
-use super::object::Object;
+use crate::object::Object;
 
 /// Appends a notice as one line. Its field `notice` holds a code that `tidings explain` accepts.
 ///

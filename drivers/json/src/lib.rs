@@ -1,4 +1,4 @@
-//! Facts and notices as the lines of `tidings sub --json` (feature `json`).
+//! Facts and notices as the lines of `tidings sub --json`.
 //!
 //! Each function appends one JSON object and a line feed to a buffer. Times are Unix milliseconds,
 //! and ids are lower-case hex. A byte string in a payload becomes `{"bytes":"HEX"}`.
