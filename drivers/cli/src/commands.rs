@@ -16,3 +16,4 @@ pub(crate) mod publish;
 pub(crate) mod station;
 pub(crate) mod subscribe;
 pub(crate) mod top;
+pub(crate) mod verify;

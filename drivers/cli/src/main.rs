@@ -17,7 +17,7 @@ use std::time::Duration;
 use commands::cli::{self, Command};
 use commands::{
     bench, config, conformance, demo, distributor, explain, group, manual, membership, publish,
-    station, subscribe, top,
+    station, subscribe, top, verify,
 };
 use files::keyfile;
 use terminal::exit::{self, Exit, Failure};
@@ -63,6 +63,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Station(args) => block_on(station::run(args)),
         Command::Sub(args) => block_on(subscribe::run(args)),
         Command::Top(args) => block_on(top::run(args)),
+        Command::Verify(args) => verify::run(&args),
     }
 }
 

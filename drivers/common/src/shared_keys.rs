@@ -26,7 +26,7 @@ const LABEL: &[u8] = b"TIDINGS-SHARED-KEYS-V1";
 pub struct SharedKeys {
     realm: RealmId,
     prefix: String,
-    policy: SealPolicy,
+    pub(crate) policy: SealPolicy,
     rotation_ms: u64,
     secret: Zeroizing<[u8; 32]>,
 }

@@ -104,6 +104,36 @@ impl StaticResolver {
     }
 }
 
+#[cfg(feature = "json")]
+impl tidings_json::GroupKeys for StaticResolver {
+    fn period(
+        &self,
+        realm: RealmId,
+        topic: &str,
+        id: [u8; 8],
+        published_at: WallMs,
+    ) -> Option<tidings::keyring::KeyPeriod> {
+        self.groups
+            .iter()
+            .filter(|keys| keys.realm() == realm && keys.covers(topic))
+            .find_map(|keys| {
+                keys.periods(KeySelector::One(id), published_at)
+                    .ok()?
+                    .periods
+                    .pop()
+            })
+    }
+
+    /// The group with the longest prefix decides, and its first secret sets the policy.
+    fn requires_seal(&self, realm: RealmId, topic: &str) -> bool {
+        self.groups
+            .iter()
+            .filter(|keys| keys.realm() == realm && keys.covers(topic))
+            .min_by_key(|keys| std::cmp::Reverse(keys.prefix().len()))
+            .is_some_and(|keys| keys.policy == tidings::code::SealPolicy::Required)
+    }
+}
+
 impl Resolver for StaticResolver {
     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
         reply.answer(self.key_periods(&question, Clock::start().now().wall));

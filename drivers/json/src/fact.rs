@@ -1,27 +1,79 @@
 //! The JSON form of a fact.
 
-use tidings::Delivery;
+use tidings::{Delivery, NodeId, WallMs};
 
 use crate::object::Object;
 use crate::payload;
 
+/// The version of a line with signed bytes, in its field `form`.
+pub(crate) const FORM: &str = "tidings-signed-v1";
+
+/// The fields of a fact that its signature does not cover. Each is `true` or `false`.
+pub(crate) const UNSIGNED_FLAGS: [&str; 2] = ["late", "historic"];
+
 /// Appends a fact as one line.
 pub fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
     let mut object = Object::new(out);
-    object.put("topic", fact.topic());
-    object.put_hex("publisher", fact.publisher().as_bytes());
-    object.put("epoch", fact.epoch());
-    object.put("seq", fact.seq());
-    object.put("published_at", fact.published_at().as_millis());
-    object.put("late", fact.late());
-    if let Some(id) = fact.seal_key_id() {
-        object.put("sealed", true);
-        object.put_hex("seal_key_id", &id);
-    }
-    object.put("payload_type", payload::type_name(fact.payload()));
-    if payload::is_ambiguous_as_json(fact.payload()) {
-        object.put_hex("payload_cbor", fact.payload());
-    }
-    payload::write_payload(object.key("payload"), fact.payload());
+    put_fact(&mut object, fact);
     object.end();
+}
+
+/// Like [`write_fact`], and adds the realm and the signed bytes, as `tidings sub --json --signed`
+/// does. A [`Verifier`](crate::Verifier) can check such lines later.
+pub fn write_signed_fact(out: &mut Vec<u8>, fact: &Delivery) {
+    let mut object = Object::new(out);
+    put_fact(&mut object, fact);
+    object.put_hex("realm", fact.realm().as_bytes());
+    object.put("form", FORM);
+    object.put_hex("signed", fact.bytes());
+    object.end();
+}
+
+fn put_fact(object: &mut Object<'_>, fact: &Delivery) {
+    let fields = SignedFields {
+        topic: fact.topic(),
+        publisher: fact.publisher(),
+        epoch: fact.epoch(),
+        seq: fact.seq(),
+        published_at: fact.published_at(),
+        seal_key_id: fact.seal_key_id(),
+        payload: fact.payload(),
+    };
+    fields.put_origin(object);
+    object.put("late", fact.late());
+    fields.put_payload(object);
+}
+
+/// The printed parts of a fact that its signature covers.
+pub(crate) struct SignedFields<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) publisher: NodeId,
+    pub(crate) epoch: Option<u64>,
+    pub(crate) seq: u64,
+    pub(crate) published_at: WallMs,
+    pub(crate) seal_key_id: Option<[u8; 8]>,
+    /// The payload after decryption.
+    pub(crate) payload: &'a [u8],
+}
+
+impl SignedFields<'_> {
+    pub(crate) fn put_origin(&self, object: &mut Object<'_>) {
+        object.put("topic", self.topic);
+        object.put_hex("publisher", self.publisher.as_bytes());
+        object.put("epoch", self.epoch);
+        object.put("seq", self.seq);
+        object.put("published_at", self.published_at.as_millis());
+    }
+
+    pub(crate) fn put_payload(&self, object: &mut Object<'_>) {
+        if let Some(id) = self.seal_key_id {
+            object.put("sealed", true);
+            object.put_hex("seal_key_id", &id);
+        }
+        object.put("payload_type", payload::type_name(self.payload));
+        if payload::is_ambiguous_as_json(self.payload) {
+            object.put_hex("payload_cbor", self.payload);
+        }
+        payload::write_payload(object.key("payload"), self.payload);
+    }
 }

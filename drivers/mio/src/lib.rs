@@ -16,7 +16,7 @@
 //! | Feature | Adds |
 //! |---|---|
 //! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
-//! | `json` (default) | the lines of `tidings sub --json` |
+//! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `sim` | the simulator, as `tidings::sim` |
 //!
 //! # In your own event loop

@@ -19,7 +19,7 @@
 //! | Feature | Adds |
 //! |---|---|
 //! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
-//! | `json` (default) | the lines of `tidings sub --json` |
+//! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |
 //! | `sim` | the simulator, as `tidings::sim` |

@@ -16,6 +16,7 @@ use super::publish::args::PubArgs;
 use super::station::StationArgs;
 use super::subscribe::args::SubArgs;
 use super::top::TopArgs;
+use super::verify::VerifyArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::logging::{self, LogArgs};
@@ -100,6 +101,8 @@ pub(crate) enum Command {
     Sub(SubArgs),
     /// Show the links, peers, topics, rates and lag of a station, live
     Top(TopArgs),
+    /// Check the signatures and the completeness of a file from sub --json --signed
+    Verify(VerifyArgs),
 }
 
 impl Command {

@@ -10,3 +10,4 @@ mod links;
 mod memory;
 mod pipes;
 mod resume;
+mod verify;

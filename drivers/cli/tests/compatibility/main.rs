@@ -6,6 +6,9 @@
 //!
 //! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then
 //! revoked.
+//!
+//! `signed-v1/` holds the first format of `sub --json --signed`: single and batch signatures, a
+//! sealed fact, an anycast and a notice. `NODE` published the facts.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -158,4 +161,18 @@ fn an_issuers_list_and_a_file_of_signed_objects_keep_their_contents() {
     assert_eq!(objects[0]["node"], NODE);
     assert_eq!(objects[1]["prefix"], "demo/acme");
     assert_eq!(objects[1]["signer"], REALM_KEY);
+}
+
+#[test]
+fn signed_facts_keep_their_proof() {
+    let files = Files::of("signed-v1");
+    let (facts, keys) = (files.path("facts.jsonl"), files.path("group.keys"));
+    let output = run(&["verify", &facts, "--keys", &keys, "--from", NODE]);
+    let report = stdout(&output);
+    assert!(output.status.success(), "{}", stderr(&output));
+    assert!(report.contains(": numbers 1 to 8\n"), "{report}");
+    assert!(
+        report.contains("verified 12, late 0, repeated 0, unsigned notices 1"),
+        "{report}"
+    );
 }

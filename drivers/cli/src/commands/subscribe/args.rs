@@ -30,6 +30,9 @@ pub(crate) struct SubArgs {
     /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,
+    /// With --json, add the signed bytes of each fact, for tidings verify
+    #[arg(long, requires = "json", conflicts_with_all = ["raw", "format"])]
+    pub(crate) signed: bool,
     /// Print text and byte strings exactly as published, without separators
     #[arg(long)]
     pub(crate) raw: bool,
@@ -78,7 +81,7 @@ pub(crate) enum Source {
     Org(String),
 }
 
-fn parse_source(text: &str) -> Result<Source, String> {
+pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     let (kind, value) = text
         .split_once(':')
         .map_or((text, None), |(kind, value)| (kind, Some(value)));

@@ -20,6 +20,7 @@ use crate::values::payload;
 #[derive(Debug)]
 pub(crate) struct Printer {
     json: bool,
+    signed: bool,
     raw: bool,
     terminal: bool,
     template: Template,
@@ -34,6 +35,7 @@ impl Printer {
     pub(crate) fn new(args: &SubArgs, terminal: bool) -> Self {
         Self {
             json: args.json,
+            signed: args.signed,
             raw: args.raw,
             terminal,
             template: args
@@ -50,6 +52,8 @@ impl Printer {
     pub(crate) fn fact(&self, out: &mut Vec<u8>, fact: &Delivery) {
         if self.raw {
             payload::write_raw(out, fact.payload());
+        } else if self.signed {
+            json::write_signed_fact(out, fact);
         } else if self.json {
             json::write_fact(out, fact);
         } else {
@@ -222,6 +226,7 @@ mod tests {
     fn printer() -> Printer {
         Printer {
             json: false,
+            signed: false,
             raw: false,
             terminal: false,
             template: Template::plain(false),

@@ -1,0 +1,194 @@
+//! Checks saved lines: their signatures, their printed fields and their sequence numbers.
+
+mod error;
+mod line;
+mod opener;
+mod sequences;
+mod signatures;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::{BufRead, Read};
+
+use tidings::NodeId;
+use tidings::wire::Publication;
+
+pub use self::error::VerifyError;
+use self::line::Line;
+pub use self::opener::GroupKeys;
+use self::opener::Opener;
+pub use self::sequences::SequenceRange;
+use self::sequences::{Arrival, Sequences};
+use self::signatures::Signatures;
+use crate::fact::SignedFields;
+use crate::object::Object;
+
+/// The longest line. The largest frame takes 160 MiB if JSON escapes each byte of its payload.
+const MAX_LINE_BYTES: u64 = 192 << 20;
+
+/// Checks the lines of [`write_signed_fact`](crate::write_signed_fact), without a network or a
+/// clock. `tidings verify` runs the same check.
+///
+/// Each signature must be valid, each printed field must equal the signed one, and no sequence
+/// number may be missing. Notices are unsigned and excuse no hole. Expiry is not judged.
+///
+/// Memory grows with the number of [ranges](Report::ranges) and of late facts, not with the number
+/// of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a temporary file. It
+/// takes 32 bytes per fact.
+///
+/// ```no_run
+/// # use std::{fs::File, io::BufReader};
+/// # use tidings_json::Verifier;
+/// # fn f(publisher: tidings::NodeId) -> Result<(), Box<dyn std::error::Error>> {
+/// let file = BufReader::new(File::open("audit.jsonl")?);
+/// for range in Verifier::new().publishers([publisher]).verify(file)?.ranges {
+///     println!("{}: numbers {} to {}", range.topic, range.first, range.last);
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Default)]
+#[must_use = "nothing is checked before `verify`"]
+pub struct Verifier {
+    publishers: Option<BTreeSet<NodeId>>,
+    signatures: Signatures,
+    opener: Opener,
+    sequences: Sequences,
+    report: Report,
+}
+
+/// What a file without errors holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// The facts, without those that are `repeated`.
+    pub facts: u64,
+    /// Facts that are marked late, or that follow a higher number of their sequence.
+    pub late: u64,
+    /// Lines that hold the same publication as an earlier line.
+    pub repeated: u64,
+    /// Anycast facts and facts without an epoch. They belong to no range, so neither a missing nor
+    /// a repeated one is noticed.
+    pub unsequenced: u64,
+    /// The notices. Nothing vouches for them.
+    pub notices: u64,
+    /// The ranges without a hole. The file proves nothing about facts outside them.
+    pub ranges: Vec<SequenceRange>,
+}
+
+impl Verifier {
+    /// Creates a verifier that accepts any publisher and has no group keys.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Accepts only these publishers. Without this call, anybody can sign a file that passes.
+    pub fn publishers(mut self, publishers: impl IntoIterator<Item = NodeId>) -> Self {
+        self.publishers.get_or_insert_default().extend(publishers);
+        self
+    }
+
+    /// Sets the keys that open sealed facts, usually a driver's `StaticResolver`. A sealed fact
+    /// fails without its key, because its printed payload cannot be compared.
+    pub fn keys(mut self, keys: impl GroupKeys + 'static) -> Self {
+        self.opener = Opener::new(keys);
+        self
+    }
+
+    /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted.
+    ///
+    /// # Errors
+    /// Returns the first invalid line. If all lines are valid, it returns the first line that
+    /// follows a hole. A file without facts is also an error.
+    pub fn verify(mut self, mut input: impl BufRead) -> Result<Report, VerifyError> {
+        let mut text = Vec::new();
+        for number in 1.. {
+            text.clear();
+            let mut limited = input.by_ref().take(MAX_LINE_BYTES + 1);
+            match limited.read_until(b'\n', &mut text) {
+                Ok(0) => break,
+                Ok(length) if length as u64 > MAX_LINE_BYTES => {
+                    let why = "it is longer than 192 MiB. check that it is the right file";
+                    return Err(VerifyError::at(number, why));
+                }
+                Ok(_) => self.check_line(number, &text)?,
+                Err(error) => return Err(VerifyError::Read(error)),
+            }
+        }
+        if self.report.facts == 0 {
+            return Err(VerifyError::NoFacts);
+        }
+        self.report.ranges = self.sequences.finish()?;
+        Ok(self.report)
+    }
+
+    fn check_line(&mut self, number: u64, text: &[u8]) -> Result<(), VerifyError> {
+        let invalid = |why: String| VerifyError::at(number, why);
+        // Joined files can have a byte order mark on any line.
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        if text.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let mut line = Line::parse(text).map_err(invalid)?;
+        if line.is_notice().map_err(invalid)? {
+            self.report.notices += 1;
+            return Ok(());
+        }
+        let signed = line.take_signed().map_err(invalid)?;
+        let marked_late = line.take_flags().map_err(invalid)?;
+        let (publication, hash) = self.signatures.check(&signed).map_err(invalid)?;
+        self.check_fact(&publication, &line).map_err(invalid)?;
+
+        let (report, arrival) = (
+            &mut self.report,
+            self.sequences.add(number, &publication, &hash)?,
+        );
+        if arrival == Arrival::Repeated {
+            report.repeated += 1;
+            return Ok(());
+        }
+        report.facts += 1;
+        report.late += u64::from(marked_late || arrival == Arrival::Late);
+        report.unsequenced += u64::from(arrival == Arrival::Unsequenced);
+        Ok(())
+    }
+
+    /// Checks the publisher of a verified publication, and compares the line with it.
+    fn check_fact(&mut self, publication: &Publication<'_>, line: &Line) -> Result<(), String> {
+        let publisher = publication.publisher;
+        if self
+            .publishers
+            .as_ref()
+            .is_some_and(|accepted| !accepted.contains(&publisher))
+        {
+            return Err(format!(
+                "its publisher {publisher} is not among the accepted ones"
+            ));
+        }
+        let fields = SignedFields {
+            topic: publication.topic,
+            publisher,
+            epoch: publication.epoch,
+            seq: publication.seq,
+            published_at: publication.published_at,
+            seal_key_id: publication.sealed().map(|(sealed, _)| *sealed.key_id),
+            payload: self.opener.payload(publication)?,
+        };
+        let mut expected = Vec::new();
+        let mut object = Object::new(&mut expected);
+        fields.put_origin(&mut object);
+        fields.put_payload(&mut object);
+        object.put_hex("realm", publication.realm.as_bytes());
+        object.end();
+        line.compare(&Line::parse(&expected)?)
+    }
+}
+
+impl fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Verifier")
+            .field("publishers", &self.publishers)
+            .finish_non_exhaustive()
+    }
+}

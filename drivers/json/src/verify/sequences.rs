@@ -1,0 +1,230 @@
+//! Finds missing, repeated and reused sequence numbers.
+//!
+//! Memory holds only *runs* of consecutive numbers. The hash of each number lies in a file. A run
+//! takes space there in extents that double in size, so its index grows with the logarithm of its
+//! length.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+
+use tempfile::SpooledTempFile;
+use tidings::wire::Publication;
+use tidings::{NodeId, PublicationHash, RealmId};
+
+use super::error::VerifyError;
+
+/// The stored part of a publication's hash, in bytes.
+const HASH_BYTES: usize = 32;
+/// The hashes stay in memory up to this size.
+const SPOOL_BYTES: usize = 1 << 20;
+/// The most runs in one file. Each sequence has one, and a fact out of order may begin another.
+const MAX_RUNS: usize = 1 << 20;
+
+/// The numbers of one publisher, topic and epoch that a file holds without a hole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SequenceRange {
+    /// The realm.
+    pub realm: RealmId,
+    /// The topic.
+    pub topic: String,
+    /// The node that signed the facts.
+    pub publisher: NodeId,
+    /// The start of the publisher's sequence, in Unix microseconds.
+    pub epoch: u64,
+    /// The lowest number.
+    pub first: u64,
+    /// The highest number.
+    pub last: u64,
+}
+
+/// How a fact relates to the earlier facts of its sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Arrival {
+    Highest,
+    Late,
+    Repeated,
+    Unsequenced,
+}
+
+type SequenceKey = (RealmId, String, NodeId, u64);
+
+/// Consecutive numbers that appeared in ascending order.
+struct Run {
+    /// The line of its first number.
+    line: u64,
+    length: u64,
+    /// The file offsets of its extents. Extent `n` holds 2^n hashes.
+    extents: Vec<u64>,
+}
+
+pub(super) struct Sequences {
+    /// The runs of each sequence, by their first number.
+    sequences: BTreeMap<SequenceKey, BTreeMap<u64, Run>>,
+    runs: usize,
+    hashes: Hashes,
+}
+
+impl Default for Sequences {
+    fn default() -> Self {
+        Self {
+            sequences: BTreeMap::new(),
+            runs: 0,
+            hashes: Hashes {
+                file: SpooledTempFile::new(SPOOL_BYTES),
+                end: 0,
+            },
+        }
+    }
+}
+
+impl Sequences {
+    /// Records the verified publication on `line`.
+    pub(super) fn add(
+        &mut self,
+        line: u64,
+        publication: &Publication<'_>,
+        hash: &PublicationHash,
+    ) -> Result<Arrival, VerifyError> {
+        let Some(epoch) = publication.epoch.filter(|_| !publication.one) else {
+            return Ok(Arrival::Unsequenced);
+        };
+        let (seq, hash) = (publication.seq, &hash.as_bytes()[..HASH_BYTES]);
+        let key = (
+            publication.realm,
+            publication.topic.to_owned(),
+            publication.publisher,
+            epoch,
+        );
+        let runs = self.sequences.entry(key).or_default();
+        let arrival = match runs.range(seq + 1..).next() {
+            Some(_) => Arrival::Late,
+            None => Arrival::Highest,
+        };
+        let run = match runs.range_mut(..=seq).next_back() {
+            Some((first, run)) if seq - first < run.length => {
+                let stored = self.hashes.read(run, seq - first);
+                return match stored.map_err(VerifyError::TemporaryFile)? == hash {
+                    true => Ok(Arrival::Repeated),
+                    false => Err(VerifyError::at(
+                        line,
+                        format!(
+                            "its publisher also signed an earlier line as number {seq}, with other content"
+                        ),
+                    )),
+                };
+            }
+            Some((first, run)) if seq - first == run.length => run,
+            _ if self.runs == MAX_RUNS => {
+                let why = "the file has over a million sequences and facts out of order. verify it in parts, such as by topic";
+                return Err(VerifyError::at(line, why));
+            }
+            _ => {
+                self.runs += 1;
+                runs.entry(seq).or_insert(Run {
+                    line,
+                    length: 0,
+                    extents: Vec::new(),
+                })
+            }
+        };
+        let appended = self.hashes.append(run, hash);
+        appended.map_err(VerifyError::TemporaryFile)?;
+        Ok(arrival)
+    }
+
+    /// Returns the range of each sequence, or the earliest line that follows a hole.
+    pub(super) fn finish(self) -> Result<Vec<SequenceRange>, VerifyError> {
+        let holes = self.sequences.iter().flat_map(|(key, runs)| {
+            let pairs = runs.iter().zip(runs.iter().skip(1));
+            pairs.filter_map(move |((first, run), (next, after))| {
+                let missing = first + run.length;
+                (missing < *next).then_some((after.line, missing, next - 1, key))
+            })
+        });
+        if let Some((line, first, last, (_, topic, publisher, _))) = holes.min() {
+            let numbers = match first == last {
+                true => format!("number {first} is"),
+                false => format!("numbers {first} to {last} are"),
+            };
+            let why = format!("{numbers} missing before it, on {topic:?} from {publisher}");
+            return Err(VerifyError::at(line, why));
+        }
+        let ranges = self.sequences.into_iter().filter_map(|(key, runs)| {
+            let (realm, topic, publisher, epoch) = key;
+            let (start, run) = runs.last_key_value()?;
+            Some(SequenceRange {
+                realm,
+                topic,
+                publisher,
+                epoch,
+                first: *runs.first_key_value()?.0,
+                last: start + run.length - 1,
+            })
+        });
+        Ok(ranges.collect())
+    }
+}
+
+/// The hashes of all runs.
+struct Hashes {
+    file: SpooledTempFile,
+    /// The end of the last extent.
+    end: u64,
+}
+
+impl Hashes {
+    fn append(&mut self, run: &mut Run, hash: &[u8]) -> io::Result<()> {
+        let index = run.length;
+        run.length += 1;
+        if run.length.is_power_of_two() {
+            run.extents.push(self.end);
+            self.end += run.length * HASH_BYTES as u64;
+        }
+        self.seek(run, index)?;
+        self.file.write_all(hash)
+    }
+
+    fn read(&mut self, run: &Run, index: u64) -> io::Result<[u8; HASH_BYTES]> {
+        let mut hash = [0; HASH_BYTES];
+        self.seek(run, index)?;
+        self.file.read_exact(&mut hash)?;
+        Ok(hash)
+    }
+
+    fn seek(&mut self, run: &Run, index: u64) -> io::Result<()> {
+        let extent = (index + 1).ilog2();
+        let place = index + 1 - (1 << extent);
+        let offset = run.extents[extent as usize] + place * HASH_BYTES as u64;
+        self.file.seek(SeekFrom::Start(offset)).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interleaved_runs_keep_their_hashes_when_they_move_to_the_disk() {
+        let mut hashes = Sequences::default().hashes;
+        let mut runs = [0, 1, 2].map(|line| Run {
+            line,
+            length: 0,
+            extents: Vec::new(),
+        });
+        let hash = |run: &Run, index: u64| (index * 3 + run.line).to_be_bytes().repeat(4);
+        for index in 0..12_000 {
+            for run in &mut runs {
+                let hash = hash(run, index);
+                hashes.append(run, &hash).unwrap();
+            }
+        }
+        assert!(hashes.file.is_rolled());
+        for run in &runs {
+            assert_eq!(run.extents.len(), 14);
+            for index in 0..12_000 {
+                assert_eq!(hashes.read(run, index).unwrap(), hash(run, index)[..]);
+            }
+        }
+    }
+}

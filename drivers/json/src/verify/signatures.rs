@@ -1,0 +1,56 @@
+//! Verifies publications, and checks the signature of a batch only once.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use tidings::PublicationHash;
+use tidings::code::ObjectFault;
+use tidings::crypto::{Profile, PublicKey};
+use tidings::wire::{Publication, RootCache, RootSlot};
+
+/// The most decoded keys. At this number the cache starts again.
+const MAX_KEYS: usize = 4096;
+const ROOTS: usize = 1024;
+
+pub(super) struct Signatures {
+    keys: BTreeMap<[u8; 32], PublicKey>,
+    roots: RootCache<Vec<RootSlot>>,
+}
+
+impl Default for Signatures {
+    fn default() -> Self {
+        Self {
+            keys: BTreeMap::new(),
+            roots: RootCache::new(vec![RootSlot::EMPTY; ROOTS]),
+        }
+    }
+}
+
+impl Signatures {
+    /// Runs every check of WIRE.md section 6 except freshness.
+    pub(super) fn check<'a>(
+        &mut self,
+        bytes: &'a [u8],
+    ) -> Result<(Publication<'a>, PublicationHash), String> {
+        let invalid = |fault| format!("its signed bytes are no valid publication ({fault})");
+        let publication = Publication::parse(bytes, Profile::ED25519).map_err(invalid)?;
+        if self.keys.len() == MAX_KEYS {
+            self.keys.clear();
+        }
+        let key = match self.keys.entry(*publication.key) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(slot) => {
+                let key = PublicKey::decode(Profile::ED25519, publication.key);
+                slot.insert(key.map_err(|_| invalid(ObjectFault::BadKeyForm))?)
+            }
+        };
+        if key.node_id() != publication.publisher {
+            return Err(invalid(ObjectFault::KeyIdMismatch));
+        }
+        let hash = publication.hash();
+        match publication.verify_cached(key, &hash, &mut self.roots) {
+            true => Ok((publication, hash)),
+            false => Err(invalid(ObjectFault::SignatureInvalid)),
+        }
+    }
+}

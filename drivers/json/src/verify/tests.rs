@@ -1,0 +1,198 @@
+use tidings::crypto::SecretKey;
+use tidings::wire::{Body, Draft, to_payload};
+use tidings::{RealmId, WallMs};
+
+use super::*;
+
+fn key(seed: u8) -> SecretKey {
+    SecretKey::from_seed([seed; 32])
+}
+
+/// A line whose publication expired long ago. `change` may alter it before it is signed.
+fn line_with(seed: u8, seq: u64, text: &str, change: impl FnOnce(&mut Draft<'_>)) -> String {
+    let payload = to_payload(&(text, 1.5)).unwrap();
+    let mut draft = Draft {
+        realm: RealmId::of_name("demo"),
+        topic: "demo/a",
+        publisher: key(seed).node_id(),
+        epoch: Some(7),
+        seq,
+        published_at: WallMs::new(1000),
+        ttl_ms: None,
+        one: false,
+        body: Body::Payload(&payload),
+    };
+    change(&mut draft);
+    let mut signed = Vec::new();
+    draft.sign(&key(seed), &mut signed).unwrap();
+    let Draft {
+        realm,
+        topic,
+        publisher,
+        ..
+    } = draft;
+    let epoch = draft
+        .epoch
+        .map_or_else(|| "null".into(), |epoch| epoch.to_string());
+    let signed = base16ct::lower::encode_string(&signed);
+    format!(
+        r#"{{"topic":"{topic}","publisher":"{publisher}","epoch":{epoch},"seq":{seq},"published_at":1000,"late":false,"payload_type":"array","payload":["{text}",1.5],"realm":"{realm}","form":"tidings-signed-v1","signed":"{signed}"}}"#
+    ) + "\n"
+}
+
+fn line(seq: u64) -> String {
+    line_with(1, seq, "paid", |_| {})
+}
+
+fn lines(numbers: &[u64]) -> String {
+    numbers.iter().copied().map(line).collect()
+}
+
+fn verify(text: &str) -> Result<Report, String> {
+    let result = Verifier::new().verify(text.as_bytes());
+    result.map_err(|error| error.to_string())
+}
+
+#[track_caller]
+fn fails(text: &str, start: &str) {
+    let message = verify(text).unwrap_err();
+    assert!(message.starts_with(start), "{message} is not {start}");
+}
+
+#[test]
+fn late_and_repeated_lines_are_counted() {
+    let report = verify(&lines(&[3, 4, 7, 6, 4, 5, 2, 7, 8])).unwrap();
+    assert_eq!((report.facts, report.late, report.repeated), (7, 3, 2));
+    let ranges: Vec<_> = report
+        .ranges
+        .iter()
+        .map(|range| (range.first, range.last))
+        .collect();
+    assert_eq!(ranges, [(2, 8)]);
+}
+
+#[test]
+fn a_hole_names_the_line_after_it_and_no_notice_excuses_it() {
+    fails(&lines(&[1, 2, 4, 8]), "line 3: number 3 is missing");
+    let skipped = r#"{"notice":"skipped","topic":"demo/a","epoch":7,"first":2,"last":3}"#;
+    fails(
+        &format!("{}{skipped}\n{}", line(1), line(4)),
+        "line 3: numbers 2 to 3 are missing",
+    );
+}
+
+#[test]
+fn no_other_sequence_fills_a_hole() {
+    for other in [
+        line_with(2, 2, "paid", |_| {}),
+        line_with(1, 2, "paid", |draft| draft.epoch = Some(8)),
+        line_with(1, 2, "paid", |draft| draft.epoch = None),
+        line_with(1, 2, "paid", |draft| draft.topic = "demo/b"),
+        line_with(1, 2, "paid", |draft| draft.realm = RealmId::of_name("test")),
+        line_with(1, 2, "paid", |draft| draft.one = true),
+    ] {
+        assert_eq!(verify(&(line(1) + &other)).unwrap().facts, 2);
+        fails(
+            &(line(1) + &other + &line(3)),
+            "line 3: number 2 is missing",
+        );
+    }
+}
+
+#[test]
+fn a_number_with_two_contents_fails() {
+    let text = lines(&[1, 2, 3]) + &line_with(1, 2, "unpaid", |_| {});
+    fails(
+        &text,
+        "line 4: its publisher also signed an earlier line as number 2",
+    );
+}
+
+#[test]
+fn a_printed_field_must_equal_the_signed_one() {
+    let [own, other] = [1, 2].map(|seed| key(seed).node_id().to_string());
+    let [demo, test] = ["demo", "test"].map(|name| RealmId::of_name(name).to_string());
+    for (from, to, why) in [
+        ("paid", "free", r#"its "payload" differs"#),
+        ("1.5", "1.5000000000000002", r#"its "payload" differs"#),
+        ("demo/a", "demo/b", r#"its "topic" differs"#),
+        (&own, &other, r#"its "publisher" differs"#),
+        (&demo, &test, r#"its "realm" differs"#),
+        (r#""seq":2"#, r#""seq":2.0"#, r#"its "seq" differs"#),
+        (r#""epoch":7,"#, "", r#"its "epoch" is missing"#),
+        (":1000", ":1001", r#"its "published_at" differs"#),
+        ("array", "text", r#"its "payload_type" differs"#),
+        (
+            "{",
+            r#"{"sealed":true,"#,
+            r#"its field "sealed" is not signed"#,
+        ),
+        (
+            "{",
+            r#"{"pay\u006coad":0,"#,
+            r#"it is not one JSON object ("payload" appears twice"#,
+        ),
+        ("{", r#"{"notice":"gap","#, "a notice has the field"),
+        ("false", r#""approved""#, r#"its field "late" is neither"#),
+        ("signed-v1", "signed-v2", r#"its "form" is not"#),
+        (r#""signed":"#, r#""other":"#, "it has no signed bytes"),
+        ("\"}", "", "it is not one JSON object"),
+    ] {
+        fails(
+            &(line(1) + &line(2).replacen(from, to, 1)),
+            &format!("line 2: {why}"),
+        );
+    }
+}
+
+#[test]
+fn changing_the_signed_bytes_too_breaks_the_signature() {
+    let forged = line(1)
+        .replace("paid", "free")
+        .replace("70616964", "66726565");
+    fails(
+        &forged,
+        "line 1: its signed bytes are no valid publication (signature_invalid)",
+    );
+    let stolen = line_with(2, 1, "paid", |draft| draft.publisher = key(1).node_id());
+    fails(
+        &stolen,
+        "line 1: its signed bytes are no valid publication (key_id_mismatch)",
+    );
+}
+
+#[test]
+fn other_spellings_of_the_same_json_pass() {
+    let text = lines(&[1, 2]);
+    for same in [
+        format!("\u{feff}{}", text.replace('\n', "\r\n\r\n")),
+        text.trim_end().to_owned(),
+        text.replace(',', " , ").replace("1.5", "15e-1"),
+        text.replace("paid", "p\\u0061id"),
+        text.replace("false,", r#"false,"historic":true,"#),
+    ] {
+        assert_eq!(verify(&same), Ok(verify(&text).unwrap()), "{same}");
+    }
+}
+
+#[test]
+fn only_listed_publishers_pass() {
+    let text = line(1) + &line_with(2, 1, "paid", |_| {});
+    let from = |seeds: &[u8]| {
+        let publishers = seeds.iter().map(|seed| key(*seed).node_id());
+        Verifier::new()
+            .publishers(publishers)
+            .verify(text.as_bytes())
+    };
+    assert!(from(&[1, 2]).is_ok());
+    assert!(matches!(from(&[1]), Err(VerifyError::Line { line: 2, .. })));
+    assert!(matches!(from(&[]), Err(VerifyError::Line { line: 1, .. })));
+}
+
+#[test]
+fn a_file_without_facts_or_in_utf16_fails() {
+    fails("", "it holds no facts");
+    fails(r#"{"notice":"gap"}"#, "it holds no facts");
+    let utf16: String = line(1).chars().flat_map(|c| [c, '\0']).collect();
+    fails(&utf16, "line 1: it is not UTF-8 text");
+}
