@@ -123,7 +123,9 @@ impl Subscription {
     /// ```no_run
     /// # use tidings_mio::*;
     /// # use std::time::Duration;
-    /// # fn f(mut items: Subscription, process: fn(&Delivery), store: fn(&[u8])) -> Result<(), Box<dyn std::error::Error>> {
+    /// # fn process(_: &Delivery) {}
+    /// # fn store(_: &[u8]) {}
+    /// # fn f(mut items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
     /// if let Some(Item::Fact(fact)) = items.next(Duration::MAX) {
     ///     process(&fact);
     ///     store(&items.commit(&fact)?);

@@ -95,7 +95,9 @@ impl Subscription {
     /// # Examples
     /// ```no_run
     /// # use tidings_tokio::*;
-    /// # async fn f(mut items: Subscription, process: fn(&Delivery), store: fn(&[u8])) -> Result<(), Box<dyn std::error::Error>> {
+    /// # fn process(_: &Delivery) {}
+    /// # fn store(_: &[u8]) {}
+    /// # async fn f(mut items: Subscription) -> Result<(), Box<dyn std::error::Error>> {
     /// if let Some(Item::Fact(fact)) = items.next().await {
     ///     process(&fact);
     ///     store(&items.commit(&fact)?);
