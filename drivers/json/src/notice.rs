@@ -102,6 +102,7 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
 }
 
 /// The name of a station, or its number if it has none.
+#[doc(hidden)]
 pub fn station_name(station: StationRef, names: &[String]) -> String {
     let name = names.get(usize::from(station.0)).cloned();
     name.unwrap_or_else(|| format!("station {}", station.0))

@@ -42,6 +42,7 @@ fn find_ambiguity(decoder: &mut Decoder<'_>) -> Result<bool, minicbor::decode::E
 }
 
 /// Appends the payload as JSON on one line.
+#[doc(hidden)]
 pub fn write_payload(out: &mut Vec<u8>, payload: &[u8]) {
     write_value(out, &mut Decoder::new(payload)).unwrap_or_default();
 }
