@@ -2,6 +2,7 @@
 //!
 //! A station has at most one dial or one link at a time. Every failure is retried after a backoff.
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::backoff::Backoff;
@@ -13,6 +14,12 @@ use crate::error::{LinkError, Misuse};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now};
 use crate::{LinkId, NodeId, StationRef};
+
+/// How long a driver may take to report the result of a dial. This covers a slow DNS lookup, the
+/// connection and the TLS handshake.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The reason that is reported for a dial without a result.
+pub(crate) const DIAL_UNANSWERED: &str = "dial_unanswered";
 
 /// The stage that the connection to a configured station has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +41,8 @@ pub(crate) struct ConfiguredStation {
     expected: Option<NodeId>,
     backoff: Backoff,
     removed: bool,
+    /// Whether a dial has timed out, and the driver may still report its result.
+    overdue: bool,
     established_at: Option<Instant>,
     pub(crate) state: DialState,
     /// When the last dial or wait began.
@@ -109,6 +118,7 @@ impl Dialler {
             expected,
             backoff: Backoff::new(seed.fork(&alloc::format!("redial {n}"))),
             removed: false,
+            overdue: false,
             established_at: None,
             state: DialState::Dialling,
             since: now,
@@ -159,9 +169,10 @@ impl Dialler {
         self.stations.get_mut(usize::from(station.0))
     }
 
+    /// The station, if the driver owes the result of a dial to it.
     fn dialling(&mut self, station: StationRef) -> Result<&mut ConfiguredStation, Misuse> {
         self.get_mut(station)
-            .filter(|found| found.state == DialState::Dialling)
+            .filter(|found| found.state == DialState::Dialling || found.overdue)
             .ok_or(Misuse::NotDialled)
     }
 
@@ -173,8 +184,11 @@ impl Dialler {
     ) -> Result<LinkId, Misuse> {
         let found = self.dialling(station)?;
         let link = open(found.expected)?;
-        found.state = DialState::Connected(link);
-        found.dial_failure = None;
+        (found.dial_failure, found.overdue) = (None, false);
+        let before = core::mem::replace(&mut found.state, DialState::Connected(link));
+        if let DialState::Waiting(at) = before {
+            self.retries.cancel(Some(at), station);
+        }
         Ok(link)
     }
 
@@ -185,10 +199,44 @@ impl Dialler {
         station: StationRef,
         reason: &'static str,
     ) -> Result<(), Misuse> {
-        self.dialling(station)?.dial_failure = Some(reason);
-        self.dials_failed += 1;
-        self.schedule_retry(now, station, false);
+        let found = self.dialling(station)?;
+        found.dial_failure = Some(reason);
+        if found.state == DialState::Dialling {
+            self.dials_failed += 1;
+            self.schedule_retry(now, station, false);
+        } else {
+            found.overdue = false;
+        }
         Ok(())
+    }
+
+    /// The dial that times out next, and when.
+    pub(crate) fn next_unanswered(&self) -> Option<(Instant, StationRef)> {
+        self.iter()
+            .filter(|(_, found)| found.state == DialState::Dialling && !self.closed)
+            .map(|(station, found)| (found.since.mono.saturating_add(DIAL_TIMEOUT), station))
+            .min()
+    }
+
+    /// Fails the dial of [`next_unanswered`](Self::next_unanswered), and returns its station.
+    ///
+    /// A `Dial` that is still among the driver's `actions` gets more time instead.
+    pub(crate) fn handle_unanswered(
+        &mut self,
+        now: Now,
+        actions: &VecDeque<Action>,
+    ) -> Option<StationRef> {
+        let (_, overdue) = self.next_unanswered()?;
+        let is_it =
+            |action: &Action| matches!(action, Action::Dial { station } if *station == overdue);
+        if actions.iter().any(is_it) {
+            self.get_mut(overdue)?.since = now;
+            return None;
+        }
+        self.handle_dial_failed(now, overdue, DIAL_UNANSWERED)
+            .ok()?;
+        self.get_mut(overdue)?.overdue = true;
+        Some(overdue)
     }
 
     /// Records a completed handshake.

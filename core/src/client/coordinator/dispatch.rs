@@ -13,6 +13,7 @@ use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Ending, NextFrame, slept};
+use crate::link::dialler::DIAL_UNANSWERED;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now, soonest};
@@ -39,6 +40,7 @@ pub(super) enum Timer {
     Outbox,
     Upstream,
     Calls,
+    Dials,
 }
 
 impl Client {
@@ -418,7 +420,9 @@ impl Client {
     }
 
     pub(super) fn next_timer(&self) -> Option<(Instant, Timer)> {
+        let unanswered = self.links.dialler.next_unanswered();
         let timers = [
+            (unanswered.map(|(at, _)| at), Timer::Dials),
             (self.checks.poll_timeout(), Timer::Checks),
             (self.groups.poll_timeout(), Timer::Groups),
             (self.subscriptions.poll_timeout(), Timer::Subscriptions),
@@ -454,6 +458,12 @@ impl Client {
             Timer::Links => {
                 if let Some((link, ending)) = self.links.handle_timeout(now, &mut self.actions) {
                     self.end_link(link, ending);
+                }
+            }
+            Timer::Dials => {
+                if let station @ Some(_) = self.links.dialler.handle_unanswered(now, &self.actions)
+                {
+                    self.report(DiagnosticCode::ConnectFailed, station, DIAL_UNANSWERED);
                 }
             }
             Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
