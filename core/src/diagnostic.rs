@@ -1,5 +1,7 @@
 //! Fault counters and rate-limited diagnostic reports.
 
+use core::fmt;
+
 use crate::StationRef;
 use crate::code::DiagnosticCode;
 use crate::code::ObjectFault;
@@ -22,6 +24,23 @@ pub struct Diagnostic {
     pub station: Option<StationRef>,
     /// The reason code of the latest occurrence, or an empty string.
     pub reason: &'static str,
+}
+
+/// Writes one line, such as `link_down at station 0: io (3 times)`.
+impl fmt::Display for Diagnostic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.code.text())?;
+        if let Some(StationRef(index)) = self.station {
+            write!(f, " at station {index}")?;
+        }
+        if !self.reason.is_empty() {
+            write!(f, ": {}", self.reason)?;
+        }
+        if self.count > 1 {
+            write!(f, " ({} times)", self.count)?;
+        }
+        Ok(())
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -157,6 +176,27 @@ mod tests {
         assert_eq!(next.map(|one| one.count), Some(2));
         assert_eq!(all.total(code), 6);
         assert_eq!(all.total(DiagnosticCode::FactsDropped), 0);
+    }
+
+    #[test]
+    fn a_report_shows_only_what_it_knows() {
+        let show = |station, reason, count| {
+            let code = DiagnosticCode::LinkDown;
+            alloc::format!(
+                "{}",
+                Diagnostic {
+                    code,
+                    count,
+                    station,
+                    reason
+                }
+            )
+        };
+        assert_eq!(show(None, "", 1), "link_down");
+        assert_eq!(
+            show(Some(StationRef(2)), "io", 3),
+            "link_down at station 2: io (3 times)"
+        );
     }
 
     #[test]
