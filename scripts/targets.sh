@@ -12,7 +12,7 @@ require() {
 # The example makes cargo select the features of `cargo test --workspace`, so both share one build.
 build_workspace() {
     "${CARGO:-cargo}" build --locked --workspace --lib --bin tidings --bin tidings-exchange \
-        --example own_loop
+        --example own_loop "$@"
 }
 
 # cross TRIPLE STD_CRATES CARGO_ARGUMENT...: runs cargo for another target. Without a prebuilt
