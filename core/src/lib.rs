@@ -25,7 +25,9 @@
 //!
 //! # The driver loop
 //!
-//! Each turn handles **input first, then output, then sleeps**:
+//! A node's driver needs only a [`Pump`](pump::Pump), whose `poll` says what to do next. A
+//! station's driver runs the loop below itself. Each turn handles **input first, then output, then
+//! sleeps**:
 //!
 //! 1. Read both clocks once, as a [`Now`].
 //! 2. Pass in what happened: `handle_input`, `handle_link`, `handle_dial_failed`, `handle_timeout`
@@ -36,8 +38,8 @@
 //! 6. Repeat from step 3 until no new action appears. Then sleep until a socket is ready, a command
 //!    arrives or the deadline from `poll_timeout` passes.
 //!
-//! [`pump`] provides the buffering for steps 2 and 4. This example connects a station and two nodes
-//! through memory:
+//! [`LinkIo`](pump::LinkIo) provides the buffering for steps 2 and 4. This example connects a
+//! station and two nodes through memory:
 //!
 //! ```
 //! use tidings::crypto::SecretKey;
@@ -262,6 +264,10 @@ pub use action::{
     Action, Answer, Intake, KeyPeriods, KeyQuestion, LinkEvent, Outcome, Question, Ready, Source,
     SourceQuestion, Transmit, Turn, VerifyJob,
 };
+/// The type of the buffer that `handle_input` reads from.
+#[cfg(feature = "alloc")]
+#[doc(no_inline)]
+pub use bytes::BytesMut;
 #[cfg(feature = "alloc")]
 pub use client::{
     Batches, Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus,

@@ -17,6 +17,7 @@ mod idle_lanes;
 mod limits;
 mod loss_reports;
 mod order;
+mod pump;
 mod refusals;
 mod resending;
 mod signature_checks;

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant as Host};
 use tidings::{Instant, Now, WallMs};
 
 /// Monotonic time since the driver started, and wall time. Dates before 1970 read as 1970.
+///
+/// A driver of your own passes [`now`](Self::now) to every call of its
+/// [`Pump`](tidings::pump::Pump), and sleeps for [`until`](Self::until) a deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Host,
