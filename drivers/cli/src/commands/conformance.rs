@@ -2,13 +2,17 @@
 
 mod connection;
 mod facts;
+mod link_cases;
 mod program;
+mod publisher_cases;
+mod rig;
 mod station_cases;
 mod subscriber_cases;
 mod vectors;
 mod wait;
 
 use std::ffi::OsString;
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,6 +40,15 @@ pub(crate) struct ConformanceArgs {
     /// Run only this case; repeatable
     #[arg(long = "case", value_name = "NAME", requires = "subject")]
     cases: Vec<String>,
+    /// Leave out this case; repeatable
+    #[arg(long, value_name = "NAME", requires = "subject")]
+    skip: Vec<String>,
+    /// Also test the program's publications
+    #[arg(long, requires = "program")]
+    publishes: bool,
+    /// Run the cases side by side, each with its own instance of the program
+    #[arg(long, requires = "program")]
+    parallel: bool,
     /// How long to wait for each expected line or frame
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse::duration)]
     timeout: Duration,
@@ -45,7 +58,7 @@ pub(crate) struct ConformanceArgs {
     program: Vec<OsString>,
 }
 
-/// The cases block the main thread. The runtime only watches for signals.
+/// The cases block their threads. The runtime only watches for signals.
 pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
     match (&args.station, args.program.split_first()) {
         (Some(address), _) => run_cases(&args, station_cases::ALL, || {
@@ -53,9 +66,13 @@ pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
         }),
         // A program needs an argument for the address, so a single word is a folder.
         (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), args.json),
-        (None, Some((program, words))) => run_cases(&args, subscriber_cases::ALL, || {
-            subscriber_cases::Rig::new(program, words, args.timeout)
-        }),
+        (None, Some((program, words))) => {
+            let mut all = [subscriber_cases::ALL, link_cases::ALL].concat();
+            if args.publishes {
+                all.extend(publisher_cases::ALL);
+            }
+            run_cases(&args, &all, || rig::Rig::new(program, words, args.timeout))
+        }
         (None, None) => vectors::run(args.dir.as_deref(), args.json),
     }
 }
@@ -64,32 +81,67 @@ pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
 fn run_cases<R>(
     args: &ConformanceArgs,
     all: &[Case<R>],
-    rig: impl Fn() -> Result<R, Failure>,
+    rig: impl Fn() -> Result<R, Failure> + Sync,
 ) -> Result<Exit, Failure> {
-    let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
-    if let Some(unknown) = args
-        .cases
-        .iter()
-        .find(|name| !names.contains(&name.as_str()))
-    {
-        let names = names.join(", ");
-        return Err(Failure::usage(format!(
-            "there is no case {unknown}. choose from {names}"
-        )));
+    let cases = select(args, all)?;
+    let run = |(name, case): Case<R>| {
+        let failure = case(&mut rig()?).err();
+        Ok((name, failure.map(|why| format::printable(&why.to_string()))))
+    };
+    if !args.parallel {
+        return report(args, cases.into_iter().map(run));
     }
+    std::thread::scope(|scope| {
+        let start = |case| scope.spawn(move || run(case));
+        let threads: Vec<_> = cases.into_iter().map(start).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        report(
+            args,
+            results.map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))),
+        )
+    })
+}
+
+/// The cases that `--case` and `--skip` leave.
+fn select<R>(args: &ConformanceArgs, all: &[Case<R>]) -> Result<Vec<Case<R>>, Failure> {
+    let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
+    let mut named = args.cases.iter().chain(&args.skip);
+    if let Some(unknown) = named.find(|name| !names.contains(&name.as_str())) {
+        let is_for_publishers = publisher_cases::ALL.iter().any(|(name, _)| name == unknown);
+        return Err(Failure::usage(
+            match is_for_publishers && args.station.is_none() {
+                true => format!("the case {unknown} tests a publisher. add --publishes"),
+                false => format!(
+                    "there is no case {unknown}. choose from {}",
+                    names.join(", ")
+                ),
+            },
+        ));
+    }
+    let is_in = |list: &[String], name| list.iter().any(|listed| listed == name);
+    let mut cases = all.to_vec();
+    cases.retain(|(name, _)| args.cases.is_empty() || is_in(&args.cases, *name));
+    cases.retain(|(name, _)| !is_in(&args.skip, *name));
+    match cases.is_empty() {
+        true => Err(Failure::usage("no case is left to run. skip fewer cases")),
+        false => Ok(cases),
+    }
+}
+
+/// Prints each case's name and failure as they become known.
+fn report(
+    args: &ConformanceArgs,
+    cases: impl Iterator<Item = Result<(&'static str, Option<String>), Failure>>,
+) -> Result<Exit, Failure> {
     let (mut results, mut failed) = (Vec::new(), 0);
-    for (name, case) in all {
-        if !args.cases.is_empty() && !args.cases.iter().any(|wanted| wanted == name) {
-            continue;
-        }
-        let result = case(&mut rig()?);
+    for case in cases {
+        let (name, failure) = case?;
         if Shutdown::is_requested() {
             return Err(Failure::new(
                 Exit::Lost,
                 format!("interrupted in the case {name}"),
             ));
         }
-        let failure = result.err().map(|why| format::printable(&why.to_string()));
         failed += usize::from(failure.is_some());
         match failure {
             _ if args.json => results.push(json!({ "case": name, "failure": failure })),

@@ -111,13 +111,38 @@ fn test_sub(flags: &[&str], suffix: &str) -> (Option<i32>, String) {
     (output.status.code(), stdout(&output) + &stderr(&output))
 }
 
+/// `scripts/conformance` also runs the two cases that take long.
 #[test]
 #[cfg(unix)]
 fn our_subscriber_passes() {
-    let (code, report) = test_sub(&[], "");
+    let flags = ["--parallel", "--skip=silent_station", "--skip=idle_link"];
+    let (code, report) = test_sub(&flags, "");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 10),
+        (Some(0), 13),
+        "{report}"
+    );
+}
+
+#[test]
+fn our_publisher_passes() {
+    let flags = [
+        "conformance",
+        "--publishes",
+        "--case=publish",
+        "--case=resend",
+    ];
+    let program = [
+        "--",
+        env!("CARGO_BIN_EXE_tidings"),
+        "pub",
+        "conformance/out",
+    ];
+    let output = run(&[&flags[..], &program, &["--station", "{address}"]].concat());
+    let report = stdout(&output) + &stderr(&output);
+    assert_eq!(
+        (output.status.code(), report.matches(" ok\n").count()),
+        (Some(0), 2),
         "{report}"
     );
 }
@@ -195,4 +220,14 @@ fn mistakes_in_the_command_line_are_named() {
         &["conformance", "--case", "x", "--", "program", "x"],
         "in_order",
     );
+    for (flags, message) in [
+        (&["--skip=x"][..], "no case x"),
+        (&["--case=publish"], "add --publishes"),
+        (&["--case=outage", "--skip=outage"], "no case is left"),
+    ] {
+        refused(
+            &[&["conformance"], flags, &["--", "program", "x"]].concat(),
+            message,
+        );
+    }
 }

@@ -5,9 +5,12 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::{SecretKey, Signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings};
-use tidings::wire::{DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
+use tidings::wire::{
+    DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, next_frame,
+};
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
 
@@ -19,6 +22,17 @@ pub(super) struct Connection {
     input: BytesMut,
     output: BytesMut,
     timeout: Duration,
+    /// What the peer sent in its `connect`, if it dialled.
+    pub(super) dialler: Dialler,
+    /// Whether `poll` answers a `publish` itself, so that a subscriber may also publish.
+    pub(super) routes: bool,
+    ended: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Dialler {
+    pub(super) nonce: [u8; 32],
+    pub(super) capabilities: u64,
 }
 
 impl Connection {
@@ -43,6 +57,9 @@ impl Connection {
             input,
             output: BytesMut::new(),
             timeout,
+            dialler: Dialler::default(),
+            routes: role == Role::Station,
+            ended: false,
         };
 
         let mut settings = LinkSettings::new(key.profile(), key.public_key(), role);
@@ -58,6 +75,12 @@ impl Connection {
                 && let HandshakeStep::Verified(_) = link.handle_frame(clock.now(), &body, key)?
             {
                 link.admit(key)?;
+                if let Ok(Frame::Connect(connect)) = Frame::decode(&body, Phase::Connect) {
+                    connection.dialler = Dialler {
+                        nonce: *connect.nonce,
+                        capabilities: connect.capabilities,
+                    };
+                }
             }
             let mut frames = Vec::new();
             while link.poll_transmit(&mut frames) {}
@@ -124,7 +147,10 @@ impl Connection {
         match Frame::decode(&body, Phase::Established).map_err(invalid_frame)? {
             Frame::Ping(nonce) => self.queue(&Frame::Pong(nonce)),
             Frame::Progress(_) => {}
+            Frame::Publish(publish) if self.routes => self.queue_routed(publish.id),
             frame => {
+                self.ended |=
+                    matches!(frame, Frame::Goodbye(bye) if bye.reason == CloseReason::Normal);
                 let unexpected = || format!("received {:.200}", format!("{frame:?}"));
                 return Ok(Some(pick(frame).ok_or_else(unexpected)?));
             }
@@ -142,6 +168,21 @@ impl Connection {
         self.queue(&Frame::Ping(&number.to_be_bytes()));
     }
 
+    /// Whether the peer has closed the link on purpose or between two frames.
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended
+    }
+
+    pub(super) fn queue_routed(&mut self, id: u64) {
+        self.queue(&Frame::Published(Published {
+            id,
+            limit: None,
+            reason: None,
+            outcome: OutcomeCode::Routed,
+            subscribers: 1,
+        }));
+    }
+
     fn read_body(&mut self) -> Checked<Option<BytesMut>> {
         let mut ended = false;
         loop {
@@ -150,6 +191,7 @@ impl Connection {
                 return Ok(Some(self.input.split_to(taken).split_off(PREFIX)));
             }
             if ended {
+                self.ended |= self.input.is_empty();
                 return Err("the connection was closed".into());
             }
             match self.transport.read(&mut self.input) {

@@ -1,7 +1,7 @@
-//! The subscriber under test: its process and the JSON lines that it prints.
+//! The program under test: its process and the JSON lines that it prints.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
@@ -19,6 +19,7 @@ const MAX_UNREAD: usize = 256;
 pub(super) struct Program {
     child: Child,
     lines: Receiver<String>,
+    killed: bool,
 }
 
 impl Program {
@@ -40,7 +41,11 @@ impl Program {
         std::thread::spawn(move || {
             read_lines(log).for_each(|line| tracing::info!(target: "tidings", "program: {line}"));
         });
-        Ok(Self { child, lines })
+        Ok(Self {
+            child,
+            lines,
+            killed: false,
+        })
     }
 
     /// Returns the next line of standard output, if one is ready.
@@ -57,16 +62,25 @@ impl Program {
         }
     }
 
+    /// Writes a short line to standard input. A program may have closed that.
+    pub(super) fn offer_line(&mut self, line: &str) {
+        if let Some(input) = &mut self.child.stdin {
+            input.write_all(format!("{line}\n").as_bytes()).ok();
+        }
+    }
+
     pub(super) fn check_running(&mut self) -> Checked {
         match self.child.try_wait()? {
             Some(status) => Err(format!("the program ended ({status}). -v shows its log").into()),
             None => Ok(()),
         }
     }
-}
 
-impl Drop for Program {
-    fn drop(&mut self) {
+    pub(super) fn kill(&mut self) {
+        // After the first call, another process may have the same id.
+        if std::mem::replace(&mut self.killed, true) {
+            return;
+        }
         // A wrapper script must not leave its children behind.
         #[cfg(unix)]
         {
@@ -75,6 +89,12 @@ impl Drop for Program {
         }
         self.child.kill().ok();
         self.child.wait().ok();
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        self.kill();
     }
 }
 

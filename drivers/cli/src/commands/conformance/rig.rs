@@ -1,0 +1,237 @@
+//! A running program, and the scripted station that it connects to.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidings::RunId;
+use tidings::crypto::SecretKey;
+use tidings::wire::{Event, Frame, Position, Progress, ResumeOutcome, Role, Subscribed, Via};
+use tidings_common::would_block;
+
+use super::connection::Connection;
+use super::facts::{self, Facts};
+use super::program::Program;
+use super::wait::{Checked, wait_for};
+use crate::files::keyfile;
+use crate::terminal::exit::Failure;
+
+const TOPIC: &str = "conformance/facts";
+/// A case fails on one of these notices unless it expects it. All other notices are allowed.
+const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
+
+pub(super) fn position(run: u8, offset: u64) -> Position {
+    let run = RunId::new([run; 8]);
+    Position { run, offset }
+}
+
+pub(super) struct Rig {
+    pub(super) program: Program,
+    command: (OsString, Vec<OsString>),
+    address: SocketAddr,
+    /// `None` while the station refuses connections.
+    listener: Option<TcpListener>,
+    key: SecretKey,
+    pub(super) facts: Facts,
+    /// How long to wait for each expected line or frame.
+    pub(super) timeout: Duration,
+}
+
+impl Rig {
+    pub(super) fn new(
+        program: &OsStr,
+        words: &[OsString],
+        timeout: Duration,
+    ) -> Result<Self, Failure> {
+        let line = words.join(OsStr::new(" "));
+        if !["{address}", "{port}"]
+            .iter()
+            .any(|name| line.to_string_lossy().contains(name))
+        {
+            return Err(Failure::usage(
+                "the program would not find the scripted station. put {address} or {port} in its arguments",
+            ));
+        }
+        let start = || -> io::Result<_> {
+            let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?;
+            let address = listener.local_addr()?;
+            Ok((Program::start(program, words, address)?, address, listener))
+        };
+        let command = (program.to_owned(), words.to_vec());
+        let (program, address, listener) = start().map_err(|error| {
+            Failure::usage(format!(
+                "cannot start {}: {error}. check its path",
+                program.display()
+            ))
+        })?;
+        Ok(Self {
+            program,
+            command,
+            address,
+            listener: Some(listener),
+            key: keyfile::throwaway()?,
+            facts: Facts::new(keyfile::throwaway()?, TOPIC.to_owned()),
+            timeout,
+        })
+    }
+
+    /// Accepts the first subscription and delivers fact 1.
+    pub(super) fn begin(&mut self) -> Checked<Subscription> {
+        let mut link = self.accept(None)?;
+        link.confirm(ResumeOutcome::None, position(1, 0));
+        self.send(&mut link, [1])?;
+        self.expect_facts(&mut link, [1])?;
+        Ok(link)
+    }
+
+    /// Expects the subscriber back after fact 1, and replays what it has missed.
+    pub(super) fn expect_resumption(&mut self) -> Checked {
+        let mut link = self.accept(Some(position(1, 1)))?;
+        link.confirm(ResumeOutcome::Resumed { count: 2 }, position(1, 3));
+        link.offset = 1;
+        self.send(&mut link, 2..=4)?;
+        self.expect_facts(&mut link, 2..=4)
+    }
+
+    /// Kills the program and starts it again.
+    pub(super) fn restart_program(&mut self) -> Checked {
+        self.program.kill();
+        // A new listener has no connections of the old process in its queue.
+        self.refuse_connections();
+        self.listen_again()?;
+        self.program = Program::start(&self.command.0, &self.command.1, self.address)?;
+        Ok(())
+    }
+
+    pub(super) fn refuse_connections(&mut self) {
+        self.listener = None;
+    }
+
+    pub(super) fn listen_again(&mut self) -> Checked {
+        let bind = || Ok(listen(self.address).ok());
+        self.listener = Some(wait_for(
+            "the station's port to be free",
+            self.timeout,
+            bind,
+        )?);
+        Ok(())
+    }
+
+    /// Waits for a connection and completes its handshake.
+    pub(super) fn connect(&mut self, capabilities: u64) -> Checked<Connection> {
+        let listener = self
+            .listener
+            .as_ref()
+            .ok_or("the station is not listening")?;
+        let stream = wait_for("a connection", self.timeout, || match listener.accept() {
+            Err(error) if would_block(&error) => self.program.check_running().map(|()| None),
+            accepted => Ok(Some(accepted?.0)),
+        })?;
+        Connection::open(
+            stream,
+            None,
+            &self.key,
+            Role::Station,
+            capabilities,
+            self.timeout,
+        )
+    }
+
+    /// Waits for a connection and its request to subscribe from `resume`.
+    pub(super) fn accept(&mut self, resume: Option<Position>) -> Checked<Subscription> {
+        let mut connection = self.connect(0)?;
+        let wanted = (facts::realm(), TOPIC, resume);
+        let expected = format!("a subscription to {TOPIC} with the position {resume:?}");
+        let id = connection.expect(&expected, |frame| match frame {
+            Frame::Subscribe(to) if (to.realm, to.filter, to.resume) == wanted => Some(to.id),
+            _ => None,
+        })?;
+        Ok(Subscription {
+            connection,
+            id,
+            offset: 0,
+        })
+    }
+
+    pub(super) fn send(
+        &self,
+        link: &mut Subscription,
+        numbers: impl IntoIterator<Item = u64>,
+    ) -> Checked {
+        for seq in numbers {
+            link.queue_event(&self.facts.genuine(seq)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn expect_facts(
+        &mut self,
+        link: &mut Subscription,
+        numbers: impl IntoIterator<Item = u64>,
+    ) -> Checked {
+        let fact = |seq| json!({ "seq": seq, "late": false, "payload": facts::text(seq) });
+        numbers
+            .into_iter()
+            .try_for_each(|seq| self.expect(link, &fact(seq)))
+    }
+
+    /// Waits for a line that has all the fields of `wanted`.
+    pub(super) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
+        wait_for(&wanted.to_string(), self.timeout, || {
+            let Some(line) = self.program.poll_line()? else {
+                return link.connection.poll(|_| None);
+            };
+            let mut fields = wanted.as_object().into_iter().flatten();
+            match line["notice"].as_str() {
+                _ if fields.all(|(key, value)| line[key] == *value) => Ok(Some(())),
+                Some(notice) if !LOSS_NOTICES.contains(&notice) => Ok(None),
+                _ => Err(format!("the program printed {:.400}", line.to_string()).into()),
+            }
+        })
+    }
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+/// The station's end of the subscription.
+pub(super) struct Subscription {
+    pub(super) connection: Connection,
+    id: u64,
+    /// The offset of the last event.
+    offset: u64,
+}
+
+impl Subscription {
+    pub(super) fn confirm(&mut self, resume: ResumeOutcome, position: Position) {
+        let id = self.id;
+        self.connection.queue(&Frame::Subscribed(Subscribed {
+            id,
+            resume,
+            position,
+        }));
+    }
+
+    pub(super) fn queue_progress(&mut self) {
+        self.connection.queue(&Frame::Progress(Progress {
+            id: self.id,
+            offset: self.offset,
+            behind_ms: 0,
+        }));
+    }
+
+    pub(super) fn queue_event(&mut self, publication: &[u8]) {
+        self.offset += 1;
+        self.connection.queue(&Frame::Event(Event {
+            id: self.id,
+            via: Via::Direct,
+            offset: self.offset,
+            publication,
+        }));
+    }
+}
