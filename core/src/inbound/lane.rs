@@ -26,7 +26,6 @@ pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};
 use duplicate_publisher::DuplicatePublisher;
 use gap_clock::GapClock;
-#[cfg(feature = "alloc")]
 pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};
 pub use latest::{LatestDecision, LatestFilter};
@@ -275,7 +274,6 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     }
 
     /// The edges, each with the numbers below it that were neither delivered nor reported.
-    #[cfg(feature = "alloc")]
     pub(crate) fn coverage(&self) -> [Option<Coverage>; 2] {
         let mut index = 0;
         self.edges().map(|edge| {

@@ -19,7 +19,6 @@ const FLAGS: u32 = 2;
 
 /// The progress of one epoch.
 #[derive(Clone, Copy, Debug)]
-#[cfg(feature = "alloc")]
 pub(crate) struct Coverage {
     pub(crate) epoch: u64,
     /// Every number up to this one has been decided.
