@@ -34,19 +34,22 @@
 //! `drivers/firmware` is a complete driver. `docs/embedding.md` lists the differences from
 //! `Client`.
 
+mod checkpoint;
 mod config;
 mod connection;
 mod event;
 mod framing;
 mod group;
 mod inbox;
+#[cfg(feature = "defmt")]
+mod logging;
 mod node;
 mod outbox;
 mod refusal;
 mod subscription;
 mod window;
 
-pub use config::{Config, MAX_TOPIC, Sources, Storage};
+pub use config::{AsSigner, Config, MAX_TOPIC, Sources, Storage};
 pub use event::{Event, Fact, Notice, SubscriptionId, Ticket};
 pub use node::Node;
 pub use refusal::Refusal;

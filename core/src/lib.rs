@@ -165,6 +165,7 @@
 //! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
 //! | `sim` | a simulated network and fake signatures for tests |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
+//! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
 //!
 //! # Build settings
 //!

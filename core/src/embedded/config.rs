@@ -10,27 +10,64 @@ use crate::inbound::lane::LaneConfig;
 use crate::link::LinkSettings;
 use crate::wire::capability::BATCH;
 use crate::wire::{MIN_MAX_FRAME, Role};
-use crate::{Duration, NodeId};
+use crate::{Duration, NodeId, WallMs};
 
 /// The longest topic or filter that a [`Node`](super::Node) handles, in bytes.
 pub const MAX_TOPIC: usize = 128;
 
-/// The settings of a [`Node`](super::Node).
-#[derive(Clone, Copy)]
+/// The type of a node's key: any [`Signer`], or `dyn Signer`.
+pub trait AsSigner {
+    /// Erases the type.
+    fn as_signer(&self) -> &dyn Signer;
+}
+
+impl<T: Signer> AsSigner for T {
+    fn as_signer(&self) -> &dyn Signer {
+        self
+    }
+}
+
+impl AsSigner for dyn Signer + '_ {
+    fn as_signer(&self) -> &dyn Signer {
+        self
+    }
+}
+
+/// The settings of a [`Node`](super::Node) whose key has the type `K`.
 #[must_use]
-pub struct Config<'a> {
-    pub(super) signer: &'a dyn Signer,
+pub struct Config<'a, K: ?Sized = dyn Signer + 'a> {
+    signer: &'a K,
     pub(super) link: LinkSettings,
     pub(super) station: Option<NodeId>,
-    pub(super) order_timeout: Duration,
+    order_timeout: Duration,
     pub(super) stored_epoch: Option<u64>,
 }
 
 impl<'a> Config<'a> {
     /// The default settings for a node with this key.
     pub fn new(signer: &'a dyn Signer) -> Self {
+        Self::with_key(signer)
+    }
+}
+
+impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
+    /// Like [`new`](Config::new), but keeps the key's type. The node is then `Send` if the key is
+    /// `Sync`, as a [`SecretKey`](crate::crypto::SecretKey) is.
+    ///
+    /// ```
+    /// use tidings::crypto::SecretKey;
+    /// use tidings::embedded::{Config, Node, Storage};
+    ///
+    /// let (key, mut storage) = (SecretKey::from_seed([1; 32]), Storage::<512, 4, 2>::new());
+    /// # let entropy = tidings::Entropy::from_hardware([2; 32]);
+    /// let config = Config::with_key(&key);
+    /// let node: Node<'_, 1, 2, SecretKey> = Node::new(config, &mut storage, entropy);
+    /// let _: &dyn Send = &node;
+    /// ```
+    pub fn with_key(key: &'a K) -> Self {
+        let signer = key.as_signer();
         Self {
-            signer,
+            signer: key,
             link: LinkSettings::new(signer.profile(), signer.public_key(), Role::Node),
             station: None,
             order_timeout: LaneConfig::default().order_timeout,
@@ -78,9 +115,30 @@ impl<'a> Config<'a> {
         self.stored_epoch = Some(epoch);
         self
     }
+
+    /// The settings of a lane whose subscription was first accepted at `accepted_wall`.
+    pub(super) fn lane(&self, accepted_wall: WallMs) -> LaneConfig {
+        LaneConfig {
+            order_timeout: self.order_timeout,
+            accepted_wall,
+            ..LaneConfig::default()
+        }
+    }
+
+    pub(super) fn signer(&self) -> &'a dyn Signer {
+        self.signer.as_signer()
+    }
 }
 
-impl fmt::Debug for Config<'_> {
+impl<K: ?Sized> Clone for Config<'_, K> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K: ?Sized> Copy for Config<'_, K> {}
+
+impl<K: ?Sized> fmt::Debug for Config<'_, K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")
             .field("link", &self.link)

@@ -53,7 +53,7 @@ impl<'a> Connection<'a> {
     pub(super) fn start(
         &mut self,
         now: Instant,
-        config: &Config<'_>,
+        config: &Config<'_, impl ?Sized>,
         binding: Binding,
         nonce: [u8; 32],
     ) -> Result<(), LinkError> {

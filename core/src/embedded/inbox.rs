@@ -5,8 +5,10 @@
 
 use heapless::{String, VecView};
 
+use super::checkpoint::SavedLane;
 use super::{MAX_TOPIC, Notice, SubscriptionId};
 use crate::code::{DropReason, ObjectFault};
+use crate::inbound::epoch_guess::EpochGuess;
 use crate::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot};
 use crate::wire::{Object, Publication, SKEW_MS};
 use crate::{Instant, NodeId, Now, WallMs};
@@ -31,6 +33,13 @@ pub(super) struct KeyedLane {
     /// The greatest `(published_at, seq)` seen. A publication above it cannot be a copy.
     newest: (WallMs, u64),
     lane: Lane<u8, [Option<OrderSlot<u8>>; REORDER]>,
+}
+
+/// A publisher, a topic, and whether the publications are anycast.
+type Sequence<'a> = (NodeId, &'a str, bool);
+
+fn sequence_of<'a>(publication: &Publication<'a>) -> Sequence<'a> {
+    (publication.publisher, publication.topic, publication.one)
 }
 
 /// The reason a publication is not delivered.
@@ -97,7 +106,7 @@ impl<'a> Inbox<'a> {
             return Err(DUPLICATE);
         }
         let buffer = self.held.iter().position(Option::is_none).ok_or(FULL)?;
-        let index = match self.find(subscription, publication) {
+        let index = match self.find(subscription, sequence_of(publication)) {
             Some(index) => index,
             None => self
                 .open_lane(now, subscription, config, publication)
@@ -139,12 +148,13 @@ impl<'a> Inbox<'a> {
         subscription: SubscriptionId,
         publication: &Publication<'_>,
     ) -> bool {
-        self.find(subscription, publication).is_some_and(|index| {
-            let (lane, epoch) = (&mut self.lanes[index].lane, publication.epoch.unwrap_or(0));
-            let covered = lane.covers(epoch, publication.seq);
-            // A lane without room reports the number as skipped later.
-            lane.close(now, epoch, publication.seq) && covered
-        })
+        self.find(subscription, sequence_of(publication))
+            .is_some_and(|index| {
+                let (lane, epoch) = (&mut self.lanes[index].lane, publication.epoch.unwrap_or(0));
+                let covered = lane.covers(epoch, publication.seq);
+                // A lane without room reports the number as skipped later.
+                lane.close(now, epoch, publication.seq) && covered
+            })
     }
 
     fn holds(&self, subscription: SubscriptionId, publication: &Publication<'_>) -> bool {
@@ -159,17 +169,13 @@ impl<'a> Inbox<'a> {
         &self.buffers[buffer * self.frame..][..held.len]
     }
 
-    fn find(&self, subscription: SubscriptionId, publication: &Publication<'_>) -> Option<usize> {
+    fn find(&self, subscription: SubscriptionId, sequence: Sequence<'_>) -> Option<usize> {
         self.lanes.iter().position(|keyed| {
             keyed.subscription == subscription
-                && keyed.publisher == publication.publisher
-                && keyed.topic == publication.topic
-                && keyed.anycast == publication.one
+                && (keyed.publisher, keyed.topic.as_str(), keyed.anycast) == sequence
         })
     }
 
-    // A lane is large. Inlining would keep it on the stack during signature checks.
-    #[inline(never)]
     fn open_lane(
         &mut self,
         now: Now,
@@ -186,11 +192,26 @@ impl<'a> Inbox<'a> {
         if self.lanes.is_full() {
             self.evict(now);
         }
+        self.add_lane(
+            subscription,
+            config,
+            (publication.publisher, topic, publication.one),
+        )
+    }
+
+    // A lane is large. Inlining would keep it on the stack during signature checks.
+    #[inline(never)]
+    fn add_lane(
+        &mut self,
+        subscription: SubscriptionId,
+        config: LaneConfig,
+        (publisher, topic, anycast): (NodeId, String<MAX_TOPIC>, bool),
+    ) -> Result<usize, DropReason> {
         let keyed = KeyedLane {
             subscription,
-            publisher: publication.publisher,
+            publisher,
             topic,
-            anycast: publication.one,
+            anycast,
             newest: (WallMs::new(0), 0),
             lane: Lane::new(Default::default(), config),
         };
@@ -212,6 +233,50 @@ impl<'a> Inbox<'a> {
             self.lanes.swap_remove(index);
             self.forgotten_at = Some(now.wall);
         }
+    }
+
+    fn lanes_of(&self, subscription: SubscriptionId) -> impl Iterator<Item = &KeyedLane> + Clone {
+        let lanes = self.lanes.iter();
+        lanes.filter(move |keyed| keyed.subscription == subscription)
+    }
+
+    /// Whether a lane has an item, or waits to decide on one.
+    pub(super) fn has_undelivered(&self, subscription: SubscriptionId) -> bool {
+        self.lanes_of(subscription)
+            .any(|keyed| keyed.lane.is_ready() || keyed.lane.poll_timeout().is_some())
+    }
+
+    /// The progress of each epoch. Anycast and guessed epochs mean nothing to a later run.
+    pub(super) fn positions(
+        &self,
+        subscription: SubscriptionId,
+    ) -> impl Iterator<Item = SavedLane<'_>> + Clone {
+        let lanes = self.lanes_of(subscription).filter(|keyed| !keyed.anycast);
+        lanes.flat_map(|keyed| {
+            let epochs = keyed.lane.coverage().into_iter().flatten();
+            epochs
+                .filter(|of| of.epoch != 0 && !EpochGuess::made_up(of.epoch))
+                .map(|of| SavedLane::new(keyed.publisher, &keyed.topic, &of))
+        })
+    }
+
+    /// Continues an epoch of an earlier run. Returns `None` if there is no room for it.
+    pub(super) fn restore(
+        &mut self,
+        subscription: SubscriptionId,
+        config: LaneConfig,
+        saved: &SavedLane<'_>,
+    ) -> Option<()> {
+        let index = match self.find(subscription, (saved.publisher, saved.topic, false)) {
+            Some(index) => index,
+            None => {
+                let sequence = (saved.publisher, saved.topic.try_into().ok()?, false);
+                self.add_lane(subscription, config, sequence).ok()?
+            }
+        };
+        let lane = &mut self.lanes[index].lane;
+        lane.resume(saved.epoch, saved.seq, &saved.untold)
+            .then_some(())
     }
 
     pub(super) fn remove(&mut self, subscription: SubscriptionId) {

@@ -1,11 +1,14 @@
-//! The public methods of a node. `node/receive.rs` handles its frames.
+//! The public methods of a node. `node/receive.rs` handles its frames, and `node/sleep.rs` its
+//! checkpoints.
 
 mod receive;
+mod sleep;
 
 use core::fmt;
 
 use heapless::Vec;
 
+use super::checkpoint::SavedStation;
 use super::connection::Connection;
 use super::framing::FrameReader;
 use super::group::Group;
@@ -14,9 +17,9 @@ use super::outbox::{self, Outbox};
 use super::refusal::check_name;
 use super::subscription::Subscription;
 use super::window::Window;
-use super::{Config, Event, Refusal, Sources, Storage, SubscriptionId, Ticket};
+use super::{AsSigner, Config, Event, Refusal, Sources, Storage, SubscriptionId, Ticket};
 use crate::code::{CloseReason, ObjectFault, SealPolicy, UnopenedReason};
-use crate::crypto::Seal;
+use crate::crypto::{Seal, Signer};
 use crate::keyring::{KeyPeriod, KeySelector, KeysFault};
 use crate::wire::capability::RESEND;
 use crate::wire::cbor::{Bounds, MAX_DEPTH, MAX_ITEMS, Simples, walk};
@@ -33,12 +36,18 @@ const PAYLOAD: Bounds = Bounds {
 
 /// A publisher and subscriber in fixed memory. See the [module documentation](super).
 ///
-/// It holds up to `SUBSCRIPTIONS` subscriptions and publishes on up to `TOPICS` topics.
+/// It holds up to `SUBSCRIPTIONS` subscriptions and publishes on up to `TOPICS` topics. `K` is
+/// the type of its key. See [`Config::with_key`] for a node that is `Send`.
 ///
 /// A device without a wall clock passes a wall time of 0. The node then takes the time from its
 /// first handshake and advances it with the monotonic clock.
-pub struct Node<'a, const SUBSCRIPTIONS: usize = 1, const TOPICS: usize = 2> {
-    config: Config<'a>,
+pub struct Node<
+    'a,
+    const SUBSCRIPTIONS: usize = 1,
+    const TOPICS: usize = 2,
+    K: ?Sized = dyn Signer + 'a,
+> {
+    config: Config<'a, K>,
     entropy: Entropy,
     now: Now,
     /// The station's wall time at the first handshake.
@@ -48,7 +57,7 @@ pub struct Node<'a, const SUBSCRIPTIONS: usize = 1, const TOPICS: usize = 2> {
     subscriptions: Vec<Subscription<'a>, SUBSCRIPTIONS>,
     next_subscription: u32,
     inbox: Inbox<'a>,
-    outbox: Outbox<'a, TOPICS>,
+    outbox: Outbox<TOPICS>,
     window: Window<'a>,
     group: Group<'a>,
     /// Holds a decrypted payload or a freshly signed publication.
@@ -56,12 +65,14 @@ pub struct Node<'a, const SUBSCRIPTIONS: usize = 1, const TOPICS: usize = 2> {
     discarded: Option<ObjectFault>,
 }
 
-impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS, TOPICS> {
+impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
+    Node<'a, SUBSCRIPTIONS, TOPICS, K>
+{
     /// Creates a node. Its first event is [`Event::Dial`].
     // Inlining would keep the temporary copies of the parts in the caller's stack frame.
     #[inline(never)]
     pub fn new<const FRAME: usize, const LANES: usize, const HELD: usize>(
-        mut config: Config<'a>,
+        mut config: Config<'a, K>,
         storage: &'a mut Storage<FRAME, LANES, HELD>,
         mut entropy: Entropy,
     ) -> Self {
@@ -99,7 +110,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
 
     /// This node's id.
     pub fn id(&self) -> NodeId {
-        self.config.signer.node_id()
+        self.config.signer().node_id()
     }
 
     /// The wall time at the last input, or 0 while it is unknown.
@@ -131,20 +142,36 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         filter: &'a str,
         sources: Sources<'a>,
     ) -> Result<SubscriptionId, Refusal> {
+        self.check_subscribe(filter, sources)?;
+        Ok(self.add_subscription(now, realm, filter, sources, None))
+    }
+
+    fn check_subscribe(&self, filter: &str, sources: Sources<'_>) -> Result<(), Refusal> {
         check_name(filter, topic::check_filter)?;
-        if let Sources::Nodes([]) = sources {
-            return Err(Refusal::NoSources);
+        match sources {
+            Sources::Nodes([]) => Err(Refusal::NoSources),
+            _ if self.subscriptions.is_full() => Err(Refusal::TooManySubscriptions),
+            _ => Ok(()),
         }
+    }
+
+    fn add_subscription(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        filter: &'a str,
+        sources: Sources<'a>,
+        saved: Option<SavedStation>,
+    ) -> SubscriptionId {
         let id = SubscriptionId(self.next_subscription);
         let jitter = Seed::new(self.entropy.draw()).fork("subscribe");
-        let subscription = Subscription::new(id, realm, filter, sources, jitter);
-        self.subscriptions
-            .push(subscription)
-            .or(Err(Refusal::TooManySubscriptions))?;
+        let subscription = Subscription::new(id, realm, filter, sources, jitter, saved);
+        let added = self.subscriptions.push(subscription).is_ok();
+        debug_assert!(added, "check_subscribe checks for room");
         self.next_subscription = id.0.wrapping_add(1);
         self.advance_clock(now);
         self.flush();
-        Ok(id)
+        id
     }
 
     /// Ends a subscription and discards its undelivered items. An unknown id is ignored.
@@ -171,7 +198,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
         &mut self,
         now: Now,
         realm: RealmId,
-        topic: &'a str,
+        topic: &str,
         payload: &[u8],
     ) -> Result<Ticket, Refusal> {
         check_name(topic, topic::check_topic)?;
@@ -187,11 +214,12 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
             return Err(Refusal::WouldBlock);
         }
         let spare = self.connection.spare().ok_or(Refusal::WouldBlock)?;
-        let (epoch, seq) = self.outbox.next_number(now.wall, (realm, topic))?;
+        let sequence = outbox::sequence_of(realm, topic);
+        let (epoch, seq) = self.outbox.next_number(now.wall, sequence)?;
         let draft = Draft {
             realm,
             topic,
-            publisher: self.config.signer.node_id(),
+            publisher: self.config.signer().node_id(),
             epoch: Some(epoch),
             seq,
             published_at: now.wall,
@@ -210,7 +238,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
             });
         }
         let object = &mut self.scratch[..limit];
-        let publication = outbox::sign(&draft, seal.as_ref(), self.config.signer, spare, object)?;
+        let publication = outbox::sign(&draft, seal.as_ref(), self.config.signer(), spare, object)?;
         let ticket = Ticket(self.connection.next_id());
         if self.window.resends() {
             self.window.queue(now.mono, ticket, publication)?;
@@ -219,7 +247,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
             self.window.sent(self.connection.clock(now.mono), ticket);
             self.connection.send(&publish_frame(ticket.0, publication));
         }
-        self.outbox.commit((realm, topic), (epoch, seq));
+        self.outbox.commit(sequence, (epoch, seq));
         self.flush();
         Ok(ticket)
     }
@@ -385,6 +413,9 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'a, SUBSCRIPTIONS
                 self.connection.clock(self.now.mono),
                 self.connection.next_id(),
             );
+            for subscription in &mut self.subscriptions {
+                subscription.import(self.now);
+            }
             let mut subscriptions = self.subscriptions.iter_mut();
             let max_len = station.max_frame as usize - MAX_HEAD;
             if let Some(frame) = subscriptions.find_map(|s| s.poll_frame(clock, &station.id, id)) {
@@ -422,8 +453,8 @@ fn publish_frame(id: u64, publication: &[u8]) -> Frame<'_> {
     })
 }
 
-impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> fmt::Debug
-    for Node<'_, SUBSCRIPTIONS, TOPICS>
+impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized> fmt::Debug
+    for Node<'_, SUBSCRIPTIONS, TOPICS, K>
 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Node")

@@ -1,6 +1,7 @@
 //! Numbers and signs outgoing publications.
 
 use heapless::LinearMap;
+use sha2::{Digest, Sha256};
 
 use super::Refusal;
 use crate::crypto::{Seal, Signer};
@@ -9,17 +10,23 @@ use crate::wire::object::{PUBLICATION_LABEL, sign_tbs, write_object};
 use crate::wire::{Draft, NUMBER_LIMIT};
 use crate::{RealmId, WallMs};
 
-type Topic<'a> = (RealmId, &'a str);
+/// The hash of a realm and a topic. It is smaller than a copy of the topic, and borrows nothing.
+type Topic = [u8; 32];
 
-pub(super) struct Outbox<'a, const TOPICS: usize> {
+pub(super) fn sequence_of(realm: RealmId, topic: &str) -> Topic {
+    let hash = Sha256::new().chain_update(realm.as_bytes());
+    hash.chain_update(topic).finalize().into()
+}
+
+pub(super) struct Outbox<const TOPICS: usize> {
     /// The last `(epoch, seq)` of each topic.
-    sequences: LinearMap<Topic<'a>, (u64, u64), TOPICS>,
+    sequences: LinearMap<Topic, (u64, u64), TOPICS>,
     last_epoch: u64,
     /// The greatest epoch that the device has stored.
     kept: u64,
 }
 
-impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
+impl<const TOPICS: usize> Outbox<TOPICS> {
     pub(super) fn new(stored_epoch: Option<u64>) -> Self {
         Self {
             sequences: LinearMap::new(),
@@ -33,11 +40,7 @@ impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
     }
 
     /// The `(epoch, seq)` of the next publication on `topic`.
-    pub(super) fn next_number(
-        &self,
-        wall: WallMs,
-        topic: Topic<'a>,
-    ) -> Result<(u64, u64), Refusal> {
+    pub(super) fn next_number(&self, wall: WallMs, topic: Topic) -> Result<(u64, u64), Refusal> {
         if let Some((epoch, seq)) = self.sequences.get(&topic) {
             return Ok((*epoch, seq + 1));
         }
@@ -52,7 +55,7 @@ impl<'a, const TOPICS: usize> Outbox<'a, TOPICS> {
     }
 
     /// Marks the `number` from `next_number` as used.
-    pub(super) fn commit(&mut self, topic: Topic<'a>, number: (u64, u64)) {
+    pub(super) fn commit(&mut self, topic: Topic, number: (u64, u64)) {
         let stored = self.sequences.insert(topic, number).is_ok();
         debug_assert!(stored, "next_number checks for room");
         self.last_epoch = self.last_epoch.max(number.0);

@@ -11,12 +11,19 @@ use crate::wire::cbor::CborFault;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refusal {
+    /// The checkpoint is damaged, names several stations, or needs more lanes than are free.
+    BadCheckpoint,
     /// The group's prefix has fewer than two segments.
     BadGroup,
     /// The payload is not one value of canonical CBOR.
     BadPayload(CborFault),
     /// The topic or filter is invalid, or longer than [`MAX_TOPIC`].
     BadTopic(TopicFault),
+    /// The buffer cannot hold the checkpoint.
+    BufferTooSmall {
+        /// The length of the checkpoint in bytes.
+        needed: usize,
+    },
     /// The publication starts an epoch. Store this value, pass it to
     /// [`Node::epochs_kept`](super::Node::epochs_kept) and retry.
     EpochNotKept(u64),
@@ -41,6 +48,10 @@ pub enum Refusal {
     TooManySubscriptions,
     /// The node has reached its `TOPICS`.
     TooManyTopics,
+    /// The subscription has a fact or a notice that was not polled yet, or that still waits.
+    Undelivered,
+    /// The subscription has ended, or belongs to another node.
+    UnknownSubscription,
     /// Output is unwritten, four publications are unsettled, or the buffer for resending is full.
     WouldBlock,
 }
@@ -48,9 +59,13 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::BadCheckpoint => "the checkpoint is damaged or too large: subscribe without it",
             Self::BadGroup => "bad group: use a prefix of two or more segments",
             Self::BadPayload(fault) => return write!(f, "bad payload: {fault}"),
             Self::BadTopic(fault) => return write!(f, "bad topic or filter: {}", fault.text()),
+            Self::BufferTooSmall { needed } => {
+                return write!(f, "the buffer is too small: pass {needed} bytes");
+            }
             Self::EpochNotKept(_) => "the epoch is not stored: store it and call epochs_kept",
             Self::EpochsExhausted => "no epoch is left: check the clock and the stored epoch",
             Self::NoKey(_) => "the group has no current key: supply it with handle_keys",
@@ -63,6 +78,8 @@ impl fmt::Display for Refusal {
             }
             Self::TooManySubscriptions => "too many subscriptions: end one, or raise SUBSCRIPTIONS",
             Self::TooManyTopics => "too many topics: raise TOPICS",
+            Self::Undelivered => "items are undelivered: retry after the next event",
+            Self::UnknownSubscription => "no such subscription: subscribe first",
             Self::WouldBlock => "the node is busy: write its output, poll its events and retry",
         })
     }

@@ -2,6 +2,7 @@
 
 use heapless::Deque;
 
+use super::checkpoint::SavedStation;
 use super::connection::Deadline;
 use super::{Notice, Sources, SubscriptionId};
 use crate::code::{CloseReason, DropReason, ObjectFault, SubscribeRefusal};
@@ -43,7 +44,7 @@ enum State {
 
 pub(super) struct Subscription<'a> {
     pub(super) id: SubscriptionId,
-    /// When a station first accepted the subscription.
+    /// When a station first accepted the subscription, or the time of its checkpoint.
     pub(super) accepted_at: Option<WallMs>,
     realm: RealmId,
     filter: &'a str,
@@ -54,6 +55,8 @@ pub(super) struct Subscription<'a> {
     refusal: Option<SubscribeRefusal>,
     /// With a single station it never sets a timer.
     continuity: Continuity<(), [CarrierSlot<()>; 1]>,
+    /// The position of a checkpoint. It waits here until the node knows the wall time.
+    saved: Option<SavedStation>,
     drops: DropReports<DropReason, [ReportSlot<DropReason>; 1]>,
     unread: Unread,
 }
@@ -74,10 +77,11 @@ impl<'a> Subscription<'a> {
         filter: &'a str,
         sources: Sources<'a>,
         jitter: Rng,
+        saved: Option<SavedStation>,
     ) -> Self {
         Self {
             id,
-            accepted_at: None,
+            accepted_at: saved.map(|saved| saved.from),
             realm,
             filter,
             sources,
@@ -85,9 +89,42 @@ impl<'a> Subscription<'a> {
             backoff: Backoff::new(jitter),
             refusal: None,
             continuity: Continuity::new([None]),
+            saved,
             drops: DropReports::new([None]),
             unread: Unread::default(),
         }
+    }
+
+    /// Starts using the position of a checkpoint. `now` must have the wall time.
+    pub(super) fn import(&mut self, now: Now) {
+        if let Some(SavedStation {
+            station,
+            mesh,
+            position,
+            from,
+        }) = self.saved.take()
+        {
+            // A time in the future means that the clock was set back by an unknown amount.
+            let from = if from > now.wall {
+                WallMs::new(0)
+            } else {
+                from
+            };
+            self.continuity.import(now, station, mesh, position, from);
+        }
+    }
+
+    /// The position to resume from. `None` until a station has accepted the subscription.
+    pub(super) fn position(&self, now: Now) -> Option<SavedStation> {
+        let current = self.continuity.positions(now).next();
+        current
+            .map(|(station, mesh, position, from)| SavedStation {
+                station,
+                mesh,
+                position,
+                from,
+            })
+            .or(self.saved)
     }
 
     pub(super) fn end(&mut self) {
@@ -97,6 +134,10 @@ impl<'a> Subscription<'a> {
         };
         self.unread = Unread::default();
         self.drops.finish();
+    }
+
+    pub(super) fn is_ending(&self) -> bool {
+        matches!(self.state, State::Ending { .. } | State::Ended)
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -194,7 +235,7 @@ impl<'a> Subscription<'a> {
 
     /// Records that the station no longer serves the subscription.
     pub(super) fn interrupt(&mut self, now: Now, reason: CloseReason) {
-        if let State::Ending { .. } | State::Ended = self.state {
+        if self.is_ending() {
             self.state = State::Ended;
             return;
         }
@@ -260,6 +301,11 @@ impl<'a> Subscription<'a> {
     pub(super) fn has_notice(&self) -> bool {
         let unread = &self.unread;
         !unread.continuity.is_empty() || unread.refusal.is_some() || unread.dropped.is_some()
+    }
+
+    /// Whether a notice is unread, or drops are still being counted for one.
+    pub(super) fn owes_notice(&self) -> bool {
+        self.has_notice() || self.drops.poll_timeout().is_some()
     }
 
     pub(super) fn poll_notice(&mut self, now: Instant) -> Option<Notice<'static>> {

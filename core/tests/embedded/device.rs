@@ -162,11 +162,7 @@ impl Device {
         id
     }
 
-    pub(crate) fn publish(
-        &mut self,
-        topic: &'static str,
-        payload: &[u8],
-    ) -> Result<Ticket, Refusal> {
+    pub(crate) fn publish(&mut self, topic: &str, payload: &[u8]) -> Result<Ticket, Refusal> {
         self.node.publish(self.uptime(), REALM, topic, payload)
     }
 

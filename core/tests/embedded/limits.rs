@@ -133,3 +133,15 @@ fn an_epoch_is_stored_before_its_first_use() {
         Err(Refusal::EpochsExhausted)
     );
 }
+
+#[test]
+fn a_topic_counts_once_and_is_not_borrowed() {
+    let mut device = Device::subscribed(0);
+    let mut publish = |sensor| {
+        let result = device.publish(&format!("plant/{sensor}"), &[0x01]);
+        result.map(|_| device.run(200).concat())
+    };
+    let seen = [1, 2, 1].map(&mut publish);
+    assert_eq!(seen, ["1", "1", "2"].map(|seq| Ok(seq.to_owned())));
+    assert_eq!(publish(3), Err(Refusal::TooManyTopics));
+}

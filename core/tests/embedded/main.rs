@@ -7,3 +7,4 @@ mod receiving;
 mod resending;
 mod sealed;
 mod seeded;
+mod sleeping;

@@ -125,3 +125,12 @@ fn a_batch_arrives_as_it_is_or_signed_singly() {
         assert_eq!(counters.contains(&("turned_back", 0)), accept);
     }
 }
+
+/// This is the input of the conformance case `reordered`.
+#[test]
+fn a_second_publication_behind_a_hole_makes_the_missing_one_late() {
+    let mut device = Device::subscribed(0);
+    device.inject_numbers(0, &[1, 3, 2, 6, 5, 4, 7]);
+    let expected = ["1", "2", "3", "skipped 4-4", "5", "6", "4 late", "7"];
+    assert_eq!(device.run(1000), expected);
+}

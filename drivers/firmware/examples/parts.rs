@@ -6,3 +6,10 @@ pub use tidings::inbound::{dedup::Dedup, verdicts::VerdictCache};
 pub use tidings::ring::Ring;
 #[allow(deprecated, reason = "released programs use it")]
 pub use tidings::table::Table;
+
+/// A task of an executor or an RTOS can own a node.
+pub fn share<'a>(
+    node: tidings::embedded::Node<'a, 1, 2, tidings::crypto::SecretKey>,
+) -> impl Send + 'a {
+    node
+}

@@ -10,15 +10,16 @@ use crate::crypto::Profile;
 use crate::embedded::framing::FrameReader;
 use crate::embedded::inbox::{Item, Rejection};
 use crate::embedded::subscription::{Arrival, Subscription};
-use crate::embedded::{Event, Fact, Notice};
+use crate::embedded::{AsSigner, Event, Fact, Notice};
 use crate::inbound::continuity::Advance;
-use crate::inbound::lane::LaneConfig;
 use crate::wire::capability::BATCH;
 use crate::wire::{self, Body, Frame, Freshness, Phase, Publication};
 use crate::{LinkError, Now};
 
 // The `inline(never)` attributes keep the stack frames of separate steps from adding up.
-impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TOPICS> {
+impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
+    Node<'_, SUBSCRIPTIONS, TOPICS, K>
+{
     pub(super) fn read_frames(
         &mut self,
         reader: &mut FrameReader<'_>,
@@ -54,7 +55,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TO
     #[inline(never)]
     fn handle_handshake(&mut self, body: &[u8]) -> Result<(), LinkError> {
         self.connection
-            .handshake(self.now, body, self.config.signer)?;
+            .handshake(self.now, body, self.config.signer())?;
         // The station's proof covers its wall time.
         if let Some(wall) = self.connection.peer().and_then(|station| station.wall) {
             self.station_time
@@ -158,11 +159,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize> Node<'_, SUBSCRIPTIONS, TO
             self.inbox.pass_over(now, *id, publication);
             return Err(Rejection::Discarded(ObjectFault::ClearRefused));
         }
-        let config = LaneConfig {
-            order_timeout: self.config.order_timeout,
-            accepted_wall: accepted_at.unwrap_or(now.wall),
-            ..LaneConfig::default()
-        };
+        let config = self.config.lane(accepted_at.unwrap_or(now.wall));
         self.inbox.offer(now, *id, config, publication, replayed)
     }
 
