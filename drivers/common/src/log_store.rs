@@ -1,0 +1,220 @@
+//! Keeps the log of one realm in an SQLite database.
+//!
+//! # Format version 1
+//!
+//! The file is `REALM.sqlite`, where `REALM` is the realm's id in hex. It has pages of 4096 bytes,
+//! a write-ahead log and incremental vacuum. Its `application_id` is `tdgs` in ASCII, and its
+//! `user_version` is the format version. `REALM.spare` reserves disk space and holds no data.
+//!
+//! Every table has the columns `key INTEGER PRIMARY KEY` and `value BLOB`. A value is a CRC-32
+//! (IEEE) and a body. The CRC covers the table's tag (1 byte), the key and the body. Integers are
+//! big-endian and have 8 bytes, unless a size is given. Times are Unix milliseconds. A topic is its
+//! length (2 bytes) and its UTF-8 text.
+//!
+//! | Table (tag) | Key | Body |
+//! |---|---|---|
+//! | `meta` (1) | 1 | The realm (32 bytes), the store's id (8 bytes), a salt (16 bytes), and the integers of [`Meta`] in the order of its fields |
+//! | `meta` (1) | 2 | The station's state |
+//! | `entries` (2) | The entry's number | The stored time, the topic and the contents |
+//! | `spans` (3) | The span's last number | Its first number. Then for each topic: the topic, a count (2 bytes), and that many offsets from the first number (2 bytes each) |
+//! | `marks` (4) | A number divided by 4096 | One byte that is 1 if marks were lost. Then 4096 bits, lowest first, which mark the last values |
+//! | `buckets` (5) | 0 to `buckets` - 1 | Records of a hash (16 bytes), an entry's number, an epoch and a sequence number |
+//!
+//! A *span* is a run of at most 4096 entries. Its row only speeds up filters, and may be missing.
+//!
+//! The buckets form a linear hash table. A hash is the start of the SHA-256 of the salt, the topic
+//! and an optional publisher. Its first 8 bytes select the bucket. A record without a publisher has
+//! the number of the topic's last value. A record with one has that publisher's newest entry and
+//! greatest rank on the topic. A record or a mark is void once its entry is removed.
+//!
+//! # Damage
+//!
+//! SQLite notices neither a changed value nor a row that a damaged page hides. So the store never
+//! concludes anything from a missing row. The metadata says which entries, marks and buckets must
+//! exist, and a missing one counts as damaged.
+
+mod buckets;
+mod commit;
+mod entries;
+mod error;
+mod file;
+mod last_values;
+mod locate;
+mod meta;
+mod read;
+mod retention;
+mod rows;
+mod spans;
+mod spare;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use bytes::Bytes;
+use tidings::RealmId;
+use tidings::store::{Commit, Contents, Event, Extent, Request};
+
+pub use self::error::LogStoreError;
+use self::meta::Meta;
+use self::rows::{Rows, Throttle};
+use self::spare::Spare;
+use crate::StateFileLock;
+
+/// The log of one kept realm, in a station's data folder. Only one process can have it open.
+///
+/// A driver passes [`contents`](Self::contents) to `StationConfig::keep`. It then passes each
+/// request of `Station::poll_store` to [`handle`](Self::handle).
+///
+/// Beside the log, the store needs about 4 MiB for recent writes and 8 MiB for a spare file. On a
+/// full disk it deletes the spare file, so that the retention can still work. Commits then fail
+/// until at least 16 MiB are free.
+#[derive(Debug)]
+pub struct LogStore {
+    rows: Rows,
+    meta: Meta,
+    state: Bytes,
+    /// The size of the pages in use.
+    bytes: u64,
+    spare: Spare,
+    /// Whether damage has stopped an append. Commits then fail until the store is opened again.
+    is_broken: bool,
+    failures: Throttle,
+    /// The last field, so that the database closes first.
+    _lock: StateFileLock,
+}
+
+impl LogStore {
+    /// Opens the store of `realm`. Creates the folder and the file if necessary.
+    ///
+    /// The time does not depend on the size of the log. An existing store opens on a full disk.
+    ///
+    /// # Errors
+    /// [`LogStoreError`]. A file that cannot be opened is never changed or replaced.
+    pub fn open(folder: &Path, realm: RealmId) -> Result<Self, LogStoreError> {
+        Self::open_with_spare(folder, realm, spare::BYTES)
+    }
+
+    fn open_with_spare(folder: &Path, realm: RealmId, spare: u64) -> Result<Self, LogStoreError> {
+        let path = folder.join(format!("{realm}.sqlite"));
+        let opened = file::open(&path, realm).map_err(|cause| LogStoreError::new(&path, cause))?;
+        let mut spare = Spare::find(opened.rows.path().with_extension("spare"), spare);
+        if opened.is_new {
+            // If this fails, the first commit tries again and reports the cause.
+            spare.restore().ok();
+        }
+        Ok(Self {
+            rows: opened.rows,
+            meta: opened.meta,
+            state: opened.state,
+            bytes: opened.bytes,
+            spare,
+            is_broken: false,
+            failures: Throttle::default(),
+            _lock: opened.lock,
+        })
+    }
+
+    /// Returns the realm.
+    pub fn realm(&self) -> RealmId {
+        self.meta.realm
+    }
+
+    /// Returns what the store contains now.
+    pub fn contents(&self) -> Contents {
+        Contents {
+            id: self.meta.id,
+            extent: self.extent(),
+            state: self.state.clone(),
+        }
+    }
+
+    /// Carries out a request, and blocks until it is done. Logs the cause of a failure or of
+    /// damage, each at most once a minute.
+    pub fn handle(&mut self, request: Request) -> Event {
+        match request {
+            Request::Read(read) => Event::Read(read::page(&self.rows, &self.meta, &read)),
+            Request::Locate(locate) => {
+                Event::Located(locate::start(&self.rows, &self.meta, &locate))
+            }
+            Request::Commit(commit) => Event::Committed {
+                is_stored: self.commit(&commit),
+                extent: self.extent(),
+            },
+            // A request of a newer core.
+            _ => Event::Committed {
+                is_stored: false,
+                extent: self.extent(),
+            },
+        }
+    }
+
+    fn extent(&self) -> Extent {
+        self.meta.extent(self.bytes)
+    }
+
+    fn commit(&mut self, commit: &Commit) -> bool {
+        if !commit::is_valid(commit, self.meta.last) {
+            self.warn("its entries do not continue the log. report this as a bug");
+            return false;
+        }
+        if self.is_broken || !self.spare.is_present() {
+            self.make_room(commit);
+            if self.is_broken {
+                self.warn(error::DAMAGE_REMEDY);
+                return false;
+            }
+            if let Err(error) = self.spare.restore() {
+                self.warn(&format!("{error}. free some space, or keep less"));
+                return false;
+            }
+        }
+        let Err(error) = self.apply(commit) else {
+            return true;
+        };
+        if rows::is_damage(&error) {
+            self.is_broken = true;
+            self.warn(&format!("{error}. {}", error::DAMAGE_REMEDY));
+        } else {
+            self.spare.release(commit::size(commit));
+            self.warn(&format!("{error}. check the disk and its free space"));
+        }
+        self.make_room(commit);
+        false
+    }
+
+    /// Applies only the retention of a commit that cannot be stored.
+    fn make_room(&mut self, commit: &Commit) {
+        let retention = Commit {
+            entries: Vec::new(),
+            state: None,
+            ..*commit
+        };
+        // This also discards what a failed commit has left in the write-ahead log.
+        self.rows.checkpoint();
+        // The caller reports the first failure, which says more than this one.
+        self.apply(&retention).ok();
+    }
+
+    fn apply(&mut self, commit: &Commit) -> rusqlite::Result<()> {
+        let state = commit.state.as_ref().filter(|state| **state != self.state);
+        let Some(plan) = commit::Plan::new(&self.rows, self.meta, self.bytes, commit, state) else {
+            return Ok(());
+        };
+        (self.meta, self.bytes) = plan.write(&self.rows)?;
+        if let Some(state) = state {
+            self.state = state.clone();
+        } else if commit.entries.is_empty() {
+            // The file shrinks only at a checkpoint, and an idle realm would never reach one.
+            self.rows.checkpoint();
+        }
+        Ok(())
+    }
+
+    fn warn(&self, cause: &str) {
+        if self.failures.allows() {
+            let path = self.rows.path().display();
+            tracing::warn!(target: "tidings", "cannot commit to {path}: {cause}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The marks that say which entries are last values.
+
+use std::collections::BTreeMap;
+
+use bytes::BufMut;
+use tidings::store::{Commit, Rank};
+
+use super::buckets::Buckets;
+use super::meta::Meta;
+use super::rows::{Rows, Table, Write};
+
+/// The number of entries that share a row of marks.
+pub(super) const BLOCK: u64 = 4096;
+
+/// The marks of one block.
+#[derive(Debug)]
+pub(super) struct Marks {
+    /// Whether damage has erased marks.
+    pub(super) is_damaged: bool,
+    bits: [u8; BLOCK as usize / 8],
+}
+
+impl Marks {
+    fn empty(is_damaged: bool) -> Self {
+        Self {
+            is_damaged,
+            bits: [0; _],
+        }
+    }
+
+    pub(super) fn load(rows: &Rows, block: u64) -> Self {
+        let stored = rows.get(Table::Marks, block, |body| {
+            let (flag, bits) = body.split_first()?;
+            Some(Self {
+                is_damaged: *flag != 0,
+                bits: bits.try_into().ok()?,
+            })
+        });
+        stored.unwrap_or_else(|| Self::empty(true))
+    }
+
+    /// Returns the marked numbers in order.
+    pub(super) fn numbers(&self, block: u64) -> impl Iterator<Item = u64> {
+        let bytes = (0..).zip(self.bits).filter(|(_, byte)| *byte != 0);
+        bytes.flat_map(move |(index, byte)| {
+            let bits = (0..8).filter(move |bit| byte & (1 << bit) != 0);
+            bits.map(move |bit| block * BLOCK + index * 8 + bit)
+        })
+    }
+
+    fn set(&mut self, number: u64, is_marked: bool) {
+        let byte = &mut self.bits[(number % BLOCK / 8) as usize];
+        *byte = *byte & !(1 << (number % 8)) | u8::from(is_marked) << (number % 8);
+    }
+}
+
+/// Returns the marks that a commit changes. `meta.last` does not include the commit yet.
+pub(super) fn append(
+    rows: &Rows,
+    meta: &Meta,
+    buckets: &mut Buckets<'_>,
+    commit: &Commit,
+) -> Vec<Write> {
+    let mut blocks = BTreeMap::new();
+    let mut mark = |number: u64, is_marked| {
+        let block = number / BLOCK;
+        let marks = blocks.entry(block).or_insert_with(|| {
+            if meta.is_empty() || block > meta.last / BLOCK {
+                Marks::empty(false)
+            } else {
+                Marks::load(rows, block)
+            }
+        });
+        marks.set(number, is_marked);
+    };
+    for (entry, rank) in &commit.entries {
+        let (topic, number) = (&*entry.topic, entry.number);
+        let is_last =
+            !topic.is_empty() && rank.is_none_or(|rank| raise(buckets, topic, number, rank));
+        mark(number, is_last);
+        if is_last {
+            let old = buckets.update(topic, None, |record| record.number = number);
+            if old.number != 0 {
+                mark(old.number, false);
+            }
+        }
+    }
+    let row = |(block, marks): (u64, Marks)| {
+        Write::put(Table::Marks, block, |body| {
+            body.put_u8(marks.is_damaged.into());
+            body.put_slice(&marks.bits);
+        })
+    };
+    blocks.into_iter().map(row).collect()
+}
+
+/// Records an entry, and returns whether it outranks the others of its topic and publisher.
+fn raise(buckets: &mut Buckets<'_>, topic: &str, number: u64, rank: Rank) -> bool {
+    let new = (rank.epoch, rank.seq);
+    let old = buckets.update(topic, Some(rank.publisher), |record| {
+        record.number = number;
+        record.rank = record.rank.max(new);
+    });
+    old.number == 0 || old.rank < new
+}

@@ -1,0 +1,86 @@
+//! Chooses the entries that a commit removes.
+
+use std::ops::ControlFlow;
+
+use tidings::store::Commit;
+
+use super::entries::{self, Stored};
+use super::last_values::BLOCK;
+use super::meta::Meta;
+use super::rows::{Rows, Table, Write};
+
+/// The work of one commit, in bytes read, beyond what it needs to keep up with its appends.
+const MAX_WORK: u64 = 1 << 20;
+/// A store at its size limit frees up to this much more, so that few commits have to remove.
+const MAX_SLACK: u64 = 256 << 10;
+/// One statement deletes this many entries. If damage stops it, their space stays in use.
+const DELETE_STEP: u64 = 64;
+
+/// Advances `meta.removed`, and returns the size of the removed entries. `meta.last` does not
+/// include the commit yet. The store has `used` bytes, and the commit adds `appended`.
+pub(super) fn advance(
+    rows: &Rows,
+    meta: &mut Meta,
+    commit: &Commit,
+    used: u64,
+    appended: u64,
+) -> u64 {
+    let excess = excess(used, appended, commit.max_bytes);
+    if excess == 0 && meta.oldest_at >= commit.remove_before {
+        return 0;
+    }
+    let (mut freed, mut work) = (0, 0);
+    // Whether the newest removed entry is damaged, so that its time is unknown.
+    let mut is_undated = false;
+    entries::walk(rows, meta.removed + 1..=meta.last, |number, entry| {
+        if let Some(entry) = entry {
+            meta.oldest_at = entry.at;
+            if is_undated {
+                meta.removed_at = entry.at;
+            }
+        }
+        // A damaged entry goes with the entry before it.
+        let is_due = entry.is_none() || freed < excess || meta.oldest_at < commit.remove_before;
+        if !is_due || (work >= MAX_WORK && freed >= 2 * appended) {
+            return ControlFlow::Break(());
+        }
+        meta.removed = number;
+        // Too late a time can only cause a needless gap. Too early a time would hide a loss.
+        meta.removed_at = entry.map_or(meta.last_at, |entry| entry.at);
+        is_undated = entry.is_none();
+        freed += entry.map_or_else(|| entries::work(None), Stored::size);
+        work += entries::work(entry);
+        ControlFlow::Continue(())
+    });
+    freed
+}
+
+/// Returns the size of the entries that must go.
+fn excess(used: u64, appended: u64, max_bytes: u64) -> u64 {
+    if used + appended <= max_bytes {
+        return 0;
+    }
+    let target = max_bytes - MAX_SLACK.min(max_bytes / 64);
+    match used.checked_sub(target) {
+        // An entry can use twice its size on disk. Later commits remove the rest.
+        Some(over) => appended + over.div_ceil(2),
+        None => used + appended - target,
+    }
+}
+
+/// Returns the deletions that follow when `removed` has advanced from `old` to `new`.
+pub(super) fn deletions(old: u64, new: u64) -> Vec<Write> {
+    if old == new {
+        return Vec::new();
+    }
+    let mut writes: Vec<_> = (old + 1..=new)
+        .step_by(DELETE_STEP as usize)
+        .map(|first| Write::Delete(Table::Entries, first..=new.min(first + DELETE_STEP - 1)))
+        .collect();
+    writes.push(Write::Delete(Table::Spans, old + 1..=new));
+    let (old_block, new_block) = ((old + 1) / BLOCK, (new + 1) / BLOCK);
+    if old_block < new_block {
+        writes.push(Write::Delete(Table::Marks, old_block..=new_block - 1));
+    }
+    writes
+}

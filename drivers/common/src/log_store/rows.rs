@@ -1,0 +1,272 @@
+//! Tables of checksummed rows.
+
+use std::cell::Cell;
+use std::fmt;
+use std::ops::{ControlFlow, RangeInclusive};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, BufMut};
+use rusqlite::{Connection, ErrorCode};
+
+pub(super) const PAGE_BYTES: u64 = 4096;
+const CHECKSUM_BYTES: usize = 4;
+/// A scan gives up after this many invalid rows.
+const MAX_INVALID_ROWS: u32 = 64;
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The discriminant is the table's tag in checksums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Table {
+    Meta = 1,
+    Entries = 2,
+    Spans = 3,
+    Marks = 4,
+    Buckets = 5,
+}
+
+/// Puts a table's name into a statement at compile time.
+macro_rules! sql {
+    ($table:expr, $before:literal, $after:literal) => {
+        match $table {
+            Table::Meta => concat!($before, " meta ", $after),
+            Table::Entries => concat!($before, " entries ", $after),
+            Table::Spans => concat!($before, " spans ", $after),
+            Table::Marks => concat!($before, " marks ", $after),
+            Table::Buckets => concat!($before, " buckets ", $after),
+        }
+    };
+}
+
+impl Table {
+    pub(super) const ALL: [Self; 5] = [
+        Self::Meta,
+        Self::Entries,
+        Self::Spans,
+        Self::Marks,
+        Self::Buckets,
+    ];
+
+    pub(super) fn schema(self) -> &'static str {
+        sql!(
+            self,
+            "CREATE TABLE",
+            "(key INTEGER PRIMARY KEY, value BLOB)"
+        )
+    }
+
+    fn checksum(self, key: u64, body: &[u8]) -> [u8; CHECKSUM_BYTES] {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&[self as u8]);
+        hasher.update(&key.to_be_bytes());
+        hasher.update(body);
+        hasher.finalize().to_be_bytes()
+    }
+}
+
+/// One change to the database.
+#[derive(Debug)]
+pub(super) enum Write {
+    Put(Table, u64, Vec<u8>),
+    Delete(Table, RangeInclusive<u64>),
+    /// Keeps up to `keep` free pages. If there are more, it returns up to `limit` of them to the
+    /// file system.
+    Vacuum {
+        keep: u32,
+        limit: u64,
+    },
+}
+
+impl Write {
+    /// Inserts or replaces a row, whose body `fill` appends.
+    pub(super) fn put(table: Table, key: u64, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
+        let mut value = vec![0; CHECKSUM_BYTES];
+        fill(&mut value);
+        let (checksum, body) = value.split_at_mut(CHECKSUM_BYTES);
+        checksum.copy_from_slice(&table.checksum(key, body));
+        Self::Put(table, key, value)
+    }
+}
+
+/// The connection to the database. It returns only rows whose checksum is right.
+#[derive(Debug)]
+pub(super) struct Rows {
+    connection: Connection,
+    path: PathBuf,
+    damage: Throttle,
+}
+
+impl Rows {
+    pub(super) fn new(connection: Connection, path: &Path) -> Self {
+        connection.set_prepared_statement_cache_capacity(32);
+        Self {
+            connection,
+            path: path.to_owned(),
+            damage: Throttle::default(),
+        }
+    }
+
+    pub(super) fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Decodes a row that must exist. Logs damage and returns `None` if that fails.
+    pub(super) fn get<T>(
+        &self,
+        table: Table,
+        key: u64,
+        decode: impl FnOnce(&[u8]) -> Option<T>,
+    ) -> Option<T> {
+        let found = self.first(table, key, |found, body| {
+            decode(body).filter(|_| found == key)
+        });
+        let found = found.map_err(|error| self.warn(&error)).ok().flatten();
+        if found.is_none() {
+            self.warn(&format_args!("row {key} of {table:?} is unreadable"));
+        }
+        found
+    }
+
+    /// Decodes the first valid row at or above the key `from`.
+    pub(super) fn first<T>(
+        &self,
+        table: Table,
+        from: u64,
+        decode: impl FnOnce(u64, &[u8]) -> Option<T>,
+    ) -> rusqlite::Result<Option<T>> {
+        let (mut decode, mut found) = (Some(decode), None);
+        self.scan(table, from, |key, body| {
+            found = decode.take().and_then(|decode| decode(key, body));
+            ControlFlow::Break(())
+        })?;
+        Ok(found)
+    }
+
+    /// Visits valid rows from the key `from` on. Damage can hide rows or end the scan early.
+    pub(super) fn scan(
+        &self,
+        table: Table,
+        from: u64,
+        mut visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
+    ) -> rusqlite::Result<()> {
+        let sql = sql!(
+            table,
+            "SELECT key, value FROM",
+            "WHERE key >= ? ORDER BY key"
+        );
+        let mut statement = self.connection.prepare_cached(sql)?;
+        let mut rows = statement.query([from.cast_signed()])?;
+        let mut invalid = 0;
+        while invalid < MAX_INVALID_ROWS
+            && let Some(row) = rows.next()?
+        {
+            let key = row.get::<_, i64>(0)?.cast_unsigned();
+            let value = row.get_ref(1)?.as_blob().unwrap_or_default();
+            match value.split_first_chunk() {
+                Some((checksum, body)) if key >= from && *checksum == table.checksum(key, body) => {
+                    if visit(key, body).is_break() {
+                        break;
+                    }
+                }
+                _ => invalid += 1,
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
+        match write {
+            Write::Put(table, key, value) => {
+                let sql = sql!(table, "INSERT OR REPLACE INTO", "VALUES (?, ?)");
+                let mut statement = self.connection.prepare_cached(sql)?;
+                statement.execute((key.cast_signed(), value))?;
+            }
+            Write::Delete(table, keys) => {
+                let sql = sql!(table, "DELETE FROM", "WHERE key BETWEEN ? AND ?");
+                let mut statement = self.connection.prepare_cached(sql)?;
+                statement.execute([keys.start().cast_signed(), keys.end().cast_signed()])?;
+            }
+            Write::Vacuum { keep, limit } => {
+                if self.pragma("PRAGMA freelist_count")? > *keep {
+                    // Each step of the statement frees one page.
+                    self.connection.pragma(
+                        None,
+                        "incremental_vacuum",
+                        limit.cast_signed(),
+                        |_| Ok(()),
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the size of the pages that hold data.
+    pub(super) fn used_bytes(&self) -> rusqlite::Result<u64> {
+        let free = self.pragma("PRAGMA freelist_count")?;
+        let used = self.pragma("PRAGMA page_count")?.saturating_sub(free);
+        Ok(u64::from(used) * PAGE_BYTES)
+    }
+
+    pub(super) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {
+        let mut statement = self.connection.prepare_cached(sql)?;
+        statement.query_row([], |row| row.get(0))
+    }
+
+    /// Moves the write-ahead log into the file, and empties it. A failure loses nothing.
+    pub(super) fn checkpoint(&self) {
+        if let Err(error) = self.pragma("PRAGMA wal_checkpoint(TRUNCATE)") {
+            tracing::debug!(target: "tidings", "cannot checkpoint {}: {error}", self.path.display());
+        }
+    }
+
+    /// Logs damage that the store works around.
+    pub(super) fn warn(&self, cause: &dyn fmt::Display) {
+        if self.damage.allows() {
+            let path = self.path.display();
+            tracing::warn!(target: "tidings", "{path} is damaged: {cause}. check the disk");
+        }
+    }
+}
+
+/// Whether the contents of the file caused the error, and not the disk or the system.
+pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
+    use ErrorCode::{DatabaseCorrupt, NotADatabase, TooBig, Unknown};
+    let code = error.sqlite_error_code();
+    matches!(
+        code,
+        None | Some(DatabaseCorrupt | NotADatabase | TooBig | Unknown)
+    )
+}
+
+/// Appends a topic, whose length the commit has checked.
+pub(super) fn put_topic(body: &mut Vec<u8>, topic: &str) {
+    body.put_u16(topic.len() as u16);
+    body.put_slice(topic.as_bytes());
+}
+
+pub(super) fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = body.try_get_u16().ok()?;
+    body.split_off(..usize::from(length))
+}
+
+/// Limits how often a warning is logged.
+#[derive(Debug, Default)]
+pub(super) struct Throttle(Cell<Option<Instant>>);
+
+impl Throttle {
+    pub(super) fn allows(&self) -> bool {
+        let is_due = self
+            .0
+            .get()
+            .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            self.0.set(Some(Instant::now()));
+        }
+        is_due
+    }
+}
