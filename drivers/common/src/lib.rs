@@ -23,6 +23,8 @@ pub mod formats;
 mod handlers;
 mod link_io;
 mod link_log;
+#[cfg(feature = "log-store")]
+mod log_store;
 mod node_error;
 mod peers;
 mod random;
@@ -60,6 +62,10 @@ pub use distributor::{Distributor, DistributorError};
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};
 pub use handlers::Handlers;
+pub use link_io::LinkTask;
+pub use link_log::LinkLog;
+#[cfg(feature = "log-store")]
+pub use log_store::{LogStore, LogStoreError};
 pub use node_error::NodeError;
 pub use peers::{PeerAddress, PeerError};
 pub use random::{generate_key, generate_seeds};
