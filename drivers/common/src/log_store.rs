@@ -11,21 +11,23 @@
 //! big-endian and have 8 bytes, unless a size is given. Times are Unix milliseconds. A topic is its
 //! length (2 bytes) and its UTF-8 text.
 //!
-//! | Table (tag) | Key | Body |
-//! |---|---|---|
-//! | `meta` (1) | 1 | The realm (32 bytes), the store's id (8 bytes), a salt (16 bytes), and the integers of [`Meta`] in the order of its fields |
-//! | `meta` (1) | 2 | The station's state |
-//! | `entries` (2) | The entry's number | The stored time, the topic and the contents |
-//! | `spans` (3) | The span's last number | Its first number. Then for each topic: the topic, a count (2 bytes), and that many offsets from the first number (2 bytes each) |
-//! | `marks` (4) | A number divided by 4096 | One byte that is 1 if marks were lost. Then 4096 bits, lowest first, which mark the last values |
-//! | `buckets` (5) | 0 to `buckets` - 1 | Records of a hash (16 bytes), an entry's number, an epoch and a sequence number |
+//! - `meta` (tag 1) has two rows. Key 1 has the realm (32 bytes), the store's id (8 bytes), a salt
+//!   (16 bytes), and the integers of [`Meta`] in the order of its fields. Key 2 has the station's
+//!   state.
+//! - `entries` (tag 2) is keyed by number. A body is the stored time, the topic and the contents.
+//! - `spans` (tag 3) is keyed by a span's last number. A body starts with the first number. Each
+//!   topic follows, with a count (2 bytes) and that many offsets from that number (2 bytes each).
+//! - `marks` (tag 4) is keyed by a number divided by 4096. A body starts with one byte, which is 1
+//!   if marks were lost. Then 4096 bits mark the last values, lowest bit first.
+//! - `buckets` (tag 5) has consecutive keys from 0. A body is a list of records. A record is a hash
+//!   (16 bytes), an entry's number, an epoch and a sequence number.
 //!
 //! A *span* is a run of at most 4096 entries. Its row only speeds up filters, and may be missing.
 //!
 //! The buckets form a linear hash table. A hash is the start of the SHA-256 of the salt, the topic
-//! and an optional publisher. Its first 8 bytes select the bucket. A record without a publisher has
-//! the number of the topic's last value. A record with one has that publisher's newest entry and
-//! greatest rank on the topic. A record or a mark is void once its entry is removed.
+//! and an optional publisher. The low bits of its first 8 bytes select the bucket. A record without
+//! a publisher has the number of the topic's last value. A record with one has that publisher's
+//! newest entry and greatest rank on the topic. A record or a mark is void once its entry is gone.
 //!
 //! # Damage
 //!

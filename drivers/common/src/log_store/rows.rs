@@ -220,7 +220,8 @@ impl Rows {
     /// Moves the write-ahead log into the file, and empties it. A failure loses nothing.
     pub(super) fn checkpoint(&self) {
         if let Err(error) = self.pragma("PRAGMA wal_checkpoint(TRUNCATE)") {
-            tracing::debug!(target: "tidings", "cannot checkpoint {}: {error}", self.path.display());
+            let path = self.path.display();
+            tracing::debug!(target: "tidings", "cannot checkpoint {path}: {error}");
         }
     }
 
