@@ -1,16 +1,20 @@
-"""Section 14 of WIRE.md: one frame, one publication, one handshake and one seal, byte by byte, written between two markers."""
+"""Section 14 of WIRE.md: a frame, a publication, a handshake, a seal, a batch and a record, byte by byte, written between two markers."""
 
 import hashlib
 from pathlib import Path
 
+import gen_batches
+import gen_records
 import gen_seal
+import model_batches
+import model_records
 import model_seal
 from cast import ALICE, BOB, NOW, OTHER, STATION, frame, publication
 from constants import K
 from gen_frames import GOOD
 from gen_handshake import BINDING, Talk
 from model_cbor import enc, head, walk
-from model_wire import signed_bytes
+from model_wire import key_id, signed_bytes
 
 WIRE = Path(__file__).resolve().parent / "WIRE.md"
 BEGIN, END = "<!-- begin worked -->\n", "<!-- end worked -->\n"
@@ -171,11 +175,51 @@ def the_seal():
     return lines + block(*item(fields, 0))
 
 
+def the_batch():
+    members = gen_batches.series(3)
+    leaves = [model_batches.leaf(tbs) for tbs in members]
+    parent = model_batches.node(leaves[0], leaves[1])
+    root = model_batches.node(parent, leaves[2])
+    objects = model_batches.sign(ALICE, members)
+    lines = ["### 14.6 A batch", "", "The batch of the entry `odd_node_moves_up` of `batches.json`. The `tbs` of member 0 is:"]
+    lines += block(*item(walk(members[0], "payload")[0], 0))
+    lines += ["Members 1 and 2 have `seq` 2 and 3, and `payload` 1 and 2. Leaf 2 has no sibling and moves up:"]
+    lines += block(*parts([*((f"leaf {n}", leaf) for n, leaf in enumerate(leaves)), ("parent of leaves 0 and 1", parent), ("root: parent of that and leaf 2", root)]))
+    over = [("label", K.batches_label), ("", b"\x00"), ("SHA-384(key)", sha384(ALICE.key)), ("count", b"\x03"), ("root", root)]
+    signed = b"".join(data for _, data in over)
+    assert signed == model_batches.message(ALICE.key, 3, root)
+    lines += [f"The publisher signs {len(signed)} bytes:"] + block(*parts(over))
+    for index, path in ((0, [("leaf 1", leaves[1]), ("leaf 2", leaves[2])]), (2, [("parent of leaves 0 and 1", parent)])):
+        field = [("signature", ALICE.sign(signed)), ("index", bytes([index])), ("count", b"\x03"), *path]
+        assert b"".join(data for _, data in field) == objects[index]["signature"]
+        lines += [f"The `signature` of member {index}:"] + block(*parts(field))
+    return lines
+
+
+def the_record():
+    signer = gen_records.REALM_KEY
+    value = walk(gen_records.record("member"))[0]
+    fields = walk(value["tbs"])[0]
+    lines = ["### 14.7 A record", "", "The entry `member` of `records.json`. The station's key serves as the realm key. The `tbs` is:"]
+    lines += block(*item(fields, 0))
+    over = [("label", K.record_label), ("", b"\x00"), ("SHA-384(key)", sha384(signer.key)), ("tbs", value["tbs"])]
+    signed = b"".join(data for _, data in over)
+    assert signer.sign(signed) == value["signature"]
+    lines += [f"The realm key signs {len(signed)} bytes:"] + block(*parts(over))
+    lines += ["The record as it stands in `put_record` and `records`:"] + block(*item(value, 0))
+    over = [("label", b"TIDINGS-STORAGE-KEY-V1"), ("", b"\x00"), ("type", b"member"), ("", b"\x00")]
+    over += [("authority", key_id(signer.key)), ("realm", fields["realm"]), ("node", fields["node"])]
+    key = hashlib.sha256(b"".join(data for _, data in over)).digest()
+    assert key.hex() == model_records.storage_key(fields, signer.key)
+    lines += ["Its key in `find_records` is SHA-256 of"] + block(*parts(over))
+    return lines + ["which is"] + block(*row(key, "key"))
+
+
 def write():
     text = WIRE.read_text(encoding="utf-8")
     before, _, rest = text.partition(BEGIN)
     _, found, after = rest.partition(END)
     assert found, "WIRE.md has lost its markers"
-    lines = [""] + the_cast() + the_frame() + the_publication() + the_handshake() + the_seal()
+    lines = [""] + the_cast() + the_frame() + the_publication() + the_handshake() + the_seal() + the_batch() + the_record()
     worked = "\n".join(lines).rstrip("\n") + "\n\n"
     WIRE.write_text(before + BEGIN + worked + END + after, encoding="utf-8")
