@@ -62,8 +62,6 @@ pub use distributor::{Distributor, DistributorError};
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};
 pub use handlers::Handlers;
-pub use link_io::LinkTask;
-pub use link_log::LinkLog;
 #[cfg(feature = "log-store")]
 pub use log_store::{LogStore, LogStoreError};
 pub use node_error::NodeError;
