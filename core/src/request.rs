@@ -234,7 +234,8 @@ impl Subscribe {
     /// never delivered after it has expired.
     ///
     /// A station that does not keep the realm refuses every start except [`Start::Now`] and a
-    /// saved position, with `not_kept`.
+    /// saved position, with `not_kept`. A node that does not accept
+    /// [batch signatures](crate::ClientConfig::batches) gets `not_allowed` in the same cases.
     #[must_use]
     pub fn history(mut self, start: Start) -> Self {
         self.history = Some(start);

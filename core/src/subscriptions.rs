@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use self::shared::{Context, Shared, Timer};
 use self::subscriber::Subscriber;
 pub use self::subscriber::SubscriptionStatus;
-use self::types::{Backlog, Fact, Host, LaneKey, LaneRef, Scope, StationOffset, TopicId};
+use self::types::{Backlog, Fact, Host, LaneKey, LaneRef, Paced, Scope, StationOffset, TopicId};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::delivery::Delivery;
@@ -265,6 +265,18 @@ impl Subscriptions {
         self.update(host, id, |s, cx| {
             s.expired += u64::from(s.discard(cx, fact, None))
         });
+    }
+
+    /// Lets each lane of an exclusive subscription keep `extra` facts more than its queue holds.
+    pub(crate) fn fit_lanes(&mut self, id: SubscriptionId, extra: usize) {
+        if let Some(s) = self.subscribers.get_mut(id).filter(|s| s.scope.is_some()) {
+            let queue = s.stream.queue().bounds().items;
+            s.lanes.raise_capacity(queue.saturating_add(extra));
+        }
+    }
+
+    pub(crate) fn set_paced(&mut self, host: &mut dyn Host, id: SubscriptionId, paced: Paced) {
+        self.update(host, id, |subscriber, cx| subscriber.set_paced(cx, paced));
     }
 
     pub(crate) fn backlog(&self, now: Instant, id: SubscriptionId) -> Option<Backlog> {

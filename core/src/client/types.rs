@@ -10,7 +10,8 @@ use crate::collections::arena::{Handle, arena_handle};
 use crate::delivery::Delivery;
 use crate::inbound::dedup::SignatureKey;
 pub(super) use crate::subscriptions::types::{
-    Backlog, Fact, LaneKey, LaneRef, Load, MAX_RESUMED_STATIONS, Scope, StationOffset, TopicId,
+    Backlog, Fact, LaneKey, LaneRef, Load, MAX_RESUMED_STATIONS, Paced, Scope, StationOffset,
+    TopicId,
 };
 use crate::time::{Instant, WallMs};
 use crate::wire::{MAX_BATCH_OVERHEAD, Route};

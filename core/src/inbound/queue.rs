@@ -123,6 +123,8 @@ pub struct ReaderQueue<T: QueueItem, S> {
     ring: Ring<T, S>,
     bounds: QueueBounds,
     on_full: OnFull,
+    /// Whether items may go to the reserve. That is always so with [`OnFull::Pause`].
+    uses_reserve: bool,
     lagged: Option<Lagged<T::First>>,
     /// The reader took a `Lagged`, and the queue has stayed above its low mark since.
     lagging: bool,
@@ -141,6 +143,16 @@ impl<T: QueueItem> HeapQueue<T> {
             ..bounds
         };
         Self::build(Ring::with_capacity(slots, usize::MAX), bounds, on_full)
+    }
+
+    /// Like `with_bounds`, but every policy has the reserve and can use it while it is paced.
+    pub(crate) fn with_reserve(bounds: QueueBounds, on_full: OnFull) -> Self {
+        let ring = Ring::with_capacity(bounds.slots(OnFull::Pause), usize::MAX);
+        Self::build(ring, bounds, on_full)
+    }
+
+    pub(crate) fn set_paced(&mut self, is_paced: bool) {
+        self.uses_reserve = is_paced || self.on_full == OnFull::Pause;
     }
 }
 
@@ -167,6 +179,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
             ring,
             bounds,
             on_full,
+            uses_reserve: on_full == OnFull::Pause,
             lagged: None,
             lagging: false,
             end: None,
@@ -384,7 +397,10 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
     }
 
     fn hard_items(&self) -> usize {
-        self.ring.capacity()
+        match self.uses_reserve {
+            true => self.ring.capacity(),
+            false => self.bounds.items,
+        }
     }
 
     /// [`OnFull::Pause`] allows twice the limit, for data in flight when the links paused.

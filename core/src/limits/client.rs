@@ -147,7 +147,7 @@ impl ClientLimits {
     /// The most bytes that [`crate::Client::memory`] can report, saturating at `usize::MAX`.
     ///
     /// A subscription with a queue longer than `queue_capacity` adds 1152 bytes per extra item.
-    /// With pulled keys or the built-in resolver, a lane can keep more than `order_max_buffer`
+    /// With credit, pulled keys or the built-in resolver, a lane can keep more than `order_max_buffer`
     /// facts. Each further one adds 768 bytes until the lane is empty.
     /// The report omits the buffers of outgoing batches. Up to 11 MiB of them remain for 30 s
     /// after a burst.
@@ -158,7 +158,7 @@ impl ClientLimits {
         let link = sum(&[
             (1, 4096),
             (self.extended_window(), 256),
-            (self.subscriptions, 256),
+            (self.subscriptions, 512),
             (self.answers, 128),
         ]);
         // A stream has room for as many notices as items, and for at least 256.

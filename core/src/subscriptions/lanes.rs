@@ -117,6 +117,11 @@ impl Lanes {
         self.settings.accepted_at.get_or_insert(now.wall);
     }
 
+    /// Lets each blocked lane keep at least this many facts, from its next activation on.
+    pub(super) fn raise_capacity(&mut self, facts: usize) {
+        self.settings.burst = self.settings.burst.max(facts);
+    }
+
     pub(super) fn reference(&self, id: LaneId) -> LaneRef {
         let subscription = self.subscription;
         LaneRef { subscription, id }

@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use super::drops::Drops;
 use super::grace::Grace;
 use super::shared::{Context, Shared, Timer};
+use super::types::Paced;
 use crate::code::{DropReason, EndReason};
 use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
 use crate::notice::{Item, Notice, SequenceId};
@@ -20,6 +21,7 @@ pub(super) struct Stream {
     id: SubscriptionId,
     queue: HeapQueue<Item>,
     on_full: OnFull,
+    paced: Paced,
     pub(super) grace: Grace,
     pub(super) drops: Drops,
     /// When the next `Dropped` notice is due.
@@ -47,8 +49,9 @@ impl Stream {
         };
         Self {
             id,
-            queue: HeapQueue::with_bounds(bounds, request.on_full),
+            queue: HeapQueue::with_reserve(bounds, request.on_full),
             on_full: request.on_full,
+            paced: Paced::No,
             grace: Grace::Available,
             drops: Drops::new(&mut shared.rng),
             timer: None,
@@ -69,10 +72,16 @@ impl Stream {
 
     /// Whether the lanes must keep their output until the reader has made room.
     pub(super) fn is_full(&self) -> bool {
-        match self.grace {
-            Grace::Running { .. } => self.queue.len() >= self.queue.bounds().items,
-            Grace::Available | Grace::Used => self.queue.is_full(),
+        match self.paced == Paced::Fully || matches!(self.grace, Grace::Running { .. }) {
+            true => self.queue.len() >= self.queue.bounds().items || self.queue.is_full(),
+            false => self.queue.is_full(),
         }
+    }
+
+    /// Returns the previous value.
+    pub(super) fn set_paced(&mut self, paced: Paced) -> Paced {
+        self.queue.set_paced(paced != Paced::No);
+        core::mem::replace(&mut self.paced, paced)
     }
 
     /// Whether a pausing stream would soon evict items, because notices need no credit.
@@ -128,7 +137,7 @@ impl Stream {
         };
         let is_batched = matches!(&item, Item::Fact(delivery) if delivery.is_batched);
         self.change(cx, |queue| drop(queue.push(item)));
-        if is_batched && self.on_full != OnFull::Pause {
+        if is_batched && self.on_full != OnFull::Pause && self.paced != Paced::Fully {
             self.grace.start(cx, self.id, &self.queue);
         }
         if let Some(late) = late.filter(|_| !self.has_overflowed()) {

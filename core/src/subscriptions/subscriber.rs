@@ -11,7 +11,7 @@ use super::discarded::DiscardedNumbers;
 use super::lanes::Lanes;
 use super::shared::{Context, Shared};
 use super::stream::Stream;
-use super::types::{Backlog, Fact, LaneId, Load, Scope, StationOffset};
+use super::types::{Backlog, Fact, LaneId, Load, Paced, Scope, StationOffset};
 use super::withheld::Withheld;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::delivery::Delivery;
@@ -326,6 +326,20 @@ impl Subscriber {
     pub(super) fn end_grace(&mut self, cx: &mut Context<'_>) {
         self.stream.grace.end(cx, self.id);
         self.unblock(cx);
+    }
+
+    /// Only an exclusive subscription can be fully paced, because others share their events.
+    pub(super) fn set_paced(&mut self, cx: &mut Context<'_>, paced: Paced) {
+        let paced = match paced {
+            Paced::Fully if self.scope.is_none() => Paced::Partly,
+            other => other,
+        };
+        if self.stream.set_paced(paced) == Paced::Fully && paced != Paced::Fully {
+            // What arrived under credit still goes to the reserve.
+            self.stream.set_paced(Paced::Partly);
+            self.unblock(cx);
+            self.stream.set_paced(paced);
+        }
     }
 
     pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {

@@ -80,6 +80,17 @@ impl core::ops::SubAssign for Load {
     }
 }
 
+/// How far credit limits what a stream gets. Notices need no credit, so they must find room too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Paced {
+    /// The overflow policy applies.
+    No,
+    /// The queue may use its reserve before the policy applies.
+    Partly,
+    /// No fact arrives without credit, so the lanes can also wait for room in the queue.
+    Fully,
+}
+
 /// What a reader has yet to take.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backlog {

@@ -277,6 +277,25 @@ impl Far {
         far
     }
 
+    /// Like `dial`, for a node with these capabilities.
+    pub fn dial_with(
+        station: &mut Station,
+        now: Now,
+        signer: impl Signer + 'static,
+        capabilities: u64,
+    ) -> Self {
+        let mut far = Self::new(station, now, signer);
+        let settings = LinkSettings {
+            allow_local: true,
+            capabilities,
+            ..LinkSettings::new(far.signer.profile(), far.signer.public_key(), Role::Node)
+        };
+        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32]);
+        far.link = link.expect("local links are allowed");
+        far.shake_hands(station, now);
+        far
+    }
+
     /// Like `dial`, with a custom `max_frame`.
     pub fn reading(
         station: &mut Station,

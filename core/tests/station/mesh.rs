@@ -1,6 +1,8 @@
 //! Stations that act as one: membership, routing, outages and misbehaving peers.
 
 mod batches;
+mod credit;
+mod kept;
 mod membership;
 mod net;
 mod outages;
@@ -8,3 +10,4 @@ mod records;
 mod registry;
 mod routing;
 mod scripted_peer;
+mod store;

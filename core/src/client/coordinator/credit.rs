@@ -4,10 +4,10 @@
 //! copy, or a fact behind a missing number, takes no room and so returns its credit at once.
 
 use super::Client;
+use crate::SubscriptionId;
 use crate::client::types::{Backlog, Load, UpstreamId};
 use crate::client::upstream::Room;
 use crate::wire::Frame;
-use crate::{Subscribe, SubscriptionId};
 
 /// The most events that one station may have in flight for one subscription.
 const MAX_WINDOW: usize = 4096;
@@ -15,14 +15,12 @@ const MAX_WINDOW: usize = 4096;
 const RENEW_EVERY: usize = 32;
 
 impl Client {
-    /// How many facts a lane must be able to keep, if every station uses its credit at once.
-    pub(super) fn lane_room_for_credit(&self, request: &Subscribe) -> usize {
-        let limits = &self.config.limits;
-        let capacity = request.queue_capacity.unwrap_or(limits.queue_capacity);
-        let in_flight = capacity.min(MAX_WINDOW) * self.config.stations.len();
-        match request.is_exclusive() {
-            true => capacity.saturating_add(in_flight + limits.order_max_buffer),
-            false => 0,
+    /// Lets each lane of a paced subscription keep what all stations may send within their credit.
+    pub(super) fn fit_lanes(&mut self, id: UpstreamId, room: Room) {
+        let in_flight = room.window.items * self.config.stations.len();
+        let extra = in_flight + self.config.limits.order_max_buffer;
+        for reader in self.upstream.readers(id) {
+            self.subscriptions.fit_lanes(*reader, extra);
         }
     }
 
@@ -56,6 +54,7 @@ impl Client {
         {
             self.upstream.handle_told(id);
         }
+        self.update_paced(id);
         let room = self.room(id);
         self.upstream
             .renew(self.now, id, room, tick, |link, credit| {
@@ -63,6 +62,18 @@ impl Client {
                     .send_urgent(link, &Frame::Credit(credit), &mut self.actions);
             });
         self.drain_upstream();
+    }
+
+    /// Tells the readers how far credit limits them.
+    pub(super) fn update_paced(&mut self, id: UpstreamId) {
+        let Some(paced) = self.upstream.paced(id) else {
+            return;
+        };
+        for index in 0..self.upstream.readers(id).len() {
+            if let Some(&reader) = self.upstream.readers(id).get(index) {
+                self.with_subscriptions(|all, host| all.set_paced(host, reader, paced));
+            }
+        }
     }
 
     /// The publications that wait for a signature or for a verdict.

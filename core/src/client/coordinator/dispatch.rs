@@ -300,6 +300,10 @@ impl Client {
             let (room, next_id) = (self.room(id), || self.links.next_id(link));
             if let Some(frame) = self.upstream.request(self.now, id, &to, room, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);
+                if matches!(frame, Frame::SubscribePaced(_)) {
+                    self.fit_lanes(id, room);
+                }
+                self.update_paced(id);
             }
             self.drain_upstream();
         }

@@ -19,7 +19,7 @@ impl Client {
         let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
         let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);
         let Some(burst) = per_verdict.max(pulls.then_some(QUEUED_PER_KEY)) else {
-            return self.lane_room_for_credit(request);
+            return 0;
         };
         // A pausing stream leaves the burst in its lanes. A longer queue would exhaust `held_bytes`
         // before it pauses.
@@ -27,8 +27,6 @@ impl Client {
             let capacity = limits.queue_capacity + burst.min(limits.facts_per_share());
             request.queue_capacity.get_or_insert(capacity);
         }
-        limits
-            .facts_per_share()
-            .max(self.lane_room_for_credit(request))
+        limits.facts_per_share()
     }
 }

@@ -2,7 +2,7 @@
 
 use super::frames::REPLAY_HEARTBEAT;
 use super::{Timer, Upstream, UpstreamSubscription};
-use crate::client::types::{Load, UpstreamId};
+use crate::client::types::{Load, Paced, UpstreamId};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{self, CreditLimits};
 use crate::{LinkId, SubscriptionId};
@@ -108,6 +108,19 @@ impl Upstream {
         request.is_some_and(|request| request.credit.is_some() && !request.is_overdrawn)
     }
 
+    /// How far credit limits the readers. `None` if that changes nothing, as without any request.
+    pub(crate) fn paced(&self, id: UpstreamId) -> Option<Paced> {
+        let subscription = self.subscriptions.get(id).filter(|s| !s.pacing.pauses)?;
+        let requests = subscription.requests.values();
+        let paced = requests.filter(|request| request.credit.is_some()).count();
+        match subscription.requests.len() {
+            0 => None,
+            all if all == paced => Some(Paced::Fully),
+            _ if paced > 0 || subscription.is_finishing() => Some(Paced::Partly),
+            _ => Some(Paced::No),
+        }
+    }
+
     pub(crate) fn unverified(&self, id: UpstreamId) -> Load {
         let subscription = self.subscriptions.get(id);
         subscription
@@ -149,7 +162,9 @@ impl Upstream {
             if request.pending.is_some() || is_finishing {
                 continue;
             }
-            if (tick || room.is_worth_granting(credit.left())) && credit.grant(room.limits()) {
+            let has_room = room.free.items > 0 && room.free.bytes > 0;
+            let is_due = has_room && (tick || room.is_worth_granting(credit.left()));
+            if is_due && credit.grant(room.limits()) {
                 let (id, limits) = (request.id, credit.limits());
                 send(*link, wire::Credit { id, limits });
             }

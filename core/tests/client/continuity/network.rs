@@ -39,7 +39,7 @@ fn a_cut_link_is_resumed_and_nothing_is_missing() {
 }
 
 #[test]
-fn too_old_a_position_is_a_gap_once_and_the_next_resumes() {
+fn too_old_a_position_gives_one_gap_and_then_what_is_retained() {
     for (missed, replayed) in [(0, true), (2, true), (3, true), (4, false), (9, false)] {
         let (mut pubsub, stream) = subscribed(2, 3);
         pubsub.publish_paced(TOPIC, 5);
@@ -54,7 +54,15 @@ fn too_old_a_position_is_a_gap_once_and_the_next_resumes() {
             assert_eq!(words.len() as u64, 2 + missed, "{words:?}");
         } else {
             assert!(words[1].ends_with("expired"), "{missed}: {words:?}");
-            assert_eq!(words.len(), 2);
+            let lost = format!("skipped 6..{}", 2 + missed);
+            let retained = (3 + missed..=5 + missed).map(|seq| seq.to_string());
+            assert!(
+                words[2..]
+                    .iter()
+                    .cloned()
+                    .eq([lost].into_iter().chain(retained)),
+                "{words:?}"
+            );
         }
         // The position that came with the gap causes no second gap.
         pubsub.cut(0);

@@ -37,7 +37,12 @@ fn publish_burst(site: &mut Deployment, distant: u64) {
 
 #[track_caller]
 fn assert_complete(site: &mut Deployment, reader: &Member) {
-    let (facts, _) = reader.read(site);
+    // A pausing reader gets the rest as it grants credit.
+    let mut facts = Vec::new();
+    for _ in 0..3 {
+        facts.extend(reader.read(site).0);
+        site.run_ms(2500);
+    }
     assert!(
         facts.iter().map(Delivery::seq).eq(1..=BURST),
         "{} facts",

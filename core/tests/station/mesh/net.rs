@@ -12,6 +12,7 @@ use tidings::{
     StationRef, Subscribe, SubscriptionId,
 };
 
+use super::store::Store;
 use crate::common::{TOPIC, at, counter, id_of, items, realm, signer, words};
 
 /// A node and one of its subscriptions.
@@ -58,6 +59,10 @@ pub(crate) struct MeshNet {
     pub(crate) batches: Batches,
     /// Hosts whose output is altered.
     pub(crate) rewrites: BTreeMap<usize, Rewrite>,
+    /// The most bytes that a socket takes before its peer reads.
+    pub(crate) socket_bytes: Option<usize>,
+    /// The stores of the stations that keep the realm.
+    pub(crate) stores: BTreeMap<usize, Store>,
     starts: u8,
 }
 
@@ -92,8 +97,17 @@ impl MeshNet {
     }
 
     pub(crate) fn restart(&mut self, host: usize) {
+        self.restart_as(host, member(host, self.stations.len()));
+    }
+
+    /// Replaces a station. It keeps the realm if it has a store.
+    pub(crate) fn restart_as(&mut self, host: usize, config: StationConfig) {
         self.disconnect(|from, _| from.0 == host);
-        self.stations[host] = self.start(member(host, self.stations.len()));
+        let config = match self.stores.get_mut(&host) {
+            Some(store) => store.open(config),
+            None => config,
+        };
+        self.stations[host] = self.start(config);
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -132,7 +146,11 @@ impl MeshNet {
     }
 
     pub(crate) fn subscribe(&mut self, host: usize, filter: &str) -> Reader {
-        let (now, request) = (self.now(), Subscribe::new(realm(), filter, Sources::Open));
+        self.request(host, Subscribe::new(realm(), filter, Sources::Open))
+    }
+
+    pub(crate) fn request(&mut self, host: usize, request: Subscribe) -> Reader {
+        let now = self.now();
         (
             host,
             self.client(host).subscribe(now, request).expect("valid"),
@@ -242,7 +260,10 @@ impl MeshNet {
     }
 
     fn step(&mut self) -> bool {
-        let mut busy = false;
+        let (now, mut busy) = (self.now(), false);
+        for (host, store) in &mut self.stores {
+            busy |= store.serve(now, &mut self.stations[*host]);
+        }
         for host in 0..self.hosts() {
             while let Some(action) = self.machine(host).poll_action() {
                 busy = true;
@@ -275,6 +296,12 @@ impl MeshNet {
         };
         let now = self.now();
         while pipe.ready && !pipe.paused && !self.stalled.contains(&(host, pipe.to.0)) {
+            if self
+                .socket_bytes
+                .is_some_and(|most| pipe.bytes.len() >= most)
+            {
+                break;
+            }
             let mut out = Vec::new();
             let transmit = self.machine(host).poll_transmit(link, &mut out);
             pipe.ready = transmit.as_ref().is_some_and(|transmit| transmit.more);

@@ -140,6 +140,7 @@ fn back_pressure_crosses_the_hop() {
     let mut mesh = MeshNet::limited(2, |l| (l.ring_items, l.peer_ring_items) = (8, 8));
     let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
     mesh.stalled.insert((1, reader.0));
+    mesh.socket_bytes = Some(1000);
     mesh.publish(publisher, 200);
     mesh.run(500);
     assert!(mesh.outcomes.len() <= 24);

@@ -4,7 +4,7 @@ use tidings::code::SourceRefusal::*;
 use tidings::{OnFull, RealmId, Sources, Subscribe};
 
 use super::*;
-use crate::common::{NOTHING, TOPIC};
+use crate::common::TOPIC;
 use crate::mesh::net::Reader;
 
 /// Stations that share nothing.
@@ -126,7 +126,7 @@ fn forty_members_may_start_at_once() {
 }
 
 #[test]
-fn a_lookup_outlasts_a_reader_that_pauses_the_link() {
+fn a_paused_reader_delays_no_lookup() {
     let mut mesh = islands(1);
     let [node, publisher] = [0, 0].map(|station| mesh.trusting_node(&[station]));
     mesh.issue(node, REALM_KEY, membership(publisher));
@@ -139,10 +139,8 @@ fn a_lookup_outlasts_a_reader_that_pauses_the_link() {
     mesh.publish(publisher, 1);
     mesh.run(20_000);
     assert_eq!(mesh.count(0, "record_lookups"), 1);
-    assert_eq!(mesh.words(reader), NOTHING);
-    assert_eq!(mesh.words(slow), ["1"]);
-    mesh.run(1000);
     assert_eq!(mesh.words(reader), ["1"]);
+    assert_eq!(mesh.words(slow), ["1"]);
 }
 
 #[test]

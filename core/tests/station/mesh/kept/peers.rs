@@ -1,0 +1,124 @@
+//! Stations that read each other's logs.
+
+use super::*;
+
+#[test]
+fn a_station_stores_the_publications_of_its_peers_once() {
+    let mut mesh = keeping(3, &Store::default());
+    let [first, second] = [[0], [1]].map(|stations| mesh.node(&stations));
+    mesh.publish(first, 10);
+    mesh.publish(second, 10);
+    mesh.run(MINUTE);
+    assert_eq!([0, 1, 2].map(|host| store(&mut mesh, host).len()), [20; 3]);
+    assert_eq!(mesh.count(0, "peer_events_sent"), 0);
+    let commits = store(&mut mesh, 2).commits;
+    mesh.run(5 * MINUTE);
+    assert_eq!(store(&mut mesh, 2).commits, commits);
+}
+
+#[test]
+fn a_long_partition_and_restarts_lose_nothing_and_give_no_gap() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = resending(&mut mesh, &[0]);
+    let reader = reader(&mut mesh, &[1], open().history(Start::Now));
+    mesh.publish(publisher, 5);
+    mesh.cut(0, 1);
+    for host in [0, 1] {
+        mesh.publish(publisher, 5);
+        mesh.run(20 * MINUTE);
+        mesh.restart(host);
+        mesh.run(MINUTE);
+    }
+    mesh.heal();
+    let mut expected = with(&["caught_up"], 1..=5, &["interrupted", "resumed"]);
+    expected.extend(numbers(6..=15));
+    assert_eq!(read_all(&mut mesh, reader), expected);
+}
+
+#[test]
+fn a_partition_longer_than_the_retention_leaves_a_hole_in_the_log() {
+    let mut mesh = keeping_for(2, 600);
+    let publisher = mesh.node(&[0]);
+    mesh.cut(0, 1);
+    let lost = mesh.now();
+    mesh.publish(publisher, 1);
+    mesh.run(11 * MINUTE);
+    mesh.heal();
+    let reader = reader(&mut mesh, &[1], open().history(Start::Oldest));
+    assert_eq!(
+        mesh.gaps_over(reader, lost).first(),
+        Some(&"peer_interrupted")
+    );
+}
+
+#[test]
+fn a_replay_fails_over_to_another_station_of_the_mesh() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0]);
+    for _ in 0..3 {
+        mesh.publish(publisher, 10);
+        mesh.run(20 * MINUTE);
+    }
+    let reader = reader(
+        &mut mesh,
+        &[0, 1],
+        open().history(Start::Oldest).queue_capacity(15),
+    );
+    mesh.run(MINUTE);
+    let mut words = mesh.words(reader);
+    mesh.cut(reader.0, 0);
+    mesh.run(5 * MINUTE);
+    words.extend(read_all(&mut mesh, reader));
+    let mut expected = with(&[], 1..=15, &["interrupted", "resumed"]);
+    expected.extend(with(&[], 16..=30, &["caught_up"]));
+    assert_eq!(words, expected);
+}
+
+#[test]
+fn a_full_disk_at_a_peer_only_delays_its_copy() {
+    let mut mesh = keeping(2, &Store::default());
+    let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+    store(&mut mesh, 1).is_full = true;
+    mesh.publish(publisher, 5);
+    mesh.run(MINUTE);
+    mesh.publish(publisher, 5);
+    store(&mut mesh, 1).is_full = false;
+    mesh.run(2000);
+    assert_eq!(mesh.words(reader), numbers(1..=10));
+}
+
+#[test]
+fn a_peer_that_does_not_keep_the_realm_feeds_it_and_its_restart_leaves_a_hole() {
+    let mut mesh = MeshNet::new(2);
+    mesh.batches = Batches::Sign;
+    mesh.stores.insert(1, Store::default());
+    mesh.restart(1);
+    mesh.run(6000);
+    assert!(mesh.reports.contains(&(1, "not_kept")));
+    let publisher = mesh.node(&[0]);
+    mesh.publish(publisher, 3);
+    let reader = reader(&mut mesh, &[1], open().history(Start::Oldest));
+    assert_eq!(mesh.words(reader), with(&[], 1..=3, &["caught_up"]));
+    mesh.cut(0, 1);
+    let lost = mesh.now();
+    mesh.publish(publisher, 1);
+    mesh.run(MINUTE);
+    mesh.restart(1);
+    mesh.heal();
+    assert_eq!(
+        mesh.gaps_over(reader, lost).first(),
+        Some(&"peer_interrupted")
+    );
+}
+
+#[test]
+fn keeping_attracts_no_anycast() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0]);
+    mesh.send(publisher, 1, TOPIC, true);
+    assert_eq!(mesh.outcomes, [Outcome::NoSubscriber]);
+    let worker = mesh.reader(&[1]);
+    mesh.send(publisher, 1, TOPIC, true);
+    assert_eq!(mesh.words(worker), ["2"]);
+    assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [0; 2]);
+}
