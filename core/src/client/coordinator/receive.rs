@@ -471,7 +471,7 @@ impl Client {
     fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
         let loss = rejection
             .loss()
-            .or(fact.is_last.then_some(DropReason::LastRefused));
+            .or_else(|| fact.is_last.then_some(DropReason::LastRefused));
         for id in readers {
             let is_new = self.with_subscriptions(|all, host| match loss {
                 None => all.refuse(host, *id, fact),

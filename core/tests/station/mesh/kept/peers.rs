@@ -98,7 +98,8 @@ fn a_peer_that_does_not_keep_the_realm_feeds_it_and_its_restart_leaves_a_hole() 
     let publisher = mesh.node(&[0]);
     mesh.publish(publisher, 3);
     let reader = reader(&mut mesh, &[1], open().history(Start::Oldest));
-    assert_eq!(mesh.words(reader), with(&[], 1..=3, &["caught_up"]));
+    // The feed does not reach back to the start of the station.
+    assert_eq!(mesh.words(reader), with(&["gap"], 1..=3, &["caught_up"]));
     mesh.cut(0, 1);
     let lost = mesh.now();
     mesh.publish(publisher, 1);
