@@ -19,6 +19,7 @@ mod clock;
 mod clock_skew;
 mod commit;
 mod connection;
+mod decision;
 mod external_log;
 mod extra_faults;
 mod findings;
@@ -51,6 +52,7 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
+pub(crate) use self::decision::Decision;
 #[doc(hidden)]
 pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]

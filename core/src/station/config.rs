@@ -76,6 +76,8 @@ pub struct StationConfig {
     pub(crate) batch_signatures: bool,
     pub(super) slow_subscribers: SlowSubscribers,
     pub(super) records: RecordsConfig,
+    /// Only the simulator clears this, to imitate a released station.
+    pub(crate) has_credit: bool,
 }
 
 impl StationConfig {
@@ -97,6 +99,7 @@ impl StationConfig {
             batch_signatures: false,
             slow_subscribers: SlowSubscribers::default(),
             records: RecordsConfig::default(),
+            has_credit: true,
         }
     }
 
@@ -270,7 +273,7 @@ impl StationConfig {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
         capability::RECORDS
             | capability::CALLS
-            | capability::CREDIT
+            | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
             | bit(!self.kept.is_empty(), capability::HISTORY)

@@ -127,6 +127,9 @@ pub struct Station {
     draining: bool,
     drain_deadline: Option<Instant>,
     sweep_deadline: Option<Instant>,
+    /// Set by the simulator, which cannot see on the wire when a parked publication is decided.
+    #[cfg(feature = "sim")]
+    pub(crate) decisions: Option<alloc::vec::Vec<crate::sim::Decision>>,
 }
 
 impl Station {
@@ -169,6 +172,8 @@ impl Station {
             draining: false,
             drain_deadline: None,
             sweep_deadline: None,
+            #[cfg(feature = "sim")]
+            decisions: None,
             entropy,
             config,
         };

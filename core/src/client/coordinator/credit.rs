@@ -15,6 +15,13 @@ const MAX_WINDOW: usize = 4096;
 const RENEW_EVERY: usize = 32;
 
 impl Client {
+    /// A reader of the subscription with this request id. Equal filters look alike on the wire.
+    #[cfg(feature = "sim")]
+    pub(crate) fn reader_of(&self, link: crate::LinkId, request: u64) -> Option<SubscriptionId> {
+        let id = self.upstream.find(link, request)?;
+        self.upstream.readers(id).first().copied()
+    }
+
     /// Lets each lane of a paced subscription keep what all stations may send within their credit.
     pub(super) fn fit_lanes(&mut self, id: UpstreamId, room: Room) {
         let in_flight = room.window.items * self.config.stations.len();

@@ -85,6 +85,8 @@ impl Station {
         let checked = match hold {
             Some(Cause::BatchSigned) => {
                 self.counts.turned_back += 1;
+                #[cfg(feature = "sim")]
+                crate::sim::Decision::record(&mut self.decisions, (link, id), true);
                 self.links.answer(link, &Frame::SignSingly(id));
                 return None;
             }
@@ -92,7 +94,10 @@ impl Station {
             None => checked.as_ref().map_err(|rejection| *rejection),
         };
         self.links.begin_publish(link);
-        match checked.and_then(|input| Ok((self.admit(now, input, ahead)?, input))) {
+        let admitted = checked.and_then(|input| Ok((self.admit(now, input, ahead)?, input)));
+        #[cfg(feature = "sim")]
+        crate::sim::Decision::record(&mut self.decisions, (link, id), admitted.is_err());
+        match admitted {
             Ok((
                 Admitted {
                     subscribers: None, ..
