@@ -2,6 +2,7 @@
 
 mod answers;
 mod commits;
+mod credit;
 mod drops;
 mod fates;
 mod gap_windows;
@@ -17,8 +18,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub(super) use self::credit::CreditAudit;
 pub(super) use self::resources::{check_wakeups, memory_violations};
 use super::findings::Findings;
+use super::oracle::Upstream;
 use super::report::Broken;
 use super::run::{Run, StreamItem};
 use super::timing_bounds::ANSWER_TIMEOUT;
@@ -148,19 +151,21 @@ impl Run {
         found.into_broken()
     }
 
-    /// Returns each client run and publication that was out of date once its signature was
+    /// Returns each inbox and publication that was out of date once its signature was
     /// verified.
     fn all_stale(&self) -> BTreeSet<(usize, u32)> {
         let holds = self.oracle.holds.iter();
         let stale = holds.flat_map(|hold| {
-            let client_run = self.oracle.upstreams[hold.upstream].client_run;
+            let Upstream {
+                client_run, inbox, ..
+            } = self.oracle.upstreams[hold.upstream];
             let host = self.oracle.client_runs[client_run].host;
             let verified = self.net.hosts[host].answers_after;
             let arrived = hold.arrived.iter();
             let late = arrived.filter(move |(number, at)| {
                 !self.is_live_at(host, *number, at.saturating_add(verified))
             });
-            late.map(move |(number, _)| (client_run, *number))
+            late.map(move |(number, _)| (inbox, *number))
         });
         stale.collect()
     }

@@ -72,6 +72,8 @@ pub(super) struct Pipe {
     held: Vec<Vec<u8>>,
     /// The frames in flight, in order.
     pub(super) records: VecDeque<Record>,
+    /// The `publish` frames that the station has consumed and not yet decided.
+    pub(super) undecided: Vec<Record>,
     pub(super) written: u64,
     pub(super) taken: u64,
     bytes: usize,

@@ -4,16 +4,25 @@ use super::group_keys::plain_of;
 use super::plan::Topics;
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use crate::crypto::Profile;
-use crate::wire::{Body, Frame, Publication, ResumeOutcome};
-use crate::{Instant, WallMs};
+use crate::wire::{Body, CreditLimits, Frame, Pace, Publication, ResumeOutcome, Subscribe};
+use crate::{Instant, SubscriptionId, WallMs};
 
 /// The fields of a frame that the checkers need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameSummary {
+    CaughtUp {
+        id: u64,
+    },
+    Credit {
+        id: u64,
+        limits: CreditLimits,
+    },
     Event {
         id: u64,
         fact: Fact,
         offset: u64,
+        /// The length of the publication.
+        bytes: u64,
     },
     /// A copy of the next event with a corrupted path.
     Forged,
@@ -31,7 +40,7 @@ pub(super) enum FrameSummary {
     Publish {
         id: u64,
         fact: Fact,
-        /// Whether the station counted a refusal when it consumed this frame.
+        /// Whether the station refused the publication or turned it back.
         refused: bool,
     },
     Published {
@@ -58,6 +67,10 @@ pub(super) enum FrameSummary {
         id: u64,
         filter: u8,
         resume: bool,
+        /// The terms of a `subscribe_paced`.
+        paced: Option<(Pace, CreditLimits)>,
+        /// A stream that the request feeds. `None` if all have ended before the frame was written.
+        reader: Option<SubscriptionId>,
     },
     Subscribed {
         id: u64,
@@ -122,12 +135,25 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
     let Ok(frame) = Frame::decode_with(body, u64::MAX) else {
         return FrameSummary::Handshake;
     };
+    let subscribe = |s: &Subscribe<'_>, paced| FrameSummary::Subscribe {
+        id: s.id,
+        filter: topics.filter_number(s.filter),
+        resume: s.resume.is_some(),
+        paced,
+        reader: None,
+    };
     match frame {
+        Frame::CaughtUp(id) => FrameSummary::CaughtUp { id },
+        Frame::Credit(credit) => FrameSummary::Credit {
+            id: credit.id,
+            limits: credit.limits,
+        },
         Frame::Event(event) => match fact_of(event.publication, profile) {
             Some(fact) => FrameSummary::Event {
                 id: event.id,
                 fact,
                 offset: event.offset,
+                bytes: event.publication.len() as u64,
             },
             None => FrameSummary::Other("event"),
         },
@@ -165,17 +191,16 @@ pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> Frame
             count: s.count,
             reason: s.reason,
         },
-        Frame::Subscribe(s) => FrameSummary::Subscribe {
-            id: s.id,
-            filter: topics.filter_number(s.filter),
-            resume: s.resume.is_some(),
-        },
+        Frame::Subscribe(s) => subscribe(&s, None),
+        Frame::SubscribePaced(s) => subscribe(&s.subscribe, Some((s.paced, s.limits))),
         Frame::Subscribed(s) => FrameSummary::Subscribed {
             id: s.id,
             resume: s.resume,
             offset: s.position.offset,
         },
         Frame::Unsubscribe(id) => FrameSummary::Unsubscribe { id },
+        Frame::Checkpoint(_) => FrameSummary::Other("checkpoint"),
+        Frame::Replayed(_) => FrameSummary::Other("replayed"),
         Frame::FeedOpen(_) => FrameSummary::Other("feed_open"),
         Frame::FeedSync(_) => FrameSummary::Other("feed_sync"),
         Frame::Interest(_) => FrameSummary::Other("interest"),

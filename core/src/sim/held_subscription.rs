@@ -25,6 +25,10 @@ pub(super) struct HeldSubscription {
     pub(super) skipped: u64,
     /// Whether the station resumed from the client's position.
     pub(super) resumed: bool,
+    pub(super) is_paced: bool,
+    /// Set if the position had expired and the station sends what it retains. The client has
+    /// reported a gap up to this time.
+    pub(super) rewound: Option<TimeBounds>,
     /// The offset and admission count of each `progress` frame sent with no backlog.
     pub(super) marks: Vec<(u64, usize)>,
     /// The number of admissions that the client has received or seen reported.
@@ -34,6 +38,10 @@ pub(super) struct HeldSubscription {
 impl HeldSubscription {
     /// Advances `known`. `whole` means that no replay is outstanding.
     pub(super) fn reads(&mut self, said: TimeBounds, whole: bool) {
+        let said = self.rewound.map_or(said, |floor| TimeBounds {
+            high: said.high.max(floor.high),
+            ..said
+        });
         let low = if whole {
             said.low
         } else {
@@ -45,6 +53,12 @@ impl HeldSubscription {
     /// Whether the client counts this station as a carrier.
     pub(super) fn is_carrier(&self) -> bool {
         self.accepted.is_some() && self.left.is_none()
+    }
+
+    /// Returns the earlier admissions that the station may have retained and sent too.
+    pub(super) fn retained<'a>(&self, all: &'a [(u32, Instant)]) -> &'a [(u32, Instant)] {
+        let from = self.from.filter(|_| self.rewound.is_some());
+        &all[..from.map_or(0, |(_, from)| from)]
     }
 
     /// Returns those of the station's admissions that happened while it held the subscription.

@@ -51,7 +51,7 @@ type Due = (Instant, EventKind, usize, usize);
 /// An event reported to the oracle.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Observation {
-    /// A machine consumed a frame.
+    /// A machine consumed a frame. A `publish` counts once the station has decided it.
     Received {
         conn: usize,
         side: usize,
@@ -255,7 +255,8 @@ impl Net {
             .build()
             .expect("a valid configuration");
         let now = self.now_of(host);
-        let station = Station::new(config, seed, entropy, now);
+        let mut station = Station::new(config, seed, entropy, now);
+        station.decisions = self.watch.is_some().then(Vec::new);
         self.hosts_by_id.insert(station.id(), host);
         self.hosts[host].kind = Some(Kind::Station(Box::new(station)));
         self.hosts[host].dirty = true;
@@ -507,6 +508,7 @@ impl Net {
         }
         loop {
             self.hosts[index].dirty = false;
+            self.observe_decisions(index);
             while let Some(action) = self.hosts[index].machine().and_then(Machine::poll_action) {
                 self.act(index, action);
             }

@@ -25,6 +25,9 @@ impl Run {
             .trace_answers(&mut self.trace, &self.keys, self.stations.len());
         for seen in &seen {
             self.trace_observation(now, seen);
+            if let Err(how) = self.credit.observe(seen, &self.net.saboteur) {
+                self.violation("credit", how);
+            }
             match *seen {
                 Observation::Up { conn } => {
                     let hosts = self.net.connections[conn].hosts;
@@ -186,7 +189,7 @@ impl Run {
         let until = self.net.group_keys.opens_until(id);
         let until = self.net.saboteur.opens_until(until);
         let clock = &self.net.hosts[client_run.host].clock;
-        let came = client_run.arrivals.get(&number).copied().unwrap_or(now);
+        let came = self.arrivals(index).get(&number).copied().unwrap_or(now);
         let reads_late = self.options.habit != Habit::Prompt || self.subs[index].was_stalled;
         if clock.wall(now) > until && !(reads_late && clock.wall(came) <= until) {
             self.violation(
@@ -229,12 +232,16 @@ impl Run {
             _ => request,
         };
         let (request, after) = self.resume_request(slot, request);
+        let is_exclusive = request.is_exclusive();
         let now = self.net.now_of(host);
         let Ok(id) = self.net.at(client).subscribe(now, request) else {
             return;
         };
         let created = self.net.true_time();
-        let upstream = self.oracle.upstream_for(client_run, wanted.filter);
+        let upstream = match is_exclusive {
+            true => self.oracle.exclusive_upstream(client_run, id, &wanted),
+            false => self.oracle.upstream_for(client_run, wanted.filter),
+        };
         self.oracle.upstreams[upstream].after = after.map(|of| self.subs[of.sub].upstream);
         let index = self.subs.len();
         self.by_stream.insert((host, id), index);
@@ -255,6 +262,7 @@ impl Run {
             wanted,
             client_run,
             upstream,
+            inbox: self.oracle.upstreams[upstream].inbox,
             id,
             created,
             order: (self.oracle.order, u64::MAX),

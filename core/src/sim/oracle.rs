@@ -8,10 +8,11 @@ use super::connection::{CLIENT, STATION};
 use super::frame_log::{Fact, FrameSummary};
 use super::held_subscription::HeldSubscription;
 use super::net::Observation;
+use super::plan::SubscriptionPlan;
 use super::timing_bounds::{TimeBounds, TransitBounds};
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
-use crate::wire::ResumeOutcome;
-use crate::{Instant, LinkError, Now, Outcome, Ticket, WallMs};
+use crate::wire::{Pace, ResumeOutcome};
+use crate::{Instant, LinkError, Now, OnFull, Outcome, SubscriptionId, Ticket, WallMs};
 
 /// A publication that a client accepted.
 #[derive(Clone, Debug)]
@@ -35,14 +36,24 @@ pub(super) struct ClientRun {
     pub(super) node: usize,
     pub(super) host: usize,
     pub(super) ended: Option<Instant>,
-    /// When each publication first arrived on an accepted subscription.
-    pub(super) arrivals: BTreeMap<u32, Instant>,
-    /// Publications that may have arrived earlier, for a stream that lagged out.
-    pub(super) unsure: BTreeSet<u32>,
+    /// The inbox of all its subscriptions that are not exclusive.
+    pub(super) inbox: usize,
     /// The greatest epoch persisted before this run.
     pub(super) floor: u64,
     /// When each `published` frame arrived.
     pub(super) answered_at: Vec<Instant>,
+}
+
+/// The publications that reached a group of streams. The client judges their copies together.
+///
+/// A subscription that pauses or resumes is *exclusive*: it has an inbox and an upstream
+/// subscription of its own.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inbox {
+    /// When each publication first arrived on an accepted subscription.
+    pub(super) arrivals: BTreeMap<u32, Instant>,
+    /// Publications that may have arrived earlier, for a stream that lagged out.
+    pub(super) unsure: BTreeSet<u32>,
 }
 
 /// One run of a station.
@@ -59,6 +70,11 @@ pub(super) struct StationRun {
 #[derive(Clone, Debug)]
 pub(super) struct Upstream {
     pub(super) client_run: usize,
+    pub(super) inbox: usize,
+    /// The stream of an exclusive subscription.
+    scope: Option<SubscriptionId>,
+    /// Whether that stream pauses.
+    pauses: bool,
     pub(super) filter: u8,
     pub(super) ended: Option<Instant>,
     /// The held subscriptions that the client counts as carriers.
@@ -122,6 +138,7 @@ struct ConnectionRecord {
 pub(super) struct Oracle {
     pub(super) publications: Vec<PublicationRecord>,
     pub(super) client_runs: Vec<ClientRun>,
+    pub(super) inboxes: Vec<Inbox>,
     pub(super) runs: Vec<StationRun>,
     pub(super) upstreams: Vec<Upstream>,
     pub(super) holds: Vec<HeldSubscription>,
@@ -158,18 +175,41 @@ impl Oracle {
         hold.admitted(&self.runs[hold.run].admitted)
     }
 
-    /// Returns a client's upstream subscription for a filter, creating it if needed.
+    pub(super) fn add_inbox(&mut self) -> usize {
+        self.inboxes.push(Inbox::default());
+        self.inboxes.len() - 1
+    }
+
+    /// Returns a client's shared upstream subscription for a filter, creating it if needed.
     pub(super) fn upstream_for(&mut self, client_run: usize, filter: u8) -> usize {
+        let inbox = self.client_runs[client_run].inbox;
         let wanted = |upstream: &Upstream| {
-            upstream.client_run == client_run
-                && upstream.filter == filter
-                && upstream.ended.is_none()
+            upstream.inbox == inbox && upstream.filter == filter && upstream.ended.is_none()
         };
-        if let Some(upstream) = self.upstreams.iter().rposition(wanted) {
-            return upstream;
-        }
+        let found = self.upstreams.iter().rposition(wanted);
+        found.unwrap_or_else(|| self.add_upstream(client_run, inbox, filter))
+    }
+
+    /// Creates the upstream subscription of an exclusive stream.
+    pub(super) fn exclusive_upstream(
+        &mut self,
+        client_run: usize,
+        stream: SubscriptionId,
+        wanted: &SubscriptionPlan,
+    ) -> usize {
+        let inbox = self.add_inbox();
+        let index = self.add_upstream(client_run, inbox, wanted.filter);
+        let upstream = &mut self.upstreams[index];
+        (upstream.scope, upstream.pauses) = (Some(stream), wanted.on_full == OnFull::Pause);
+        index
+    }
+
+    fn add_upstream(&mut self, client_run: usize, inbox: usize, filter: u8) -> usize {
         self.upstreams.push(Upstream {
             client_run,
+            inbox,
+            scope: None,
+            pauses: false,
             filter,
             ended: None,
             carriers: Vec::new(),
@@ -183,7 +223,13 @@ impl Oracle {
     }
 
     /// Finds an upstream subscription that ended while its `subscribe` frame was blocked.
-    fn ended_while_blocked(&self, conn: usize, since: Instant, filter: u8) -> Option<usize> {
+    fn ended_while_blocked(
+        &self,
+        conn: usize,
+        since: Instant,
+        filter: u8,
+        fits: impl Fn(&Upstream) -> bool,
+    ) -> Option<usize> {
         let line = &self.lines[conn];
         let since = since.max(line.established);
         let mut upstreams = self.upstreams.iter().enumerate();
@@ -191,6 +237,7 @@ impl Oracle {
             let mut holds = line.asked.values().map(|hold| self.holds[*hold].upstream);
             let meant = (upstream.client_run, upstream.filter) == (line.client_run, filter);
             meant
+                && fits(upstream)
                 && upstream.ended.is_some_and(|ended| ended > since)
                 && !holds.any(|of| of == *index)
         });
@@ -203,7 +250,7 @@ impl Oracle {
         let hold = &self.holds[hold];
         let now = &self.upstreams[hold.upstream];
         let before = self.upstreams.iter().rposition(|upstream| {
-            let same = (upstream.client_run, upstream.filter) == (now.client_run, now.filter);
+            let same = (upstream.inbox, upstream.filter) == (now.inbox, now.filter);
             same && upstream.ended.is_some_and(|ended| ended > since)
         });
         before.filter(|_| now.ended.is_none() && hold.accepted.is_none())
@@ -346,12 +393,28 @@ impl Oracle {
                     made.fact = Some(fact);
                 }
             }
-            FrameSummary::Subscribe { id, filter, .. } => {
+            FrameSummary::Subscribe {
+                id,
+                filter,
+                paced,
+                reader,
+                ..
+            } => {
                 let ConnectionRecord {
                     client_run, run, ..
                 } = self.lines[conn];
-                let late = self.ended_while_blocked(conn, since, filter);
-                let upstream = late.unwrap_or_else(|| self.upstream_for(client_run, filter));
+                let own = self.upstreams.iter().rposition(|upstream| {
+                    reader.is_some()
+                        && (upstream.client_run, upstream.scope) == (client_run, reader)
+                });
+                let fits = |upstream: &Upstream| match (reader, paced) {
+                    (Some(_), _) => upstream.scope.is_none(),
+                    (None, Some((pace, _))) => upstream.pauses == (pace == Pace::Always),
+                    (None, None) => true,
+                };
+                let upstream = own
+                    .or_else(|| self.ended_while_blocked(conn, since, filter, fits))
+                    .unwrap_or_else(|| self.upstream_for(client_run, filter));
                 self.lines[conn].asked.insert(id, self.holds.len());
                 self.holds.push(HeldSubscription {
                     upstream,
@@ -365,6 +428,8 @@ impl Oracle {
                     arrived: Vec::new(),
                     skipped: 0,
                     resumed: false,
+                    is_paced: paced.is_some(),
+                    rewound: None,
                     marks: Vec::new(),
                     read: 0,
                 });
@@ -475,6 +540,10 @@ impl Oracle {
                         self.resumed(hold, offset);
                     }
                     self.accepted(now, said, hold);
+                    let hold = &mut self.holds[hold];
+                    if hold.is_paced && matches!(resume, ResumeOutcome::Expired { .. }) {
+                        hold.rewound = Some(hold.known);
+                    }
                 }
             }
             FrameSummary::Refused { id, reason } => {
@@ -484,7 +553,7 @@ impl Oracle {
             }
             FrameSummary::Event { id, fact, .. } => {
                 if let Some(hold) = hold(id) {
-                    self.event(now, client_run, hold, fact);
+                    self.event(now, hold, fact);
                 }
             }
             FrameSummary::Progress {
@@ -645,13 +714,13 @@ impl Oracle {
         }
     }
 
-    fn event(&mut self, now: Instant, client_run: usize, index: usize, fact: Fact) {
+    fn event(&mut self, now: Instant, index: usize, fact: Fact) {
         let hold = &mut self.holds[index];
         if !hold.is_carrier() {
             return;
         }
         hold.arrived.push((fact.number, now));
-        let arrivals = &mut self.client_runs[client_run].arrivals;
+        let arrivals = &mut self.inboxes[self.upstreams[hold.upstream].inbox].arrivals;
         if arrivals.contains_key(&fact.number) {
             self.copies += 1;
             return;

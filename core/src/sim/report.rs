@@ -170,6 +170,7 @@ const BACKBONE: &[(&str, &str)] = &[
 /// Events that a range of seeds is not required to produce.
 const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "conflict_full"),
+    ("dropped", "last_refused"),
     ("dropped", "verify_full"),
     ("fault", Fault::ForgedPath.text()),
     ("fault", Fault::TurnedBack.text()),

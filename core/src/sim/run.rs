@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::Options;
+use super::check::CreditAudit;
 use super::clock_skew::ClockSkew;
 use super::commit::Commit;
 use super::extra_faults::ExtraFaults;
@@ -35,6 +36,7 @@ pub(super) struct Sub {
     pub(super) wanted: SubscriptionPlan,
     pub(super) client_run: usize,
     pub(super) upstream: usize,
+    pub(super) inbox: usize,
     pub(super) id: SubscriptionId,
     pub(super) created: Instant,
     /// The oracle's event numbers at the subscription's start and end.
@@ -120,6 +122,7 @@ pub(super) struct Run {
     pub(super) keys: Keys,
     pub(super) net: Net,
     pub(super) oracle: Oracle,
+    pub(super) credit: CreditAudit,
     pub(super) nodes: Vec<NodeState>,
     pub(super) stations: Vec<StationState>,
     pub(super) subs: Vec<Sub>,
@@ -139,7 +142,7 @@ pub(super) struct Run {
     pub(super) tally: Tally,
     pub(super) trace: Trace,
     pub(super) hash: Hash,
-    /// Each client run and publication that was out of date on arrival.
+    /// Each inbox and publication that was out of date on arrival.
     pub(super) stale: BTreeSet<(usize, u32)>,
     /// The periods in which faults were active.
     pub(super) fault_periods: Vec<(Instant, Instant)>,
@@ -172,6 +175,7 @@ impl Run {
         net.lookups.name(&keys, plan.nodes.len());
         let mut run = Self {
             oracle: Oracle::default(),
+            credit: CreditAudit::default(),
             net,
             nodes: Vec::new(),
             stations: Vec::new(),
@@ -204,6 +208,11 @@ impl Run {
 
     pub(super) fn node_of(&self, sub: usize) -> usize {
         self.oracle.client_runs[self.subs[sub].client_run].node
+    }
+
+    /// Returns when each publication first arrived for a subscription.
+    pub(super) fn arrivals(&self, sub: usize) -> &BTreeMap<u32, Instant> {
+        &self.oracle.inboxes[self.subs[sub].inbox].arrivals
     }
 
     pub(super) fn count(&mut self, fault: Fault) {

@@ -64,6 +64,8 @@ pub enum Sabotage {
     CommitUntold,
     /// A drop is counted twice.
     DropTwice,
+    /// A station sends one event more than its credit allows.
+    Overdraw,
 }
 
 impl Sabotage {
@@ -93,6 +95,7 @@ impl Sabotage {
         Self::AdmitRevoked,
         Self::CommitUntold,
         Self::DropTwice,
+        Self::Overdraw,
     ];
 }
 
@@ -288,6 +291,11 @@ impl Saboteur {
     /// Whether every machine wakes each millisecond.
     pub(super) fn is_busy(&self) -> bool {
         self.is(Sabotage::BusyDeadlines)
+    }
+
+    /// Returns the limit of items that the checker applies.
+    pub(super) fn credit(&self, items: u64) -> u64 {
+        items.saturating_sub(self.is(Sabotage::Overdraw).into())
     }
 
     /// Whether this event is lost.

@@ -1,8 +1,7 @@
 //! Configures, starts and restarts the hosts of a plan.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::connection::LinkModel;
+use super::generate::{Draw, rng};
 use super::group_keys::GroupKeys;
 use super::oracle::{ClientRun, StationRun};
 use super::plan::Fault;
@@ -120,11 +119,13 @@ impl Run {
 
     pub(super) fn station_config(&self, station: usize) -> StationConfig {
         let limits = self.station_limits(station);
-        let config = self
+        let mut config = self
             .keys
             .station_config(station)
             .limits(limits)
             .batch_signatures(self.station_takes_batches(station));
+        let mut draw = Draw(rng(self.plan.seed, &alloc::format!("credit {station}")));
+        config.has_credit = !draw.once_in(5);
         match self.small_limits {
             Some(_) => config.max_frame(MAX_FRAME),
             None => config,
@@ -188,12 +189,12 @@ impl Run {
         let floor = state.last_epoch;
         state.client_run = self.oracle.client_runs.len();
         self.oracle.current[host] = state.client_run;
+        let inbox = self.oracle.add_inbox();
         self.oracle.client_runs.push(ClientRun {
             node,
             host,
             ended: None,
-            arrivals: BTreeMap::new(),
-            unsure: BTreeSet::new(),
+            inbox,
             answered_at: alloc::vec::Vec::new(),
             floor,
         });

@@ -130,7 +130,9 @@ pub(super) fn since_start(wall: crate::WallMs) -> String {
 
 pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
     let words: [u64; 5] = match *note {
-        FrameSummary::Event { id, fact, offset } => [1, id, fact.number.into(), fact.seq, offset],
+        FrameSummary::Event {
+            id, fact, offset, ..
+        } => [1, id, fact.number.into(), fact.seq, offset],
         FrameSummary::Goodbye(reason) => [2, reason.number().into(), 0, 0, 0],
         FrameSummary::Handshake => [3, 0, 0, 0, 0],
         FrameSummary::Other(_) => [4, 0, 0, 0, 0],
@@ -159,18 +161,25 @@ pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
             count,
             ..
         } => [11, id, from, to, count],
-        FrameSummary::Subscribe { id, filter, resume } => [12, id, filter.into(), resume.into(), 0],
+        FrameSummary::Subscribe {
+            id, filter, resume, ..
+        } => [12, id, filter.into(), resume.into(), 0],
         FrameSummary::Subscribed { id, offset, .. } => [13, id, offset, 0, 0],
         FrameSummary::Unsubscribe { id } => [14, id, 0, 0, 0],
         FrameSummary::Forged => [15, 0, 0, 0, 0],
         FrameSummary::SignSingly { id } => [16, id, 0, 0, 0],
+        FrameSummary::CaughtUp { id } => [17, id, 0, 0, 0],
+        // The size of a publication depends on the key profile.
+        FrameSummary::Credit { id, limits } => [18, id, limits.items, 0, 0],
     };
     words.iter().for_each(|word| hash.word(*word));
 }
 
 pub(super) fn describe_frame(note: &FrameSummary) -> String {
     match note {
-        FrameSummary::Event { id, fact, offset } => {
+        FrameSummary::Event {
+            id, fact, offset, ..
+        } => {
             alloc::format!(
                 "event {id}: #{} (seq {}) at {offset}",
                 fact.number,
@@ -206,10 +215,27 @@ pub(super) fn describe_frame(note: &FrameSummary) -> String {
         } => {
             alloc::format!("skipped {id}: {count} {reason}, ages {from} to {to} ms")
         }
-        FrameSummary::Subscribe { id, filter, resume } => {
+        FrameSummary::Subscribe {
+            id,
+            filter,
+            resume,
+            paced,
+            ..
+        } => {
+            let resume = if *resume { ", resume" } else { "" };
+            let paced =
+                paced.map(|(pace, limits)| alloc::format!(", paced {pace:?} to {}", limits.items));
             alloc::format!(
-                "subscribe {id} filter {filter}{}",
-                if *resume { ", resume" } else { "" }
+                "subscribe {id} filter {filter}{resume}{}",
+                paced.unwrap_or_default()
+            )
+        }
+        FrameSummary::CaughtUp { id } => alloc::format!("caught_up {id}"),
+        FrameSummary::Credit { id, limits } => {
+            alloc::format!(
+                "credit {id}: {} items, {} bytes",
+                limits.items,
+                limits.bytes
             )
         }
         FrameSummary::Subscribed { id, resume, offset } => {

@@ -121,6 +121,11 @@ fn detects_an_event_lost_by_a_station() {
 }
 
 #[test]
+fn detects_an_event_without_credit() {
+    caught(Sabotage::Overdraw, &["credit"]);
+}
+
+#[test]
 fn detects_a_stale_commit() {
     caught(Sabotage::StaleCommit, &["commits"]);
 }

@@ -50,12 +50,8 @@ impl Run {
 
     /// Whether a publication reached a client run that this subscription resumes from.
     pub(super) fn came_before(&self, sub: usize, number: u32) -> bool {
-        let mut client_runs = self.ancestors(sub).map(|of| self.subs[of.sub].client_run);
-        client_runs.any(|client_run| {
-            self.oracle.client_runs[client_run]
-                .arrivals
-                .contains_key(&number)
-        })
+        self.ancestors(sub)
+            .any(|of| self.arrivals(of.sub).contains_key(&number))
     }
 
     /// Returns the publications delivered before a commit.
@@ -134,9 +130,7 @@ impl Run {
         let mut done = CommittedOutput::default();
         for of in self.ancestors(sub) {
             done.given.extend(self.delivered_before(of));
-            let came = self.oracle.client_runs[self.subs[of.sub].client_run]
-                .arrivals
-                .keys();
+            let came = self.arrivals(of.sub).keys();
             let refused = came.filter(|number| self.was_refused_by(of.sub, **number, of.at));
             done.refused.extend(refused);
             let mut sorted = self.summarize_stream(of.sub);
@@ -229,7 +223,7 @@ impl Run {
         {
             return owed;
         }
-        let arrivals = &self.oracle.client_runs[earlier.client_run].arrivals;
+        let arrivals = self.arrivals(of.sub);
         for (index, hold) in holds.enumerate() {
             let carried = hold.upstream == earlier.upstream
                 && hold.accepted.is_some_and(|accepted| accepted <= of.at)

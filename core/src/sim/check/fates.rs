@@ -75,7 +75,7 @@ impl Run {
     /// With large limits, only a lookup or the clock can drop a fact.
     pub(super) fn may_be_second_copy(&self, sub: usize, number: u32) -> bool {
         let this = &self.subs[sub];
-        let may_drop = this.looked_up.is_some() || self.stale.contains(&(this.client_run, number));
+        let may_drop = this.looked_up.is_some() || self.stale.contains(&(this.inbox, number));
         may_drop
             && self
                 .copies(sub)
@@ -87,8 +87,7 @@ impl Run {
     fn copies(&self, sub: usize) -> BTreeMap<u32, Copies> {
         let this = &self.subs[sub];
         let holds = self.oracle.holds.iter();
-        let holds =
-            holds.filter(|hold| self.oracle.upstreams[hold.upstream].client_run == this.client_run);
+        let holds = holds.filter(|hold| self.oracle.upstreams[hold.upstream].inbox == this.inbox);
         let mut all: BTreeMap<u32, Copies> = BTreeMap::new();
         for (number, at) in holds.flat_map(|hold| &hold.arrived) {
             let topic = self.oracle.publications[*number as usize].topic;

@@ -15,6 +15,7 @@ use crate::keyring::PULL_PATIENCE;
 use crate::notice::Notice;
 use crate::sim::Tally;
 use crate::sim::held_subscription::HeldSubscription;
+use crate::sim::oracle::Inbox;
 use crate::sim::run::{End, Run};
 use crate::{Duration, Instant, WallMs};
 
@@ -47,8 +48,7 @@ impl Run {
             owed.retain(|number, _| self.is_only_one(*number, index));
         }
         // An out-of-date publication behind the lane's position is not checked for a conflict.
-        let client_run = &self.oracle.client_runs[this.client_run];
-        let (arrivals, unsure) = (&client_run.arrivals, &client_run.unsure);
+        let Inbox { arrivals, unsure } = &self.oracle.inboxes[this.inbox];
         owed.retain(|number, _| {
             let came = arrivals.get(number).copied();
             came.is_none_or(|came| self.is_live(sub, *number, came))
@@ -225,7 +225,7 @@ impl Run {
     /// Returns the publications admitted during a subscription's life by stations that held it.
     fn owed(&self, sub: usize, done: &CommittedOutput) -> Owed {
         let this = &self.subs[sub];
-        let arrivals = &self.oracle.client_runs[this.client_run].arrivals;
+        let arrivals = self.arrivals(sub);
         let mut owed = Owed::new();
         let holds = self.oracle.holds.iter().enumerate();
         let holds = holds.filter(|(_, hold)| hold.upstream == this.upstream);
@@ -357,13 +357,27 @@ impl Run {
                 let made = &self.oracle.publications[number as usize];
                 !made.one && self.plan.topics.matches(upstream.filter, made.topic)
             };
-            let owed: BTreeSet<u32> = self
+            let mut owed: BTreeSet<u32> = self
                 .oracle
                 .admitted(hold)
                 .iter()
                 .map(|(number, _)| *number)
                 .filter(|number| wanted(*number))
                 .collect();
+            // What a ring retains has no holes, so a topic is owed from its first event on.
+            let retained = hold.retained(&self.oracle.runs[hold.run].admitted).iter();
+            let (mut begun, mut optional) = (BTreeSet::new(), 0);
+            for (number, _) in retained.filter(|(number, _)| wanted(*number)) {
+                let topic = self.oracle.publications[*number as usize].topic;
+                if hold.arrived.iter().any(|(of, _)| of == number) {
+                    begun.insert(topic);
+                }
+                if begun.contains(&topic) {
+                    owed.insert(*number);
+                } else {
+                    optional += 1;
+                }
+            }
             let arrived = hold.arrived.iter().filter(|(number, _)| wanted(*number));
             let mut came = 0;
             for (number, _) in arrived {
@@ -379,7 +393,7 @@ impl Run {
             let owed = owed.len() as u64;
             // The oracle knows a resume position only to within a frame, and earlier skips may
             // repeat.
-            let over = given > owed && !hold.resumed;
+            let over = given > owed + optional && !hold.resumed;
             if over || (open && given < owed && upstream.after.is_none()) {
                 let skipped = hold.skipped;
                 found.add("station", || {

@@ -151,9 +151,8 @@ impl Run {
     /// Whether a publisher may have been silent for ten minutes. The client then forgets it and
     /// cannot distinguish it from a new publisher.
     fn was_silent(&self, sub: usize, at: Instant) -> bool {
-        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
         let mut last: BTreeMap<(u8, u8), Instant> = BTreeMap::new();
-        for (number, came) in client_run.arrivals.iter().filter(|(_, came)| **came <= at) {
+        for (number, came) in self.arrivals(sub).iter().filter(|(_, came)| **came <= at) {
             let made = &self.oracle.publications[*number as usize];
             let last = last.entry((made.key, made.topic)).or_insert(*came);
             *last = (*last).min(*came);
@@ -166,13 +165,13 @@ impl Run {
     /// Returns a publisher's epochs that reached the client by `at`, in ascending order.
     fn arrived_epochs(&self, sub: usize, key: u8, topic: u8, at: Instant) -> Vec<u64> {
         let before = self.ancestors(sub).map(|of| of.sub);
-        let client_runs: Vec<usize> = before
+        let inboxes: Vec<usize> = before
             .chain([sub])
-            .map(|sub| self.subs[sub].client_run)
+            .map(|sub| self.subs[sub].inbox)
             .collect();
         let holds = self.oracle.holds.iter();
-        let holds = holds
-            .filter(|hold| client_runs.contains(&self.oracle.upstreams[hold.upstream].client_run));
+        let holds =
+            holds.filter(|hold| inboxes.contains(&self.oracle.upstreams[hold.upstream].inbox));
         let came = holds.flat_map(|hold| &hold.arrived);
         let came = came.filter(|(_, came)| *came <= at);
         // Include facts delivered at the instant when the stream lagged out.
@@ -236,7 +235,7 @@ impl Run {
         if waits || !self.has_large_limits(sub) || index.epochs(key, topic).len() > 2 || dropped {
             return Ok(());
         }
-        let arrivals = &self.oracle.client_runs[this.client_run].arrivals;
+        let arrivals = self.arrivals(sub);
         let came = |seq: u64| {
             let numbers = index.by_number.get(&(key, topic, epoch, seq))?;
             numbers
@@ -336,25 +335,25 @@ impl Run {
     /// Whether any fact that had arrived by `at` was out of date at that time.
     fn went_stale(&self, sub: usize, at: Instant) -> bool {
         let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
-        let mut came = client_run.arrivals.iter().filter(|(_, came)| **came <= at);
+        let mut came = self.arrivals(sub).iter().filter(|(_, came)| **came <= at);
         came.any(|(number, _)| !self.is_live_at(client_run.host, *number, at))
     }
 
     /// Whether the client may have dropped a fact as out of date.
     pub(in crate::sim) fn may_be_stale(&self, sub: usize, number: u32) -> bool {
-        self.stale.contains(&(self.subs[sub].client_run, number)) || self.clocks_may_differ()
+        self.stale.contains(&(self.subs[sub].inbox, number)) || self.clocks_may_differ()
     }
 
     /// Whether a publication with this sequence and seq was out of date on arrival.
     pub(super) fn was_stale(&self, sub: usize, of: Sequence, seq: u64) -> bool {
         let mut all = self.numbered(of, seq);
-        all.any(|number| self.stale.contains(&(self.subs[sub].client_run, number)))
+        all.any(|number| self.stale.contains(&(self.subs[sub].inbox, number)))
     }
 
     /// Whether any publication was out of date on arrival.
     fn had_stale(&self, sub: usize) -> bool {
-        let client_run = self.subs[sub].client_run;
-        let mut all = self.stale.range((client_run, 0)..=(client_run, u32::MAX));
+        let inbox = self.subs[sub].inbox;
+        let mut all = self.stale.range((inbox, 0)..=(inbox, u32::MAX));
         all.next().is_some()
     }
 

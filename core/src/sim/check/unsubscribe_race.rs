@@ -28,9 +28,8 @@ impl Run {
                     .enumerate()
                     .skip(sub.upstream + 1);
                 let filter = sub.wanted.filter;
-                let next = later.find(|(_, upstream)| {
-                    upstream.client_run == sub.client_run && upstream.filter == filter
-                });
+                let next = later
+                    .find(|(_, upstream)| upstream.inbox == sub.inbox && upstream.filter == filter);
                 let Some((next, _)) = next else {
                     break;
                 };
@@ -45,7 +44,7 @@ impl Run {
         let moments = core::mem::take(&mut self.oracle.ends);
         for (hold, at) in moments {
             let upstream = self.oracle.holds[hold].upstream;
-            let client_run = self.oracle.upstreams[upstream].client_run;
+            let inbox = self.oracle.upstreams[upstream].inbox;
             let swallows = |told: &(Instant, StreamItem)| match &told.1 {
                 StreamItem::Notice(Notice::Lagged { missed, .. }) => *missed > 0,
                 _ => false,
@@ -59,35 +58,33 @@ impl Run {
                 .collect();
             // A publication that also arrived earlier or on another link is no evidence.
             let first = |number| {
-                self.oracle.client_runs[client_run].arrivals.get(number) == Some(&at)
-                    && self.next_copy(client_run, hold, *number, at) != Some(at)
+                self.oracle.inboxes[inbox].arrivals.get(number) == Some(&at)
+                    && self.next_copy(inbox, hold, *number, at) != Some(at)
             };
             let taken = came
                 .iter()
-                .rposition(|number| first(number) && self.was_taken(client_run, *number, at));
+                .rposition(|number| first(number) && self.was_taken(inbox, *number, at));
             for number in came.into_iter().skip(taken.map_or(0, |last| last + 1)) {
-                if self.oracle.client_runs[client_run].arrivals.get(&number) != Some(&at) {
+                if self.oracle.inboxes[inbox].arrivals.get(&number) != Some(&at) {
                     continue;
                 }
                 if lost_notices {
-                    self.oracle.client_runs[client_run].unsure.insert(number);
+                    self.oracle.inboxes[inbox].unsure.insert(number);
                 }
-                match self.next_copy(client_run, hold, number, at) {
-                    Some(next) => self.oracle.client_runs[client_run]
-                        .arrivals
-                        .insert(number, next),
-                    None => self.oracle.client_runs[client_run].arrivals.remove(&number),
+                match self.next_copy(inbox, hold, number, at) {
+                    Some(next) => self.oracle.inboxes[inbox].arrivals.insert(number, next),
+                    None => self.oracle.inboxes[inbox].arrivals.remove(&number),
                 };
             }
         }
     }
 
     /// Whether a stream delivered the copy that arrived at `at`.
-    fn was_taken(&self, client_run: usize, number: u32, at: Instant) -> bool {
-        let next = self.next_copy(client_run, usize::MAX, number, at.saturating_add(TICK));
+    fn was_taken(&self, inbox: usize, number: u32, at: Instant) -> bool {
+        let next = self.next_copy(inbox, usize::MAX, number, at.saturating_add(TICK));
         self.subs
             .iter()
-            .filter(|sub| sub.client_run == client_run)
+            .filter(|sub| sub.inbox == inbox)
             .any(|sub| {
                 let over = sub.ended.is_some_and(|(ended, _)| ended <= at);
                 let mut told = sub.items.iter();
@@ -99,16 +96,10 @@ impl Run {
     }
 
     /// Returns when another copy reached the client, at or after `at`.
-    fn next_copy(
-        &self,
-        client_run: usize,
-        hold: usize,
-        number: u32,
-        at: Instant,
-    ) -> Option<Instant> {
+    fn next_copy(&self, inbox: usize, hold: usize, number: u32, at: Instant) -> Option<Instant> {
         let holds = self.oracle.holds.iter().enumerate();
         let others = holds.filter(|(index, other)| {
-            *index != hold && self.oracle.upstreams[other.upstream].client_run == client_run
+            *index != hold && self.oracle.upstreams[other.upstream].inbox == inbox
         });
         let came = others.flat_map(|(_, other)| &other.arrived);
         let came = came.filter(|(of, came)| *of == number && *came >= at);

@@ -21,7 +21,7 @@ impl Run {
     /// Whether the source policy had refused a publication by `by`. Such refusals cause no notice.
     pub(super) fn was_refused_by(&self, sub: usize, number: u32, by: Instant) -> bool {
         let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
-        let Some(came) = client_run.arrivals.get(&number).filter(|came| **came <= by) else {
+        let Some(came) = self.arrivals(sub).get(&number).filter(|came| **came <= by) else {
             return false;
         };
         let clock = &self.net.hosts[client_run.host].clock;
@@ -50,7 +50,7 @@ impl Run {
             return false;
         };
         let patience = Duration::from_millis(self.net.lookups.limits.lookup_timeout_ms);
-        let arrivals = &self.oracle.client_runs[this.client_run].arrivals;
+        let arrivals = self.arrivals(sub);
         let mut came = self
             .numbered(of, seq)
             .filter_map(|number| arrivals.get(&number));
@@ -72,8 +72,7 @@ impl Run {
         let Some(about) = self.about(sub, number) else {
             return;
         };
-        let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
-        let came = client_run.arrivals.get(&number).copied().unwrap_or(now);
+        let came = self.arrivals(sub).get(&number).copied().unwrap_or(now);
         let wall = self.net.hosts[about.host].clock.wall(came);
         if !self.net.lookups.admits(&about, came, wall, now) {
             self.violation(

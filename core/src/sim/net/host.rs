@@ -5,6 +5,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::pump::Machine;
+use crate::sim::Decision;
 use crate::sim::clock::Clock;
 use crate::sim::scripted::ScriptedStation;
 use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};
@@ -76,16 +77,13 @@ impl Host {
         Some(self.clock.true_time(mono?))
     }
 
-    /// Returns how many publications this host's station has refused or turned back.
-    pub(super) fn refusals(&self) -> u64 {
-        let Some(Kind::Station(station)) = &self.kind else {
-            return 0;
-        };
-        let counts = station.status().counters.into_iter();
-        counts
-            .filter(|(name, _)| matches!(*name, "publications_refused" | "turned_back"))
-            .map(|(_, count)| count)
-            .sum()
+    /// Takes the decisions that this host's station has made since the last call.
+    pub(super) fn take_decisions(&mut self) -> Vec<Decision> {
+        match &mut self.kind {
+            Some(Kind::Station(station)) => station.decisions.as_mut().map(core::mem::take),
+            _ => None,
+        }
+        .unwrap_or_default()
     }
 
     /// Notes that a stream was drained, which may end a pause.

@@ -6,13 +6,15 @@ use super::{EventKind, Kind, Net, Observation};
 use crate::code::CloseReason;
 use crate::keyring::KeySelector;
 use crate::pump::LinkIo;
+use crate::sim::Decision;
 use crate::sim::batches::forged_copy;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
 use crate::sim::frame_log::{FrameSummary, Record, summarize};
 use crate::sim::lookups::LookupSubject;
 use crate::wire::{FrameSplit, next_frame};
 use crate::{
-    Answer, AskId, Binding, Duration, Intake, LinkEvent, LinkId, Question, StationRef, VerifyJob,
+    Answer, AskId, Binding, Duration, Intake, LinkError, LinkEvent, LinkId, Question, StationRef,
+    VerifyJob,
 };
 
 impl Net {
@@ -303,22 +305,24 @@ impl Net {
     fn write_all(&mut self, index: usize, side: usize, budget: usize) {
         let conn = &self.connections[index];
         let model = self.model_of(conn).towards(conn.hosts[1 - side]);
-        let Connection {
-            hosts,
-            ends,
-            pipes,
-            gone,
-            lost,
-            rng,
-            ..
-        } = &mut self.connections[index];
-        let (host, vanishes) = (&mut self.hosts[hosts[side]], *lost || gone[1 - side]);
-        let now = host.clock.now(self.now);
-        let pipe = &mut pipes[1 - side];
-        let Some(io) = ends[side].as_mut() else {
-            return;
-        };
+        let writer = conn.hosts[side];
         loop {
+            self.observe_decisions(writer);
+            let Connection {
+                hosts,
+                ends,
+                pipes,
+                gone,
+                lost,
+                rng,
+                ..
+            } = &mut self.connections[index];
+            let (host, vanishes) = (&mut self.hosts[hosts[side]], *lost || gone[1 - side]);
+            let now = host.clock.now(self.now);
+            let pipe = &mut pipes[1 - side];
+            let Some(io) = ends[side].as_mut() else {
+                return;
+            };
             if pipe.bytes() >= budget {
                 pipe.blocked = true;
                 pipe.behind.get_or_insert(self.now);
@@ -346,7 +350,14 @@ impl Net {
                 let mut at = 0;
                 while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&bytes[at..], u32::MAX)
                 {
-                    let note = summarize(body, *profile, topics);
+                    let mut note = summarize(body, *profile, topics);
+                    if let (
+                        FrameSummary::Subscribe { id, reader, .. },
+                        Some(Kind::Client(client)),
+                    ) = (&mut note, &host.kind)
+                    {
+                        *reader = client.reader_of(io.link(), *id);
+                    }
                     let conn = index;
                     if vanishes {
                         // The machine expects an answer even though the ping is lost.
@@ -401,77 +412,85 @@ impl Net {
         }
     }
 
-    /// Passes received bytes to the machine. Returns whether it consumed any.
-    pub(super) fn read(&mut self, index: usize, side: usize) -> bool {
+    /// Reports the `publish` frames that a station has decided since the last call.
+    pub(super) fn observe_decisions(&mut self, host: usize) {
+        for Decision { link, id, refused } in self.hosts[host].take_decisions() {
+            let Some((conn, side)) = self.connection_of(host, link) else {
+                continue;
+            };
+            let undecided = &mut self.connections[conn].pipes[side].undecided;
+            let found = undecided
+                .iter()
+                .enumerate()
+                .find_map(|(at, record)| match record.note {
+                    FrameSummary::Publish { id: of, fact, .. } if of == id => Some((at, fact)),
+                    _ => None,
+                });
+            if let Some((at, fact)) = found {
+                self.seen.push(Observation::Received {
+                    conn,
+                    side,
+                    written: undecided.remove(at).written,
+                    note: FrameSummary::Publish { id, fact, refused },
+                });
+            }
+        }
+    }
+
+    /// Passes one piece of the input to the machine, and reports the frames that it consumes.
+    ///
+    /// An observed station gets one frame at a time, so that its decisions keep their order.
+    fn read_piece(&mut self, conn: usize, side: usize) -> Option<Result<Intake, LinkError>> {
         let Connection {
             hosts, ends, pipes, ..
-        } = &mut self.connections[index];
-        let host = &mut self.hosts[hosts[side]];
+        } = &mut self.connections[conn];
+        let (index, pipe, io) = (hosts[side], &mut pipes[side], ends[side].as_mut()?);
+        let host = &mut self.hosts[index];
         let now = host.clock.now(self.now);
-        let (pipe, Some(io)) = (&mut pipes[side], ends[side].as_mut()) else {
-            return false;
-        };
-
-        let before = io.input().len() + pipe.waiting.len();
         // A paused link must consume its buffer before more is read.
-        let mut fresh = !pipe.paused;
-        let mut failed = None;
-        loop {
-            // The oracle must know which publications were refused, even if the answer is lost.
-            // So an observed station receives one frame at a time, and its counter is compared.
-            let consumed = pipe.taken + (before - io.input().len() - pipe.waiting.len()) as u64;
-            let next = pipe
-                .records
-                .partition_point(|record| record.end <= consumed);
-            let record = pipe.records.get(next).filter(|_| side == STATION).copied();
-            if fresh {
-                let rest = record.map(|record| (record.end - consumed) as usize - io.input().len());
-                pipe.take(self.cut_at.min(rest.unwrap_or(usize::MAX)), io.input());
-            }
-            fresh = true;
-            let publish =
-                record.filter(|record| matches!(record.note, FrameSummary::Publish { .. }));
-            let refusals = publish.map(|_| host.refusals());
-            let Some(machine) = host.machine() else {
-                return false;
-            };
-            let intake = io.handle_read(machine, now);
-            if let Some(refusals) = refusals
-                && let FrameSummary::Publish { refused, .. } = &mut pipe.records[next].note
-            {
-                *refused = host.refusals() > refusals;
-            }
-            match intake {
-                Ok(Intake::Open) => pipe.paused = false,
-                Ok(_) => {
-                    pipe.paused = true;
-                    break;
-                }
-                Err(error) => {
-                    failed = Some(error);
-                    break;
-                }
-            }
-            if pipe.waiting.is_empty() {
-                break;
-            }
+        if !pipe.paused {
+            let record = pipe.records.front().filter(|_| side == STATION);
+            let rest = record.map(|record| (record.end - pipe.taken) as usize - io.input().len());
+            pipe.take(self.cut_at.min(rest.unwrap_or(usize::MAX)), io.input());
         }
-        let taken = before - (io.input().len() + pipe.waiting.len());
-        pipe.taken += taken as u64;
-        while pipe
-            .records
-            .front()
-            .is_some_and(|record| record.end <= pipe.taken)
-            && let Some(Record { written, note, .. }) = pipe.records.pop_front()
+        let before = io.input().len();
+        let intake = io.handle_read(host.machine()?, now);
+        pipe.taken += (before - io.input().len()) as u64;
+        if let Ok(intake) = &intake {
+            pipe.paused = *intake != Intake::Open;
+        }
+        while let Some(record) = pipe.records.front().copied()
+            && record.end <= pipe.taken
         {
-            let conn = index;
-            self.seen.push(Observation::Received {
-                conn,
-                side,
-                written,
-                note,
-            });
+            pipe.records.pop_front();
+            match record.note {
+                FrameSummary::Publish { .. } => pipe.undecided.push(record),
+                note => self.seen.push(Observation::Received {
+                    conn,
+                    side,
+                    written: record.written,
+                    note,
+                }),
+            }
         }
+        self.observe_decisions(index);
+        Some(intake)
+    }
+
+    /// Passes received bytes to the machine. Returns whether it consumed any.
+    pub(super) fn read(&mut self, index: usize, side: usize) -> bool {
+        let before = self.connections[index].pipes[side].taken;
+        let failed = loop {
+            match self.read_piece(index, side) {
+                None => return false,
+                Some(Ok(Intake::Open))
+                    if !self.connections[index].pipes[side].waiting.is_empty() => {}
+                Some(intake) => break intake.err(),
+            }
+        };
+        let Connection { hosts, pipes, .. } = &mut self.connections[index];
+        let (host, pipe) = (&mut self.hosts[hosts[side]], &mut pipes[side]);
+        let taken = pipe.taken - before;
         host.dirty = true;
         host.inputs += 1;
         let unblocked = core::mem::take(&mut pipe.blocked);
