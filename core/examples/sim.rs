@@ -10,8 +10,10 @@
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
 //! | `--backbone` | Simulate stations on an external log that stalls, fails and rolls back. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
+//! | `--kept` | Simulate kept realms, power cuts and readers of history. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
+//! | `--resending` | Simulate short link faults that must lose nothing. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
 //! | `--check-habits` | Require the same trace from a repeat and from small, delayed reads. |
@@ -35,6 +37,8 @@ struct Args {
     single: bool,
     mesh: bool,
     backbone: bool,
+    kept: bool,
+    resending: bool,
     membership: bool,
     batches: bool,
     trace: bool,
@@ -52,6 +56,8 @@ impl Args {
         let mut options = Options::default();
         options.mesh = self.mesh;
         options.backbone = self.backbone;
+        options.kept = self.kept;
+        options.resending = self.resending;
         options.membership = self.membership;
         options.batches = self.batches;
         options
@@ -66,6 +72,8 @@ fn parse() -> Result<Args, String> {
         single: false,
         mesh: false,
         backbone: false,
+        kept: false,
+        resending: false,
         membership: false,
         batches: false,
         trace: false,
@@ -101,6 +109,8 @@ fn parse() -> Result<Args, String> {
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
             "--backbone" => args.backbone = true,
             "--batches" => args.batches = true,
+            "--kept" => args.kept = true,
+            "--resending" => args.resending = true,
             "--mesh" => args.mesh = true,
             "--membership" => (args.membership, args.allow_absent) = (true, true),
             "--trace" => args.trace = true,
@@ -184,7 +194,8 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
-    if !args.json && !args.mesh && !args.backbone && !args.membership {
+    let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
+    if !args.json && !is_other {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

@@ -30,7 +30,9 @@ mod hash;
 mod held_subscription;
 mod keys;
 mod lookups;
+mod lossless;
 mod membership;
+mod memory_store;
 mod mesh;
 mod net;
 mod observe;
@@ -57,6 +59,8 @@ pub(crate) use self::decision::Decision;
 pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]
 pub use self::membership::Deployment;
+#[doc(hidden)]
+pub use self::memory_store::MemoryStore;
 pub use self::net::{Net, START, entropy};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
@@ -91,6 +95,12 @@ pub struct Options {
     /// Whether the seed generates stations on an external log that stalls, fails and rolls back.
     /// Such a run ignores `mesh`, and [`drawn`] does not describe it.
     pub backbone: bool,
+    /// Whether the seed generates stations that keep the realm, power cuts and readers of history.
+    /// Such a run ignores the other kinds, and [`drawn`] does not describe it.
+    pub kept: bool,
+    /// Whether the seed generates resending publishers, slow readers that pause, and short link
+    /// faults, which must lose nothing. Only `kept` wins over it, and [`drawn`] does not describe it.
+    pub resending: bool,
 }
 
 impl Options {
@@ -117,6 +127,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.kept || options.resending {
+        return lossless::run(seed, options);
+    }
     if options.membership {
         return membership::run(seed, options);
     }

@@ -170,7 +170,8 @@ impl Net {
     ) -> Self {
         let mut net = Self::seeded(seed.to_be_bytes());
         net.watch = Some((topics.clone(), profile));
-        net.forges = options.batches && !options.mesh && !options.backbone;
+        net.forges = options.batches
+            && !(options.mesh || options.backbone || options.kept || options.resending);
         net.saboteur.plant(options.sabotage);
         if let Habit::Small { cut, .. } = options.habit {
             net.cut_reads(cut);

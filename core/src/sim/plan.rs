@@ -320,4 +320,9 @@ faults! {
     LogRead = "earlier entries read from the log",
     LogRolledBack = "log rolled back",
     LogStalled = "log stalled",
+    BackupRestored = "store restored from a backup",
+    CommitFailed = "commit failed",
+    LongAbsence = "minutes or days passed",
+    ShortRetention = "short retention",
+    WriteLost = "unsynced write lost",
 }

@@ -28,6 +28,10 @@ pub struct Tally {
     mesh_runs: u64,
     /// How many of the runs had an external log.
     backbone_runs: u64,
+    /// How many of the runs had a kept realm.
+    kept_runs: u64,
+    /// How many of the runs had resending publishers and a realm in memory.
+    resending_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -55,6 +59,15 @@ impl Tally {
         }
     }
 
+    pub(super) fn of_lossless_run(is_kept: bool) -> Self {
+        Self {
+            runs: 1,
+            kept_runs: is_kept.into(),
+            resending_runs: (!is_kept).into(),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fault(&mut self, fault: Fault, times: u64) {
         self.faults.0[fault as usize] += times;
     }
@@ -77,6 +90,8 @@ impl Tally {
         self.runs += other.runs;
         self.mesh_runs += other.mesh_runs;
         self.backbone_runs += other.backbone_runs;
+        self.kept_runs += other.kept_runs;
+        self.resending_runs += other.resending_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -144,7 +159,10 @@ impl Tally {
         if BACKBONE.contains(&event) {
             return self.backbone_runs > 0;
         }
-        let others = self.mesh_runs + self.backbone_runs;
+        if KEPT.contains(&event) {
+            return self.kept_runs > 0;
+        }
+        let others = self.mesh_runs + self.backbone_runs + self.kept_runs + self.resending_runs;
         (others == 0 || others < self.runs) && !OPTIONAL.contains(&event)
     }
 }
@@ -165,6 +183,16 @@ const BACKBONE: &[(&str, &str)] = &[
     ("fault", Fault::LogRead.text()),
     ("fault", Fault::LogRolledBack.text()),
     ("fault", Fault::LogStalled.text()),
+];
+
+/// Events that only runs with a kept realm produce.
+const KEPT: &[(&str, &str)] = &[
+    ("fault", Fault::BackupRestored.text()),
+    ("fault", Fault::CommitFailed.text()),
+    ("fault", Fault::LongAbsence.text()),
+    ("fault", Fault::ShortRetention.text()),
+    ("fault", Fault::WriteLost.text()),
+    ("notice", "caught_up"),
 ];
 
 /// Events that a range of seeds is not required to produce.

@@ -1,0 +1,354 @@
+//! Checks that every publication is routed, and reaches every reader once and in order.
+//!
+//! Only a restored backup or a short retention excuses a loss, and the reader must then be told.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::history::{Entry, History, Publication};
+use super::scenario::{ReaderPlan, Scenario, Wants};
+use crate::notice::Notice;
+use crate::sim::clock::START;
+use crate::sim::findings::Findings;
+use crate::sim::trace::describe_notice;
+use crate::{Duration, Instant, Outcome};
+
+/// The tolerance for rounding errors, in milliseconds.
+const ROUNDING: i64 = 2;
+
+/// Checks a finished run. Returns the number of publications that the readers were owed.
+pub(super) fn check(scenario: &Scenario, history: &History, found: &mut Findings) -> u64 {
+    for (number, made) in history.publications.iter().enumerate() {
+        match made.outcome {
+            Some((at, Outcome::Routed { .. })) => {
+                if scenario.retention.is_some() && !made.stored.iter().any(|stored| stored.at <= at)
+                {
+                    found.add("synced", || {
+                        format!("#{number} was routed before it was stored")
+                    });
+                }
+            }
+            Some((_, Outcome::NoSubscriber)) if scenario.retention.is_none() => {}
+            other => found.add("tickets", || format!("#{number} was settled as {other:?}")),
+        }
+    }
+    let mut owed = 0;
+    for reader in Reader::all(scenario, history) {
+        reader.check_facts(found);
+        reader.check_notices(found);
+        reader.check_caught_up(found);
+        for number in reader.missing() {
+            found.add("ledger", || {
+                let made = &history.publications[number];
+                format!(
+                    "q{} never got #{number}, and nothing accounts for it: {made:?}",
+                    reader.index
+                )
+            });
+        }
+        owed += reader.owed().count() as u64;
+    }
+    owed
+}
+
+/// Whether every reader has all that it is owed.
+pub(super) fn is_complete(scenario: &Scenario, history: &History) -> bool {
+    Reader::all(scenario, history).all(|reader| reader.is_served() && reader.missing().is_empty())
+}
+
+fn millis(at: Instant) -> i64 {
+    (at.as_micros() / 1000) as i64
+}
+
+struct Reader<'a> {
+    scenario: &'a Scenario,
+    history: &'a History,
+    index: usize,
+    plan: &'a ReaderPlan,
+    stations: &'a [usize],
+    entries: &'a [(Instant, Entry)],
+    /// When a station first accepted the subscription.
+    accepted: Option<Instant>,
+}
+
+impl<'a> Reader<'a> {
+    /// The readers that have started.
+    fn all(scenario: &'a Scenario, history: &'a History) -> impl Iterator<Item = Self> {
+        let readers = scenario.readers.iter().zip(&history.streams).enumerate();
+        let started = readers.filter(|(_, (_, stream))| stream.id.is_some());
+        started.map(move |(index, (plan, stream))| {
+            let mut entries = stream.entries.iter();
+            let accepted = entries.find(|(_, entry)| matches!(entry, Entry::Accepted));
+            Self {
+                scenario,
+                history,
+                index,
+                plan,
+                stations: &scenario.nodes[plan.node].stations,
+                entries: &stream.entries,
+                accepted: accepted.map(|(at, _)| *at),
+            }
+        })
+    }
+
+    fn notices(&self) -> impl Iterator<Item = &'a Notice> {
+        self.entries.iter().filter_map(|(_, entry)| match entry {
+            Entry::Notice(notice) => Some(notice),
+            _ => None,
+        })
+    }
+
+    /// The publications among the first `count` entries.
+    fn delivered(&self, count: usize) -> BTreeSet<usize> {
+        let facts = self.entries[..count]
+            .iter()
+            .filter_map(|(_, entry)| match entry {
+                Entry::Fact { number, .. } => Some(*number as usize),
+                _ => None,
+            });
+        facts.collect()
+    }
+
+    fn matches(&self, made: &Publication) -> bool {
+        self.scenario.topics.matches(self.plan.filter, made.topic)
+    }
+
+    /// Whether the last subscription is accepted, caught up and not interrupted.
+    fn is_served(&self) -> bool {
+        let (mut is_accepted, mut is_caught_up, mut is_interrupted) = (false, false, false);
+        for (_, entry) in self.entries {
+            match entry {
+                Entry::Start => (is_accepted, is_caught_up) = (false, false),
+                Entry::Accepted => is_accepted = true,
+                Entry::Notice(Notice::CaughtUp) => is_caught_up = true,
+                Entry::Notice(Notice::Interrupted { .. }) => is_interrupted = true,
+                Entry::Notice(Notice::Resumed { .. } | Notice::Gap { .. }) => {
+                    is_interrupted = false
+                }
+                _ => {}
+            }
+        }
+        is_accepted && !is_interrupted && (is_caught_up || self.plan.wants == Wants::Nothing)
+    }
+
+    /// Whether publications can really be lost to this reader.
+    fn may_lose(&self) -> bool {
+        let may_expire =
+            self.plan.wants == Wants::Nothing && self.history.passed > Duration::from_secs(600);
+        self.scenario.forgets || self.history.was_restored || may_expire
+    }
+
+    /// Whether the reader may be unable to tell that nothing is lost.
+    ///
+    /// Without history, a position holds only at its own station. Without a name, the stations do
+    /// not vouch for each other, and the reader waits two minutes for each.
+    fn may_doubt(&self) -> bool {
+        self.stations.len() > 1 && (self.plan.wants == Wants::Nothing || !self.scenario.named)
+    }
+
+    /// Whether the publications of a node can reach the reader by paths of different length.
+    fn may_reorder(&self, node: usize) -> bool {
+        self.scenario.nodes[node].stations.len() > 1 || self.may_lose()
+    }
+
+    fn is_owed(&self, made: &Publication) -> bool {
+        let is_routed = matches!(made.outcome, Some((_, Outcome::Routed { .. })));
+        // A backup loses what only its station had. The reader cannot know unless it had read on.
+        let is_erased = made
+            .stored
+            .iter()
+            .any(|stored| stored.is_erased && made.origins.contains(&stored.station));
+        let has_begun = match self.plan.wants {
+            Wants::Oldest => made.stored.iter().all(|stored| {
+                stored
+                    .removed
+                    .is_none_or(|at| self.accepted.is_some_and(|accepted| at > accepted))
+            }),
+            Wants::Since(since) => millis(made.at) >= since as i64,
+            Wants::Nothing | Wants::Now | Wants::Last => {
+                self.accepted.is_some_and(|at| made.at > at)
+            }
+        };
+        let is_sent = is_routed || self.scenario.retention.is_none();
+        is_sent && has_begun && !is_erased && self.matches(made)
+    }
+
+    fn owed(&self) -> impl Iterator<Item = (usize, &'a Publication)> {
+        let all = self.history.publications.iter().enumerate();
+        all.filter(|(_, made)| self.is_owed(made))
+    }
+
+    /// Whether a notice says that a publication may be missing.
+    fn is_reported(&self, made: &Publication) -> bool {
+        let stored = made.stored.iter().map(|stored| stored.at).max();
+        let (first, last) = (millis(made.at), millis(stored.unwrap_or(made.at)));
+        self.notices().any(|notice| match notice {
+            Notice::Gap { from, to, .. } => {
+                from.since(START) - ROUNDING <= last && first <= to.since(START) + ROUNDING
+            }
+            Notice::Skipped { .. } => self.skips(notice, made),
+            _ => false,
+        })
+    }
+
+    fn skips(&self, notice: &Notice, made: &Publication) -> bool {
+        let (Notice::Skipped { of, first, last }, Some((epoch, seq))) = (notice, made.place) else {
+            return false;
+        };
+        self.history.nodes.get(&of.publisher) == Some(&made.node)
+            && (of.epoch, self.scenario.topics.number(&of.topic)) == (epoch, made.topic)
+            && (*first..=*last).contains(&seq)
+    }
+
+    /// The owed publications that are neither delivered nor excused.
+    fn missing(&self) -> Vec<usize> {
+        let delivered = self.delivered(self.entries.len());
+        let may_lose = self.may_lose() || self.may_doubt() && self.plan.wants == Wants::Nothing;
+        let missing = self.owed().filter(|(number, made)| {
+            !(delivered.contains(number) || may_lose && self.is_reported(made))
+        });
+        missing.map(|(number, _)| number).collect()
+    }
+
+    fn check_facts(&self, found: &mut Findings) {
+        let (index, mut seen, mut newest) = (self.index, BTreeSet::new(), BTreeMap::new());
+        for (at, entry) in self.entries {
+            let Entry::Fact { number, late } = *entry else {
+                continue;
+            };
+            let made = self.history.publications.get(number as usize);
+            let Some(made) = made.filter(|made| self.matches(made) && !self.is_too_old(made))
+            else {
+                found.add("unwanted", || {
+                    format!("q{index} got #{number}, which it did not ask for")
+                });
+                continue;
+            };
+            if !seen.insert(number) {
+                found.add("once", || format!("q{index} got #{number} twice"));
+            }
+            if self.scenario.retention.is_some()
+                && !made.stored.iter().any(|stored| stored.at <= *at)
+            {
+                found.add("synced", || {
+                    format!("q{index} got #{number} before it was stored")
+                });
+            }
+            // Two stations can begin a stream at different publications.
+            let joins_twice = self.stations.len() > 1 && self.plan.wants != Wants::Oldest;
+            if late && !self.may_reorder(made.node) && !joins_twice {
+                found.add("cause", || {
+                    format!("q{index} got #{number} late without a failover")
+                });
+            }
+            if !late && newest.insert((made.node, made.topic), number) > Some(number) {
+                found.add("order", || {
+                    format!("q{index} got #{number} after a later one, not marked late")
+                });
+            }
+        }
+    }
+
+    /// Whether every station stored a publication before the time that the reader asked for.
+    fn is_too_old(&self, made: &Publication) -> bool {
+        let Wants::Since(since) = self.plan.wants else {
+            return false;
+        };
+        // A station that takes over starts at a level, which may lie before that time.
+        self.stations.len() == 1
+            && !self.may_lose()
+            && made
+                .stored
+                .iter()
+                .all(|stored| millis(stored.at) < since as i64)
+    }
+
+    fn check_notices(&self, found: &mut Findings) {
+        for notice in self.notices() {
+            let has_cause = match notice {
+                Notice::Gap { .. } => self.may_lose() || self.may_doubt(),
+                Notice::Skipped { of, .. } => {
+                    let node = self.history.nodes.get(&of.publisher);
+                    node.is_some_and(|node| self.may_reorder(*node)) || self.may_doubt()
+                }
+                Notice::CaughtUp => self.plan.wants != Wants::Nothing,
+                Notice::Interrupted { .. } | Notice::Resumed { .. } | Notice::Restarted { .. } => {
+                    true
+                }
+                Notice::SubscriptionRefused { reason, .. } => {
+                    self.scenario.retention.is_some()
+                        && *reason == crate::code::SubscribeRefusal::Draining
+                }
+                // Facts of an old epoch can follow those of a new one through another station.
+                Notice::TwoCounters { .. } => self.scenario.stations.len() > 1,
+                _ => false,
+            };
+            if !has_cause {
+                found.add("cause", || {
+                    format!("q{}: {} has no cause", self.index, describe_notice(notice))
+                });
+            }
+        }
+        if !self.is_served() {
+            found.add("liveness", || {
+                format!("q{} is not served after the faults", self.index)
+            });
+        }
+    }
+
+    /// Checks that each subscription gets `CaughtUp` at most once, and only after its history.
+    fn check_caught_up(&self, found: &mut Findings) {
+        let (index, mut start) = (self.index, None);
+        for (place, (at, entry)) in self.entries.iter().enumerate() {
+            match entry {
+                Entry::Start => start = Some(*at),
+                Entry::Notice(Notice::CaughtUp) => match start.take() {
+                    Some(start) => self.check_history(start, place, found),
+                    None => found.add("caught_up", || format!("q{index} got it twice")),
+                },
+                _ => {}
+            }
+        }
+    }
+
+    /// Checks that the first `count` entries have what all the reader's stations had at `start`.
+    fn check_history(&self, start: Instant, count: usize, found: &mut Findings) {
+        let (index, all, delivered) = (
+            self.index,
+            &self.history.publications,
+            self.delivered(count),
+        );
+        let is_history = |made: &Publication| {
+            self.stations.iter().all(|station| {
+                let mut entries = made
+                    .stored
+                    .iter()
+                    .filter(|stored| stored.station == *station);
+                entries.any(|stored| {
+                    stored.at < start && !stored.is_erased && stored.removed.is_none()
+                })
+            })
+        };
+        for (number, made) in all.iter().enumerate() {
+            if delivered.contains(&number) || !self.matches(made) || !is_history(made) {
+                continue;
+            }
+            if self.is_owed(made) && !(self.may_lose() && self.is_reported(made)) {
+                found.add("caught_up", || format!("q{index} got it before #{number}"));
+            }
+            // The last value is that of another publisher, or a later one of this publisher.
+            let replaces = |other: &usize| {
+                all.get(*other).is_some_and(|of| {
+                    of.topic == made.topic && (of.node != made.node || *other > number)
+                })
+            };
+            let is_first = self.accepted.is_some_and(|accepted| start <= accepted);
+            if self.plan.wants == Wants::Last && is_first && !delivered.iter().any(replaces) {
+                found.add("caught_up", || {
+                    format!("q{index} got it without a value as new as #{number}")
+                });
+            }
+        }
+    }
+}

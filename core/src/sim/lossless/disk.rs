@@ -1,0 +1,89 @@
+//! The store of one station, with the time that its requests take.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::scenario::StationPlan;
+use crate::sim::generate::{ms, rng};
+use crate::sim::keys::Keys;
+use crate::sim::memory_store::MemoryStore;
+use crate::store::{Event, Rank, Request};
+use crate::{Instant, Rng, Station};
+
+/// The number, topic and rank of each publication that a commit has stored.
+pub(super) type Stored = Vec<(u64, Arc<str>, Rank)>;
+
+#[derive(Debug)]
+pub(super) struct Disk {
+    pub(super) store: MemoryStore,
+    backup: Option<MemoryStore>,
+    /// The request that is under way, and when it ends.
+    pending: Option<(Instant, Request)>,
+    longest_ms: u64,
+    rng: Rng,
+}
+
+impl Disk {
+    pub(super) fn new(seed: u64, station: usize, plan: &StationPlan) -> Self {
+        let mut store = MemoryStore::new(station as u8);
+        store.max_work = plan.store_work;
+        Self {
+            store,
+            backup: None,
+            pending: None,
+            longest_ms: plan.store_ms,
+            rng: rng(seed, &alloc::format!("disk {station}")),
+        }
+    }
+
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.pending.as_ref().map(|(due, _)| *due)
+    }
+
+    /// Takes the next request of a station. The error says how it breaks the interface.
+    pub(super) fn poll(&mut self, now: Instant, station: &mut Station) -> Result<(), &'static str> {
+        let Some(request) = station.poll_store(Keys::realm()) else {
+            return Ok(());
+        };
+        self.store.check(&request)?;
+        let due = now.saturating_add(ms(self.rng.between(0, self.longest_ms)));
+        match self.pending.replace((due, request)) {
+            Some(_) => Err("two requests are unanswered"),
+            None => Ok(()),
+        }
+    }
+
+    /// Completes the request that is under way.
+    pub(super) fn finish(&mut self) -> Option<(Event, Stored)> {
+        let (_, request) = self.pending.take()?;
+        let mut stored = Stored::new();
+        if let Request::Commit(commit) = &request
+            && !self.store.is_full
+        {
+            let entries = commit.entries.iter();
+            stored.extend(
+                entries.filter_map(|(entry, rank)| {
+                    Some((entry.number, entry.topic.clone(), (*rank)?))
+                }),
+            );
+        }
+        Some((self.store.serve(request), stored))
+    }
+
+    /// Drops the request that is under way. Returns whether it had entries to write.
+    pub(super) fn cut_power(&mut self) -> bool {
+        matches!(self.pending.take(), Some((_, Request::Commit(commit))) if !commit.entries.is_empty())
+    }
+
+    pub(super) fn back_up(&mut self) {
+        self.backup = Some(self.store.clone());
+    }
+
+    /// Replaces the store with its backup, and returns the number of its last entry.
+    pub(super) fn restore(&mut self) -> Option<u64> {
+        let is_full = self.store.is_full;
+        self.store = self.backup.take()?;
+        self.store.is_full = is_full;
+        Some(self.store.contents().extent.last)
+    }
+}
