@@ -102,7 +102,10 @@ class K:
     interest_bytes = 16
     id_low = 1
     flow_control = 1
+    batch = 4
     resend = 64
+    history = 256
+    credit_active_ms = 10_000
     mesh_label = b"TIDINGS-MESH-ID-V1"
     mesh_accepted_bytes = 512
     mesh_answer_ms = 1000

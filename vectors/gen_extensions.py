@@ -3,13 +3,24 @@
 from functools import partial
 
 import gen_frames
-from cast import frame
+from cast import NOW, REALM, frame
 from family import Family
 from model_cbor import enc
 from model_frames import FRAMES, travels
 from model_station import Json
 
-ALL_BITS = 63
+CREDIT, HISTORY = 128, 256
+PACED: Json = {
+    "id": 1,
+    "bytes": 65_536,
+    "items": 64,
+    "paced": "always",
+    "realm": REALM,
+    "since": 0,
+    "filter": "a/**",
+}
+# The entries of codes that only an implementation with `history` knows.
+HISTORY_CODES = ("closed_10.3_not_kept", "closed_10.4_not_stored")
 # Each frame's bit, and a value for each of its keys.
 EXAMPLES: dict[str, tuple[int, Json]] = {
     "sign_singly": (4, {"id": 2}),
@@ -19,6 +30,10 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "find_records": (8, {"id": 4, "key": bytes(range(32))}),
     "records": (8, {"id": 4, "reason": "unavailable", "records": b""}),
     "checkpoint": (32, {"id": 1, "position": gen_frames.POSITION}),
+    "subscribe_paced": (CREDIT, PACED | {"resume": gen_frames.POSITION, "history": "since"}),
+    "credit": (CREDIT, {"id": 1, "bytes": 131_072, "items": 128}),
+    "caught_up": (CREDIT, {"id": 1}),
+    "replayed": (CREDIT | HISTORY, {"id": 1}),
 }
 
 
@@ -30,9 +45,12 @@ def family() -> Family:
     f: Family = gen_frames.family()
     for kind, (bit, fields) in EXAMPLES.items():
         body, invalid = enc(frame(kind, **fields)), enc(frame(kind, x=1))
+        # An entry has no bit above 5 unless its frame needs one, so that fewer can be omitted.
+        all_bits = 63 if bit < CREDIT else 511
+        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT}.get(bit, 63 ^ bit)
         f.accept(kind, given(bit, "open", body), known=True)
-        f.accept(f"{kind}_with_all_bits", given(ALL_BITS, "open", body), known=True)
-        f.accept(f"{kind}_without_its_bit", given(ALL_BITS ^ bit, "open", body), known=False)
+        f.accept(f"{kind}_with_all_bits", given(all_bits, "open", body), known=True)
+        f.accept(f"{kind}_without_its_bit", given(without, "open", body), known=False)
         f.accept(f"{kind}_invalid_without_its_bit", given(0, "open", invalid), known=False)
         gen_frames.faults(f, partial(given, bit), "open", kind, fields, FRAMES[kind])
     answers = {
@@ -44,4 +62,34 @@ def family() -> Family:
         answers[f"closed_10.17_{reason}"] = frame("record_stored", id=3, reason=reason)
     for name, answer in answers.items():
         f.accept(name, given(8, "open", enc(answer)), known=True)
+    credit_and_history(f)
     return f
+
+
+def credit_and_history(f: Family) -> None:
+    for entry in f.entries:
+        if entry["name"] in HISTORY_CODES:
+            entry["capabilities"] = CREDIT | HISTORY
+    lowest, highest = ({"bytes": limit, "items": limit} for limit in (0, gen_frames.TOP))
+    variants: dict[str, Json] = {
+        "without_optional_keys": {},
+        "resume": {"resume": gen_frames.POSITION, "since": NOW},
+        "replay": {"paced": "replay"},
+        "lowest": lowest,
+        "highest": highest | {"id": gen_frames.TOP, "since": gen_frames.TOP},
+        "filter_that_breaks_section_7": {"filter": "a//b"},
+        **{f"history_{start}": {"history": start} for start in ("now", "since", "last")},
+    }
+    bodies = {
+        f"subscribe_paced_{name}": frame("subscribe_paced", **(PACED | change))
+        for name, change in variants.items()
+    }
+    bodies["credit_lowest"] = frame("credit", id=1, **lowest)
+    bodies["credit_highest"] = frame("credit", id=1, **highest)
+    for name, body in bodies.items():
+        f.accept(name, given(CREDIT, "open", enc(body)), known=True)
+    options = enc(frame("subscribe_paced", **PACED, options={}))
+    f.refuse("subscribe_paced_with_options", given(CREDIT, "open", options), "unknown_field")
+    checkpoint = enc(frame("checkpoint", **EXAMPLES["checkpoint"][1]))
+    f.accept("checkpoint_with_history", given(CREDIT | HISTORY, "open", checkpoint), known=True)
+    f.accept("checkpoint_with_only_credit", given(CREDIT, "open", checkpoint), known=False)

@@ -2,14 +2,15 @@
 
 from cast import BOB, REALM, TOPIC, publication
 from family import Family
+from gen_extensions import EXAMPLES
 from gen_frames import OPENING
 from script import Script, body
 
 
 class NodeScript(Script):
-    def __init__(self, family: Family) -> None:
+    def __init__(self, family: Family, **link: int) -> None:
         super().__init__(family, {"realm": REALM.hex(), "filter": TOPIC})
-        self.step({"connect": True}, "subscribe")
+        self.step({"connect": True, **link}, "subscribe")
 
     def receive(self, kind: str, *wanted: str, **change: object) -> None:
         self.step({"hex": body(kind, **change)}, *wanted)
@@ -48,7 +49,7 @@ def replaying(f: Family) -> NodeScript:
 
 def family() -> Family:
     f = Family("node", "WIRE.md section 9: the frames that a node sends.")
-    for add in (directions, positions, deadlines):
+    for add in (directions, positions, deadlines, credit_directions):
         add(f)
     return f
 
@@ -64,6 +65,25 @@ def directions(f: Family) -> None:
             s = accepted(f)
             s.receive(kind, *wanted)
             s.save(f"{kind}_from_a_station")
+
+
+def credit_directions(f: Family) -> None:
+    """The node's one subscription has the id 1, so it never used the id 2."""
+    for kind, capabilities, detail in (
+        ("subscribe_paced", 128, "unexpected_frame"),
+        ("credit", 128, "unexpected_frame"),
+        ("caught_up", 128, "unknown_id"),
+        ("replayed", 384, "unknown_id"),
+        ("checkpoint", 384, "unknown_id"),
+    ):
+        fields = EXAMPLES[kind][1] | {"id": 2}
+        s = NodeScript(f, capabilities=capabilities)
+        s.receive(kind, f"goodbye {detail}", **fields)
+        s.save(f"{kind}_from_a_station_with_its_bit")
+
+        s = NodeScript(f)
+        s.receive(kind, **fields)
+        s.save(f"{kind}_from_a_station_without_its_bit")
 
 
 def positions(f: Family) -> None:

@@ -6,12 +6,14 @@ import gen_batches
 import gen_calls
 import gen_cbor
 import gen_continuity
+import gen_credit
 import gen_extensions
 import gen_flow
 import gen_frames
 import gen_grants
 import gen_guess
 import gen_handshake
+import gen_history
 import gen_hub
 import gen_keys
 import gen_links
@@ -61,6 +63,8 @@ FAMILIES = (
     gen_station.family,
     gen_node.family,
     gen_mesh.family,
+    gen_credit.family,
+    gen_history.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,
 )

@@ -19,6 +19,7 @@ import model_links
 import model_mesh
 import model_node
 import model_outcomes
+import model_paced
 import model_seal
 import model_seal_limits
 import model_sources
@@ -169,6 +170,7 @@ def codes(entry):
 TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_guess.Guess, "ring": model_flow.Ring, "resume": model_resume.Resume, "liveness": model_links.Liveness, "backoff": model_links.Backoff, "outcomes": model_outcomes.Outcomes, "continuity": model_continuity.Continuity, "sources": model_sources.Sources}
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
 TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
+TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStation}
 
 FAMILIES = {
     "cbor": cbor,

@@ -197,10 +197,25 @@ FRAMES = {
         "records": (YES, lambda v: type(v) is bytes),
     },
     "checkpoint": {"id": (YES, an_id), "position": (YES, is_position)},
+    "subscribe_paced": {
+        "id": (YES, an_id),
+        "bytes": (YES, uint),
+        "items": (YES, uint),
+        "paced": (YES, choice("always", "replay")),
+        "realm": (YES, bytes_of("id_bytes")),
+        "since": (YES, uint),
+        "filter": (YES, text),
+        "resume": (NO, is_position),
+        "history": (NO, choice("now", "since", "last")),
+    },
+    "credit": {"id": (YES, an_id), "bytes": (YES, uint), "items": (YES, uint)},
+    "caught_up": {"id": (YES, an_id)},
+    "replayed": {"id": (YES, an_id)},
 }
 FRAMES["interest_single"] = dict(FRAMES["interest"])
 
-CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32}
+CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "replayed": 256}
+CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 
 
@@ -240,7 +255,7 @@ def read_frame(data, phase, capabilities=0):
     if phase == "open":
         if kind in HANDSHAKE:
             raise Refused("unexpected_frame")
-        if kind not in FRAMES or CAPABILITY.get(kind, 0) & ~capabilities:
+        if kind not in FRAMES or kind in CAPABILITY and not CAPABILITY[kind] & capabilities:
             return kind, None
         table = FRAMES[kind]
     else:

@@ -6,12 +6,14 @@ from model_frames import read_frame
 from model_station import Json
 
 FOR_STATIONS = ("subscribe", "unsubscribe", "publish", "interest", "interest_wanted")
+FOR_STATIONS_WITH_CREDIT = ("subscribe_paced", "credit")
 
 
 class Node:
     def __init__(self, config: Json) -> None:
         self.config = config
         self.now = 0
+        self.capabilities = 0
         self.last_id = 0
         self.position: Json = {}
         self.replay_left = 0
@@ -30,7 +32,7 @@ class Node:
         if overdue:
             self.end_link("liveness_lost", min(overdue)[1])
         if "connect" in step:
-            self.last_id = 1
+            self.last_id, self.capabilities = 1, step.get("capabilities", 0)
             resume = {"resume": dict(self.position)} if self.position else {}
             self.send("subscribe", id=1, options={}, **self.config, **resume)
             self.deadlines["subscribe_unanswered"] = self.now + K.subscribe_answer_ms
@@ -42,7 +44,7 @@ class Node:
             self.send("publish", id=self.last_id, route="all")
         elif "hex" in step:
             try:
-                self.receive(*read_frame(bytes.fromhex(step["hex"]), "open"))
+                self.receive(*read_frame(bytes.fromhex(step["hex"]), "open", self.capabilities))
             except Refused as error:
                 self.end_link("protocol_error", error.reason)
         if self.unanswered:
@@ -57,9 +59,13 @@ class Node:
         self.deadlines.clear()
         self.unanswered.clear()
 
-    def receive(self, kind: str, frame: Json) -> None:
-        if kind in FOR_STATIONS:
+    def receive(self, kind: str, frame: Json | None) -> None:
+        if frame is None:
+            return
+        if kind in FOR_STATIONS + FOR_STATIONS_WITH_CREDIT:
             raise Refused("unexpected_frame")
+        if kind in ("caught_up", "replayed", "checkpoint") and frame["id"] > self.last_id:
+            raise Refused("unknown_id")
         if kind == "ping":
             self.send("pong", nonce=frame["nonce"].hex())
         elif kind == "published":

@@ -19,7 +19,8 @@ def summary(sent: Json) -> str:
     position = sent.get("position") or sent.get("resume")
     details = [sent[key] for key in ("detail", "reason", "outcome", "offset") if sent.get(key)]
     if position:
-        details.append(f"{int(position['run'])}:{position['offset']}")
+        offset = f":{position['offset']}" if "offset" in position else ""
+        details.append(f"{int(position['run'])}{offset}")
     return " ".join(map(str, [sent["frame_type"], *details[:1]]))
 
 

@@ -49,6 +49,8 @@ families![
     ("links", traces::links::run),
     ("liveness", traces::liveness::run),
     ("mesh", traces::mesh::run),
+    ("credit", traces::paced::run),
+    ("history", traces::paced::run),
     ("node", traces::node::run),
     ("objects", wire::objects::run),
     ("order", traces::order::run),

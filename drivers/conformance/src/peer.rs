@@ -41,9 +41,14 @@ pub(crate) fn probing_client(
 
 /// Builds a station that probes as rarely as it can. Its run ids depend on `entropy`.
 pub(crate) fn station(config: StationConfig, entropy: u8) -> Result<Station> {
+    station_at(config, entropy, at(0))
+}
+
+/// Like `station`, for one that starts at `now`.
+pub(crate) fn station_at(config: StationConfig, entropy: u8, now: Now) -> Result<Station> {
     let config = config.allow_local(true).probe_every(PROBE_EVERY_MAX);
     let (seed, entropy) = (Seed::new([7; 32]), Entropy::from_hardware([entropy; 32]));
-    Ok(Station::new(config.build()?, seed, entropy, at(0)))
+    Ok(Station::new(config.build()?, seed, entropy, now))
 }
 
 /// Fires every deadline up to `to`, each at its own time.
@@ -118,18 +123,21 @@ impl Peer {
 
     /// Accepts the client's connection to its station number `index`.
     pub(crate) fn station(client: &mut Client, now: Now, index: u8) -> Result<Self> {
-        Self::answer(client, now, index, None)
+        Self::answer(client, now, index, 0, None)
     }
 
-    /// Like [`Self::station`], but can end the handshake with a refusal.
+    /// Like [`Self::station`], but can announce further `capabilities`, or end the handshake with a
+    /// refusal.
     pub(crate) fn answer(
         client: &mut Client,
         now: Now,
         index: u8,
+        capabilities: u64,
         refusal: Option<HandshakeRefusal>,
     ) -> Result<Self> {
         let key = key(index.wrapping_add(100));
-        let settings = local_settings(&key, Role::Station);
+        let mut settings = local_settings(&key, Role::Station);
+        settings.capabilities |= capabilities;
         let link = Link::accept(now.mono, settings, Binding::Local, [8; 32])?;
         let mut peer = Self::open(client, now, Some(StationRef(index.into())))?;
         let result = peer.handshake(client, now, link, &key, refusal);

@@ -11,6 +11,7 @@ pub(crate) mod mesh;
 pub(crate) mod node;
 pub(crate) mod order;
 pub(crate) mod outcomes;
+pub(crate) mod paced;
 pub(crate) mod resume;
 pub(crate) mod ring;
 pub(crate) mod sources;

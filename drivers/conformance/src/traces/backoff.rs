@@ -42,7 +42,7 @@ fn attempt(client: &mut Client, now: Now, station: u8, step: &Value) -> Result<N
         return Ok(now);
     }
     let refusal = (lived == 0).then_some(HandshakeRefusal::Full);
-    let mut peer = Peer::answer(client, now, station, refusal)?;
+    let mut peer = Peer::answer(client, now, station, 0, refusal)?;
     let end = at(millis(now.mono) + lived);
     advance(client, end)?;
     if lived > 0 && away {

@@ -18,7 +18,10 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         let now = step.now()?;
         advance(&mut client, now)?;
         match step.kind(&["connect", "disconnect", "hex", "publish", "timeout"])? {
-            "connect" => station = Some(Peer::station(&mut client, now, 0)?),
+            "connect" => {
+                let capabilities = step.optional_int("capabilities")?.unwrap_or(0);
+                station = Some(Peer::answer(&mut client, now, 0, capabilities, None)?);
+            }
             "disconnect" => station
                 .take()
                 .ok_or("the link is not up")?

@@ -78,13 +78,25 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "id": frame.id, "realm": frame.realm.to_string(), "filter": frame.filter,
             "resume": frame.resume.map(position), "options": {},
         }),
+        Frame::SubscribePaced(frame) => json!({
+            "id": frame.subscribe.id, "realm": frame.subscribe.realm.to_string(),
+            "filter": frame.subscribe.filter, "resume": frame.subscribe.resume.map(position),
+            "items": frame.limits.items, "bytes": frame.limits.bytes, "paced": frame.paced.text(),
+            "since": frame.since.as_millis(), "history": frame.history.map(|start| start.text()),
+        }),
+        Frame::Credit(frame) => json!({
+            "id": frame.id, "items": frame.limits.items, "bytes": frame.limits.bytes,
+        }),
         Frame::Subscribed(frame) => json!({
             "id": frame.id, "resume": resume(frame.resume)?, "position": position(frame.position),
         }),
         Frame::Refused(frame) => json!({
             "id": frame.id, "limit": frame.limit, "reason": frame.reason.text(),
         }),
-        Frame::Unsubscribe(id) | Frame::SignSingly(id) => json!({ "id": id }),
+        Frame::Unsubscribe(id)
+        | Frame::SignSingly(id)
+        | Frame::CaughtUp(id)
+        | Frame::Replayed(id) => json!({ "id": id }),
         Frame::Publish(frame) => json!({
             "id": frame.id, "route": frame.route.text(), "publication": object(frame.publication),
         }),

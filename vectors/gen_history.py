@@ -1,0 +1,199 @@
+"""history.json: a station that keeps its realm."""
+
+from cast import ALICE, EPOCH, NOW, OTHER
+from family import Family
+from gen_credit import BATCH, CREDIT, HISTORY, ROUTED, PacedScript, events
+
+CAPABLE = BATCH | CREDIT | HISTORY
+END = ("replayed", "caught_up")
+# The log has one run for offset 0, and another for the entries of each start.
+FIRST_RUN = "checkpoint 1:0"
+
+
+def stored(f: Family, topics: str, bob: int = CAPABLE) -> PacedScript:
+    """The log has one entry for each letter of `topics`, stored 1 s apart from `NOW` on."""
+    s = PacedScript(f)
+    s.connect("alice", CAPABLE)
+    s.connect("bob", bob)
+    for topic in topics:
+        s.publish(ROUTED, topic=topic)
+        s.now += 1000
+    return s
+
+
+def restart(s: PacedScript, store: str = "intact", bob: int = CAPABLE) -> None:
+    s.step({"restart": store})
+    s.connect("alice", CAPABLE)
+    s.connect("bob", bob)
+
+
+def family() -> Family:
+    f = Family("history", "WIRE.md section 9.11: a station that keeps a realm.")
+    for add in (refusals, starts, last_values, expiry, positions):
+        add(f)
+    return f
+
+
+def refusals(f: Family) -> None:
+    position = {"run": bytes(8), "offset": 1}
+    for kind, fields in (("replayed", {}), ("checkpoint", {"position": position})):
+        s = stored(f, "")
+        s.send("bob", kind, "goodbye unknown_id", id=1, **fields)
+        s.save(f"{kind}_from_a_node")
+
+    s = stored(f, "a")
+    s.paced("refused not_kept", history="since", realm=bytes(32))
+    s.save("another_realm_is_not_kept")
+
+    for bit, name, reason in ((HISTORY, "history", "not_kept"), (BATCH, "batch", "not_allowed")):
+        s = stored(f, "a", bob=CAPABLE ^ bit)
+        s.paced(f"refused {reason}", history="since")
+        s.save(f"history_is_refused_on_a_link_without_{name}")
+
+    for capabilities, reason in ((CAPABLE, "not_stored"), (CAPABLE ^ HISTORY, "draining")):
+        s = stored(f, "a")
+        s.connect("carol", capabilities)
+        s.step({"disk_full": True})
+        s.publish("goodbye draining")
+        s.publish(f"published {reason}", who=OTHER)
+        s.paced("subscribed 0:0", FIRST_RUN, "event 1", *END, history="since")
+        s.save(f"a_full_disk_refuses_as_{reason}_and_serves_reads")
+
+
+def starts(f: Family) -> None:
+    s = stored(f, "aaa")
+    s.paced("subscribed 0:0", FIRST_RUN, *events(1, 2, 3), *END, history="since")
+    s.publish(ROUTED, "event 4")
+    s.save("since_0_replays_everything")
+
+    for since, first in ((1000, 2), (1001, 3), (2001, 4)):
+        s = stored(f, "aaa")
+        replay = events(*range(first, 4))
+        s.paced(f"subscribed 0:{first - 1}", *replay, *END, history="since", since=NOW + since)
+        s.save(f"since_{since}_ms_starts_at_offset_{first}")
+
+    s = stored(f, "aa")
+    s.paced("subscribed 0:2", *END, history="now")
+    s.publish(ROUTED, "event 3")
+    s.save("now_starts_at_the_end")
+
+    s = stored(f, "")
+    s.paced("subscribed 0:0", *END, history="since")
+    s.publish(ROUTED, FIRST_RUN, "event 1")
+    s.save("an_empty_log_is_replayed_at_once")
+
+    s = stored(f, "abab")
+    s.paced("subscribed 0:0", FIRST_RUN, *events(1, 3), *END, history="since", filter="a")
+    s.save("a_replay_has_only_matching_topics")
+
+    s = stored(f, "aaa")
+    s.paced("subscribed 0:0", FIRST_RUN, "event 1", history="since", paced="replay", items=1)
+    s.publish(ROUTED)
+    s.credit(*events(2, 3), "replayed", items=3)
+    s.credit("event 4", "caught_up", items=4)
+    s.publish(ROUTED, "event 5")
+    s.save("replayed_marks_the_end_of_the_log_at_the_acceptance")
+
+    s = stored(f, "a")
+    s.inputs["config"]["ring_items"] = 2
+    s.paced("subscribed 0:1", "caught_up", items=0)
+    for _ in range(4):
+        s.publish(ROUTED)
+    s.credit(*events(2, 3, 4, 5))
+    s.save("a_slow_subscriber_reads_the_log_and_slows_nobody")
+
+
+def last_values(f: Family) -> None:
+    s = stored(f, "abab")
+    s.paced("subscribed 0:4", *events(0, 0), *END, history="last")
+    s.publish(ROUTED, "event 5")
+    s.save("last_sends_the_newest_of_each_topic")
+
+    s = stored(f, "abc")
+    s.paced("subscribed 0:3", "event", history="last", items=1)
+    s.credit(*events(0, 0), *END, items=3)
+    s.save("last_values_use_credit")
+
+    for name, change in (
+        ("a_lower_number_is_no_last_value", {"seq": 4}),
+        ("a_lower_epoch_is_no_last_value", {"seq": 6, "epoch": EPOCH - 1}),
+        ("a_greater_epoch_is_the_last_value", {"seq": 1, "epoch": EPOCH + 1}),
+    ):
+        s = stored(f, "")
+        s.publish(ROUTED, seq=5)
+        s.publish(ROUTED, topic="a", who=ALICE, **change)
+        s.paced("subscribed 0:2", "event", *END, history="last")
+        s.save(name)
+
+    s = stored(f, "aa")
+    s.connect("carol", CAPABLE)
+    s.publish(ROUTED, who=OTHER, seq=1)
+    s.paced("subscribed 0:3", "event", *END, history="last")
+    s.save("another_publisher_replaces_the_last_value")
+
+    s = stored(f, "ab")
+    s.subscribe("subscribed 0:2")
+    s.unsubscribe()
+    s.publish(ROUTED, topic="b")
+    s.paced("subscribed 0:3", *events(0, 3), *END, history="last", resume=(0, 2))
+    s.save("a_last_value_that_follows_in_the_stream_is_omitted")
+
+
+def expiry(f: Family) -> None:
+    def expired() -> PacedScript:
+        """Offset 2 expired at `NOW` + 901 s, which has passed. Bob's position is offset 1."""
+        s = stored(f, "a")
+        s.subscribe("subscribed 0:1")
+        s.unsubscribe()
+        s.publish(ROUTED)
+        s.now = 1_000_000
+        restart(s)
+        return s
+
+    for name, fields, wanted in (
+        ("history_has_expired_publications", {"since": NOW + 901_000}, ["event 2"]),
+        ("history_passes_over_what_expired_before_since", {"since": NOW + 901_001}, []),
+    ):
+        s = expired()
+        s.paced("subscribed 0:2", *wanted, *END, by="bob", history="now", resume=(0, 1), **fields)
+        s.save(name)
+
+    s = expired()
+    s.paced("subscribed 0:2", "skipped expired", "caught_up", resume=(0, 1))
+    s.save("an_expired_publication_is_skipped_without_history")
+
+    s = expired()
+    s.paced("subscribed 0:2", "event", *END, history="last", since=NOW + s.now)
+    s.save("a_last_value_does_not_expire")
+
+
+def positions(f: Family) -> None:
+    s = stored(f, "aa")
+    s.subscribe("subscribed 0:2")
+    restart(s)
+    s.publish(ROUTED)
+    s.paced("subscribed 0:3", "event 2", "checkpoint 1:2", "event 3", "caught_up", resume=(0, 1))
+    restart(s)
+    s.subscribe("subscribed 1:3", resume=(1, 3))
+    s.publish(ROUTED, "checkpoint 2:3", "event 4")
+    s.save("a_position_survives_restarts")
+
+    s = stored(f, "aa", bob=BATCH)
+    s.subscribe("subscribed 0:2")
+    s.unsubscribe()
+    s.subscribe("subscribed 0:2", "event 2", resume=(0, 1))
+    restart(s, bob=BATCH)
+    s.subscribe("subscribed 1", resume=(0, 2))
+    s.publish(ROUTED, "event 3")
+    s.save("a_link_without_history_has_a_new_run_after_a_restart")
+
+    s = stored(f, "a")
+    s.step({"backup": True})
+    s.publish(ROUTED)
+    s.subscribe("subscribed 0:2")
+    restart(s, "backup")
+    s.publish(ROUTED)
+    s.publish(ROUTED)
+    replay = ["checkpoint 0:0", "event 1", "checkpoint 2:1", *events(2, 3)]
+    s.paced("subscribed 1", *replay, "caught_up", resume=(0, 2))
+    s.save("a_position_that_a_backup_lacks_is_expired")
