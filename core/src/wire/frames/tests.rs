@@ -79,6 +79,7 @@ fn frames<'a>(parts: &'a Parts, lend: &'a [InterestEntry<'a>]) -> Vec<(Phase, Fr
     let version = (a % 255) as u8 + 1;
     let max_frame = 512 + (b % 0xff_fe00) as u32;
     let object = b"\xa1\x61k\x01";
+    let limits = CreditLimits { items: b, bytes: c };
     vec![
         (
             Phase::Opener,
@@ -215,6 +216,33 @@ fn frames<'a>(parts: &'a Parts, lend: &'a [InterestEntry<'a>]) -> Vec<(Phase, Fr
             }),
         ),
         (Phase::Established, Frame::InterestWanted),
+        (
+            Phase::Established,
+            Frame::SubscribePaced(SubscribePaced {
+                subscribe: Subscribe {
+                    id,
+                    realm: RealmId::new(*key),
+                    filter: &parts.text,
+                    resume: parts.flag.then_some(position),
+                },
+                limits,
+                paced: pick(parts, &[Pace::Always, Pace::Replay]),
+                since: WallMs::new(a),
+                history: pick(
+                    parts,
+                    &[
+                        None,
+                        Some(History::Now),
+                        None,
+                        Some(History::Since),
+                        Some(History::Last),
+                    ],
+                ),
+            }),
+        ),
+        (Phase::Established, Frame::Credit(Credit { id, limits })),
+        (Phase::Established, Frame::CaughtUp(id)),
+        (Phase::Established, Frame::Replayed(id)),
     ]
 }
 
@@ -239,6 +267,14 @@ fn encoded(frame: &Frame<'_>) -> Vec<u8> {
     body
 }
 
+/// Decodes with every capability, so that no frame of `frames` counts as unknown.
+fn decoded(body: &[u8], phase: Phase) -> Result<Frame<'_>, LinkError> {
+    match phase {
+        Phase::Established => Frame::decode_with(body, u64::MAX),
+        _ => Frame::decode(body, phase),
+    }
+}
+
 const PHASES: [Phase; 5] = [
     Phase::Opener,
     Phase::Challenge,
@@ -254,7 +290,7 @@ proptest! {
         for (phase, frame) in frames(&parts, &lend) {
             let body = encoded(&frame);
             prop_assert_eq!(cbor::check(&body, false), Ok(()), "{:?}", frame);
-            let read = Frame::decode(&body, phase);
+            let read = decoded(&body, phase);
             prop_assert!(read.is_ok(), "{:?}: {:?}", frame, read);
             let read = read.unwrap();
             prop_assert_eq!(read.frame_type(), frame.frame_type());
@@ -282,7 +318,7 @@ proptest! {
             let mut body = encoded(&frame);
             let at = at.index(body.len());
             body[at] = byte;
-            match Frame::decode(&body, phase) {
+            match decoded(&body, phase) {
                 Ok(Frame::Unknown(_)) | Err(_) => {}
                 Ok(read) => prop_assert_eq!(encoded(&read), body),
             }
