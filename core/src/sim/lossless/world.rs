@@ -313,7 +313,7 @@ impl<'a> World<'a> {
             for stored in self.history.stored_at(station) {
                 stored.removed = stored
                     .removed
-                    .or((stored.number <= extent.removed).then_some(at));
+                    .or_else(|| (stored.number <= extent.removed).then_some(at));
             }
         }
         Some(event)
@@ -331,7 +331,7 @@ impl<'a> World<'a> {
                         self.scenario.readers.iter().zip(&mut self.history.streams)
                     {
                         if self.scenario.host(plan.node) == host {
-                            stream.due.get_or_insert(self.net.true_time());
+                            stream.due.get_or_insert_with(|| self.net.true_time());
                         }
                     }
                 }
