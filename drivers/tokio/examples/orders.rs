@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use tidings::{Delivery, OnFull, Sources, Subscribe};
-use tidings_tokio::hub::config::{Config, Route};
+use tidings_tokio::hub::config::Config;
 use tidings_tokio::hub::{Event, Hub, Routes, Subscription};
 use tidings_tokio::{CheckpointFile, Node};
 
@@ -22,22 +22,14 @@ async fn main() -> Result<(), Error> {
 }
 
 pub(crate) async fn serve(config: &str, station: &str, path: &str) -> Result<(), Error> {
-    let mut wiring = Config::from_file(config)?.apply(&Hub::new())?;
+    let wiring = Config::from_file(config)?.apply(&Hub::new())?;
     for _ in 0..3 {
         tokio::spawn(pack(wiring.global["packer"].subscribe()?));
     }
 
-    // A paused link also holds back the outcomes of publications, so the archive has its own node.
-    let mut archive = wiring.clone();
-    let publishes = |route: &Route<_>| matches!(route, Route::Outbound { .. });
-    archive.routes.retain(|_, route| publishes(route));
-    wiring.routes.retain(|_, route| !publishes(route));
-    let (reader, writer) = (Node::connect(station).await?, Node::connect(station).await?);
-    let _archive =
-        Routes::start(&archive, &writer, |_, _, _| Err("no subscription".into())).await?;
-
+    let node = Node::connect(station).await?;
     let mut file = None;
-    let mut routes = Routes::start(&wiring, &reader, |_route, realm, filter| {
+    let mut routes = Routes::start(&wiring, &node, |_route, realm, filter| {
         let file = file.insert(CheckpointFile::open(path, realm, filter)?);
         let request = Subscribe::new(realm, filter, Sources::Open).on_full(OnFull::Pause);
         Ok(file.resume(request)?)

@@ -14,7 +14,7 @@ use super::checkpoints::Checkpoints;
 use crate::Subscription;
 
 pub(super) const LAG_ADVICE: &str =
-    "the checkpoint stays before the lag, so resume from it on a new node, with OnFull::Pause";
+    "the checkpoint stays before the lag, so resume from it with OnFull::Pause";
 
 /// Publishes a subscription's facts to a topic as tracked messages, and forwards its notices.
 ///

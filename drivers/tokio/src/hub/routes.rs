@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
 
 use tidings::{Delivery, Notice, RealmId, Subscribe};
 use tidings_common::timeouts;
@@ -16,8 +15,6 @@ use super::feed::{Feed, LAG_ADVICE, Output};
 use super::relay::{self, Local, Network};
 use super::status::{Progress, RouteStatus, Statuses};
 use crate::Node;
-use crate::engine::Engine;
-use crate::node::NodeHost;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -32,8 +29,6 @@ pub struct Routes {
     tasks: JoinSet<()>,
     updates: watch::Sender<Statuses>,
     statuses: watch::Receiver<Statuses>,
-    /// Each route from a subscription, with each live node that it has used.
-    readers: Vec<(String, Weak<Engine<NodeHost>>)>,
 }
 
 impl Routes {
@@ -55,9 +50,8 @@ impl Routes {
     /// accepted publishers, and resumes from the route's stored checkpoint, for example with
     /// [`CheckpointFile::resume`](crate::CheckpointFile::resume).
     ///
-    /// A route ends if its subscription lags, which [`tidings::OnFull::Pause`] prevents. A pause
-    /// also holds back the outcomes of the node's publications. So if the workers or a route
-    /// publish, they need another node.
+    /// A route ends if its subscription lags, which [`tidings::OnFull::Pause`] prevents. At a
+    /// station without credit, a pause also holds back the outcomes of the node's publications.
     ///
     /// # Errors
     /// `subscribe` failed, no station accepted a subscription, or a source topic is closed. No
@@ -76,23 +70,17 @@ impl Routes {
             });
             tasks.push(task.await.map_err(RouteError::of(name))?);
         }
-        let mut routes = Self::launch(tasks, &statuses)?;
-        for (name, route) in &wiring.routes {
-            routes.record_reader(name, route, node);
-        }
-        Ok(routes)
+        Self::launch(tasks, &statuses)
     }
 
     /// Starts one route again after it has ended. The other arguments are those of
     /// [`start`](Self::start). Cancel safe.
     ///
     /// A route from a subscription resumes from its latest checkpoint, whatever position
-    /// `subscribe` chooses. It needs a new node, because a node drops a fact that it has received
-    /// before as a copy.
+    /// `subscribe` chooses.
     ///
     /// # Errors
-    /// The route is unknown, still runs, or has subscribed on this node before. Also the errors of
-    /// `start`.
+    /// The route is unknown or still runs. Also the errors of `start`.
     pub async fn restart(
         &mut self,
         name: &str,
@@ -108,14 +96,6 @@ impl Routes {
         if !status.ended {
             return refuse("the route still runs; restart it after it has ended");
         }
-        let engine = Arc::downgrade(node.engine());
-        if self
-            .readers
-            .iter()
-            .any(|(route, used)| route == name && used.ptr_eq(&engine))
-        {
-            return refuse("this node would drop the replayed facts as copies; pass a new node");
-        }
         let progress = Progress::new(name, &self.updates);
         let task = task(route, node, progress, |realm, filter| {
             let request = subscribe(name, realm, filter)?;
@@ -125,7 +105,6 @@ impl Routes {
             })
         });
         let task = task.await.map_err(RouteError::of(name))?;
-        self.record_reader(name, route, node);
         self.spawn(vec![task])
     }
 
@@ -150,7 +129,6 @@ impl Routes {
             tasks: JoinSet::new(),
             updates: statuses.clone(),
             statuses: statuses.subscribe(),
-            readers: Vec::new(),
         };
         routes.spawn(tasks)?;
         Ok(routes)
@@ -164,14 +142,6 @@ impl Routes {
             self.tasks.spawn_on(task, &runtime);
         }
         Ok(())
-    }
-
-    fn record_reader(&mut self, name: &str, route: &Route<Delivery>, node: &Node) {
-        self.readers.retain(|(_, engine)| engine.strong_count() > 0);
-        if matches!(route, Route::Inbound { .. }) {
-            self.readers
-                .push((name.into(), Arc::downgrade(node.engine())));
-        }
     }
 }
 

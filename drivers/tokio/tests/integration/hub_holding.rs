@@ -180,7 +180,7 @@ async fn a_lag_ends_the_route_and_a_restart_recovers_the_facts() {
 
 #[tokio::test]
 async fn a_restarted_route_continues_with_the_fact_that_ended_it() {
-    let (station, router, peer) = network().await;
+    let (_station, router, peer) = network().await;
     let wiring = wiring(ONE_TOPIC);
     let mut routes = start(&wiring, &router).await;
     let mut worker = wiring.global["from_t"].subscribe().unwrap();
@@ -191,15 +191,9 @@ async fn a_restarted_route_continues_with_the_fact_that_ended_it() {
     status(&mut routes, "routes.in", |route| route.ended).await;
     publish(&peer, [3]).await;
 
-    let successor = up(node(4, &station)).await;
-    for (name, node, problem) in [
-        ("routes.in", &router, "new node"),
-        ("in", &successor, "unknown"),
-    ] {
-        let error = restart(&mut routes, name, &wiring, node).await.unwrap_err();
-        assert!(error.contains(problem), "{error}");
-    }
-    restart(&mut routes, "routes.in", &wiring, &successor)
+    let error = restart(&mut routes, "in", &wiring, &router).await;
+    assert!(error.unwrap_err().contains("unknown"));
+    restart(&mut routes, "routes.in", &wiring, &router)
         .await
         .unwrap();
     let error = restart(&mut routes, "routes.in", &wiring, &peer)
