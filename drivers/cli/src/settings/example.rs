@@ -17,6 +17,7 @@ gateways = []                          # node ids that may forward publications 
 peers = []                             # all stations of the mesh, as "tls://NODEID@HOST:7400"; may include this one
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
+slow_subscribers = "wait"              # "wait" slows publishers down for a slow reader; "skip" gives it a gap
 #data = "data"                         # the folder for records; without it a restart forgets them
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use tidings::{StationConfig, StationLimits};
+use tidings::{SlowSubscribers, StationConfig, StationLimits};
 use tidings_common::PeerAddress;
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
@@ -108,6 +108,10 @@ impl StationPart {
             section.duration("interest_interval", context),
             StationConfig::interest_interval,
         );
+        core.set(
+            slow_subscribers(section, context),
+            StationConfig::slow_subscribers,
+        );
         self.admission = AdmissionSettings::read(section, folder, context);
         self.backbone = BackboneSettings::read(section, folder, context);
         let table = section.section("limits", context);
@@ -170,4 +174,19 @@ fn metrics(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<Socke
     let address = parse::socket_address(&section.text("metrics", context)?);
     report_error(context, &section.key("metrics"), address.as_ref().err());
     address.ok()
+}
+
+fn slow_subscribers(
+    section: &mut Section<'_>,
+    context: &mut Context<'_>,
+) -> Option<SlowSubscribers> {
+    match section.text("slow_subscribers", context)?.as_str() {
+        "wait" => Some(SlowSubscribers::Wait),
+        "skip" => Some(SlowSubscribers::Skip),
+        _ => {
+            let key = section.key("slow_subscribers");
+            context.report(&key, "expected \"wait\" or \"skip\"");
+            None
+        }
+    }
 }

@@ -210,7 +210,8 @@ fn connection_limits_under_both_names_are_refused() {
 
 #[test]
 fn keys_reach_the_core_and_a_later_source_overrides_them() {
-    let text = "[station]\ninterest_interval = '7ms'\nprobe_every = 8\nmax_frame = 9000\n";
+    let text = "[station]\ninterest_interval = '7ms'\nprobe_every = 8\nmax_frame = 9000\n\
+                slow_subscribers = 'skip'\n";
     let mut station = parse(text).expect("valid").station;
     station
         .core
@@ -219,6 +220,7 @@ fn keys_reach_the_core_and_a_later_source_overrides_them() {
     let config = format!("{:?}", station.core(StationConfig::new(placeholder_key())));
     for setting in [
         "interest_interval: 7ms",
+        "slow_subscribers: Skip",
         "probe_every: 3s",
         "max_frame: 9000",
     ] {
