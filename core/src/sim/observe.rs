@@ -95,7 +95,7 @@ impl Run {
     }
 
     /// Credit shows on the wire when its reader reads, so such a reader has no other habit.
-    fn grants_credit(&self, sub: usize) -> bool {
+    pub(super) fn grants_credit(&self, sub: usize) -> bool {
         let sub = &self.subs[sub];
         let host = self.oracle.client_runs[sub.client_run].host;
         matches!(&self.net.hosts[host].kind, Some(Kind::Client(client)) if client.grants_for(sub.id))

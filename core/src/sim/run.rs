@@ -262,9 +262,23 @@ impl Run {
             self.publish_final_round();
         }
         self.resting = true;
-        self.run_until(self.net.true_time().saturating_add(second * 14));
+        self.run_until(self.net.true_time().saturating_add(second * 10));
+        // A reader with a tiny queue gets one item of credit per round trip.
+        let mut read = None;
+        while self.is_running() && read.replace(self.facts_read()) != read {
+            self.run_until(self.net.true_time().saturating_add(second * 4));
+        }
         self.finish();
         self.inspect(true);
+    }
+
+    fn facts_read(&self) -> usize {
+        let subs = self.subs.iter().enumerate();
+        let paced = subs.filter(|(index, _)| self.grants_credit(*index));
+        let items = paced.flat_map(|(_, sub)| &sub.items);
+        items
+            .filter(|(_, item)| matches!(item, StreamItem::Fact { .. }))
+            .count()
     }
 
     fn is_running(&self) -> bool {
