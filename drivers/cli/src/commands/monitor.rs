@@ -100,8 +100,10 @@ fn route(
             metrics::Metrics::of(&snapshot()).to_string(),
         ),
         "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
-        "/healthz" if station.status().accepting => (StatusCode::OK, TEXT, "ok\n".into()),
-        "/healthz" => (StatusCode::SERVICE_UNAVAILABLE, TEXT, "draining\n".into()),
+        "/healthz" => match health(&station.status()) {
+            Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
+            Err(cause) => (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n")),
+        },
         _ => (
             StatusCode::NOT_FOUND,
             TEXT,
@@ -114,4 +116,11 @@ fn route(
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     response
+}
+
+fn health(status: &tidings::StationStatus) -> Result<(), &'static str> {
+    if status.kept.iter().any(|kept| !kept.is_writable) {
+        return Err("cannot write a kept realm");
+    }
+    status.accepting.then_some(()).ok_or("draining")
 }

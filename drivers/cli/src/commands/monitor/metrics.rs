@@ -1,6 +1,7 @@
 //! A snapshot in the Prometheus text format.
 //!
-//! Label values are reason codes, table names and configured peers. Nodes cannot add a series.
+//! Label values are reason codes, table names, and configured peers and realms. Nodes cannot add a
+//! series.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -11,7 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
-use super::snapshot::{Counts, Snapshot};
+use super::snapshot::{Counts, Kept, Snapshot};
 
 type Labelled<M> = Family<[(&'static str, String); 1], M>;
 
@@ -46,7 +47,39 @@ impl Metrics {
         let backlog = peers().map(|peer| (&peer.id, peer.backlog));
         metrics.gauges("peer_connected", "peer", connected);
         metrics.gauges("peer_backlog", "peer", backlog);
+        metrics.kept(&station.kept);
         metrics
+    }
+
+    fn kept(&mut self, realms: &[Kept]) {
+        let each =
+            |value: fn(&Kept) -> u64| realms.iter().map(move |kept| (&kept.realm, value(kept)));
+        self.gauges("kept_bytes", "realm", each(|kept| kept.bytes));
+        self.gauges("kept_writable", "realm", each(|kept| kept.writable.into()));
+        let oldest = each(|kept| kept.oldest_ms.unwrap_or(0) / 1000);
+        self.gauges("kept_oldest_seconds", "realm", oldest);
+
+        let totals = |value: fn(&Kept) -> f64| {
+            let family = Labelled::<Counter<f64, AtomicU64>>::default();
+            for kept in realms {
+                let label = [("realm", kept.realm.clone())];
+                family.get_or_create(&label).inc_by(value(kept));
+            }
+            family
+        };
+        for (name, family) in [
+            ("kept_commits", totals(|kept| kept.commits as f64)),
+            (
+                "kept_commit_seconds",
+                totals(|kept| kept.commit_time_us as f64 / 1e6),
+            ),
+            (
+                "kept_damaged_reads",
+                totals(|kept| kept.damaged_reads as f64),
+            ),
+        ] {
+            self.0.register(name, help(name), family);
+        }
     }
 
     fn by_reason(&mut self, name: &str, counts: &Counts) {
@@ -94,6 +127,12 @@ fn help(name: &str) -> String {
         "dedup_full" => "Publications refused because the deduplication table was full",
         "events" => "Publications sent to subscribers",
         "faults" => "Invalid and duplicate publications",
+        "kept_bytes" => "The size of the realm's store",
+        "kept_commit_seconds" => "Time that the commits to the realm's store took",
+        "kept_commits" => "Commits that stored entries",
+        "kept_damaged_reads" => "Reads of the realm's store that met damage",
+        "kept_oldest_seconds" => "The age of the realm's oldest entry",
+        "kept_writable" => "1 unless the last commit to the realm's store failed",
         "lingers_cut" => "Filters whose recording for absent subscribers ended early",
         "max_lag" => "Publications of one topic that its slowest subscriber has not been sent",
         "peer_backlog" => "Publications that wait to be sent to the peer",

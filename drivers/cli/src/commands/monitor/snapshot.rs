@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings::store::KeptRealm;
 use tidings::{PeerStatus, StationLink};
 use tidings_tokio::{LimitReached, StationServer};
 
@@ -28,6 +29,9 @@ pub(crate) struct Snapshot {
     pub(crate) rejected_connections: Counts,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) peers: Vec<Peer>,
+    /// A station of 0.1.1 does not send this field.
+    #[serde(default)]
+    pub(crate) kept: Vec<Kept>,
     /// The links with the most unanswered publications come first.
     pub(crate) links: Vec<Link>,
     pub(crate) links_omitted: usize,
@@ -49,6 +53,23 @@ pub(crate) struct Peer {
     pub(crate) connected: bool,
     pub(crate) backlog: u64,
     pub(crate) last_error: Option<String>,
+}
+
+/// A kept realm.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Kept {
+    pub(crate) realm: String,
+    pub(crate) writable: bool,
+    pub(crate) entries: u64,
+    pub(crate) bytes: u64,
+    pub(crate) max_bytes: u64,
+    /// The age of the oldest entry. `None` if there is none.
+    pub(crate) oldest_ms: Option<u64>,
+    pub(crate) commits: u64,
+    /// The time of all those commits.
+    pub(crate) commit_time_us: u64,
+    pub(crate) failed_commits: u64,
+    pub(crate) damaged_reads: u64,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -100,6 +121,7 @@ impl Snapshot {
             rejected_connections: counts(rejected_connections(station)),
             tables: tables(station),
             peers: status.peers.iter().map(Peer::from).collect(),
+            kept: status.kept.iter().map(Kept::from).collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
             links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),
             topics_omitted: topics.len().saturating_sub(MAX_ROWS),
@@ -165,6 +187,25 @@ impl From<&PeerStatus> for Peer {
             connected: peer.connected,
             backlog: peer.backlog,
             last_error: peer.last_error.map(str::to_owned),
+        }
+    }
+}
+
+impl From<&KeptRealm> for Kept {
+    fn from(kept: &KeptRealm) -> Self {
+        let extent = kept.extent;
+        let oldest = extent.oldest_at.map(|at| at.as_millis());
+        Self {
+            realm: kept.realm.to_string(),
+            writable: kept.is_writable,
+            entries: extent.last.saturating_sub(extent.removed),
+            bytes: extent.bytes,
+            max_bytes: kept.retention.bytes,
+            oldest_ms: oldest.map(|at| format::now().saturating_sub(at)),
+            commits: kept.commits,
+            commit_time_us: kept.commit_time.as_micros() as u64,
+            failed_commits: kept.failed_commits,
+            damaged_reads: kept.damaged_reads,
         }
     }
 }

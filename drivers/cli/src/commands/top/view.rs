@@ -122,6 +122,9 @@ impl View {
         if !self.now.peers.is_empty() {
             sections.push(self.peers());
         }
+        if !self.now.kept.is_empty() {
+            sections.push(self.kept());
+        }
         sections
     }
 
@@ -193,6 +196,23 @@ impl View {
             ]
         });
         Section::new("peers", 0, ["id", "backlog", "state"], rows)
+    }
+
+    fn kept(&self) -> Section {
+        let rows = self.now.kept.iter().map(|kept| {
+            let commit = kept.commit_time_us.checked_div(kept.commits);
+            [
+                format!("{:.8}", kept.realm),
+                bytesize::ByteSize(kept.bytes).to_string(),
+                kept.oldest_ms.map(millis).unwrap_or_default(),
+                commit
+                    .map(|us| format!("{:.1} ms", us as f64 / 1000.0))
+                    .unwrap_or_default(),
+                if kept.writable { "ok" } else { "not writable" }.to_owned(),
+            ]
+        });
+        let header = ["realm", "size", "oldest", "commit", "state"];
+        Section::new("kept realms", 0, header, rows)
     }
 }
 
