@@ -6,6 +6,7 @@ mod changes;
 pub(crate) mod config;
 mod defaults;
 pub(crate) mod example;
+pub(crate) mod keep;
 pub(crate) mod node_args;
 pub(crate) mod sealing;
 pub(crate) mod station;

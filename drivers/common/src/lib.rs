@@ -41,6 +41,7 @@ mod settings;
 mod shared_keys;
 mod state_file;
 mod static_resolver;
+mod store_threads;
 #[doc(hidden)]
 pub mod tcp;
 pub mod timeouts;
@@ -92,5 +93,6 @@ pub use self::{
     resolver::ResolverThread,
     run::{Run, keys_pending, links_up, log_subscription},
     settings::{NodeParts, StationParts},
+    store_threads::{StoreMessage, StoreThreads, Stores},
     transport::{MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block},
 };

@@ -5,6 +5,7 @@ use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
 };
 
+use crate::StoreThreads;
 use crate::random::top_up;
 
 /// A state machine that a driver can run.
@@ -31,6 +32,9 @@ pub trait Run: Machine {
     /// Mixes fresh system randomness into the machine's entropy. Call it before `LinkEvent::Up` and
     /// before a publication that draws entropy, so that clones of a process use different nonces.
     fn refresh_entropy(&mut self) {}
+
+    /// Calls [`StoreThreads::poll`]. A client has no stores.
+    fn poll_stores(&mut self, _stores: &StoreThreads) {}
 }
 
 impl Run for Client {
@@ -77,6 +81,10 @@ impl Run for Station {
 
     fn dialled_peer(&self, station: StationRef) -> Option<NodeId> {
         self.peer_id(station)
+    }
+
+    fn poll_stores(&mut self, stores: &StoreThreads) {
+        stores.poll(self);
     }
 }
 

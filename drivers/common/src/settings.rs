@@ -11,7 +11,7 @@ use tidings_tls::{NodeKey, Tls};
 
 use crate::{
     AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress,
-    PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress,
+    PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress, Stores,
 };
 
 /// A node's key, its settings and its stations.
@@ -177,6 +177,7 @@ pub struct StationSettings {
     peers: Vec<PeerAddress>,
     connection_limits: ConnectionLimits,
     reporter: Reporter,
+    stores: Stores,
 }
 
 /// The parts from which a driver starts a station.
@@ -212,6 +213,7 @@ impl StationSettings {
             listen: None,
             peers: Vec::new(),
             connection_limits: ConnectionLimits::default(),
+            stores: Stores::default(),
             reporter: Reporter::default(),
         }
     }
@@ -258,6 +260,24 @@ impl StationSettings {
     /// Default 50 ms, at most 500 ms.
     pub fn interest_interval(self, interval: Duration) -> Self {
         self.configure(|config| config.interest_interval(interval))
+    }
+
+    /// Keeps the realm of `store` on disk, within `retention`. Call it once for each realm.
+    ///
+    /// The station answers a publication of that realm once it is on disk, and serves the realm's
+    /// history. The store runs on a thread of its own, and closes with the station. Subscribers
+    /// resume after a restart only if the station has the same key.
+    #[cfg(feature = "log-store")]
+    pub fn keep(mut self, store: crate::LogStore, retention: tidings::store::Retention) -> Self {
+        self.config = self.config.keep(store.realm(), retention, store.contents());
+        self.stores.insert(store);
+        self
+    }
+
+    /// Takes out the stores, for the driver to run.
+    #[doc(hidden)]
+    pub fn take_stores(&mut self) -> Stores {
+        std::mem::take(&mut self.stores)
     }
 
     /// Sets the connection limits, per address and in total.

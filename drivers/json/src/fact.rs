@@ -41,6 +41,9 @@ fn put_fact(object: &mut Object<'_>, fact: &Delivery) {
     };
     fields.put_origin(object);
     object.put("late", fact.late());
+    if fact.historic() {
+        object.put("historic", true);
+    }
     fields.put_payload(object);
 }
 

@@ -17,6 +17,7 @@
 //! |---|---|
 //! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
+//! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `sim` | the simulator, as `tidings::sim` |
 //!
 //! # In your own event loop
@@ -46,10 +47,11 @@ pub use poll_driver::PollDriver;
 pub use server::StationServer;
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
+pub use tidings::store::Retention;
 pub use tidings::{
     self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
-    OnFull, Outcome, Publish, RealmId, Refusal, Refused, Sources, StationConfig, StationLimits,
-    Subscribe,
+    OnFull, Outcome, Publish, RealmId, Refusal, Refused, SlowSubscribers, Sources, Start,
+    StationConfig, StationLimits, Subscribe,
 };
 #[cfg(feature = "files")]
 #[doc(inline)]
@@ -66,4 +68,6 @@ pub use tidings_common::{
 };
 #[cfg(feature = "files")]
 pub use tidings_common::{CheckpointFile, CheckpointFileError};
+#[cfg(feature = "log-store")]
+pub use tidings_common::{LogStore, LogStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

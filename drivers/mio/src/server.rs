@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use mio::net::TcpListener;
 use mio::{Registry, Token};
-use tidings::{DeadLetter, NodeId, Now, RealmId, RealmInfo, Station, StationStatus, TopicInfo};
+use tidings::{
+    ConfigError, DeadLetter, NodeId, Now, RealmId, RealmInfo, Station, StationStatus, TopicInfo,
+};
 use tidings_common::{
     ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
-    StartError, StationSettings, tcp, timeouts,
+    StartError, StationSettings, StoreMessage, tcp, timeouts,
 };
 use tidings_tls::TlsFaults;
 
@@ -20,13 +22,20 @@ impl PollDriver<Station> {
     /// Creates a station that registers its sockets with `registry`, using tokens from `first`
     /// upwards. Also returns the bound address.
     ///
+    /// This driver starts no thread for the store of a kept realm. Serve one with
+    /// [`tidings::store`] and [`Self::with`].
+    ///
     /// # Errors
-    /// [`StartError`].
+    /// [`StartError`], also for settings that contain a store.
     pub fn station(
-        settings: StationSettings,
+        mut settings: StationSettings,
         registry: &Registry,
         first: Token,
     ) -> Result<(Self, SocketAddr), StartError> {
+        if !settings.take_stores().is_empty() {
+            let (setting, must) = ("keep", "used with StationServer, which runs the stores");
+            return Err(ConfigError { setting, must }.into());
+        }
         let parts = settings.build()?;
         let (listener, address) = tcp::listen(parts.listen.socket, None)?;
         let (station, clock, tls) = (parts.station, parts.clock, parts.tls);
@@ -89,20 +98,25 @@ impl StationServer {
     ///
     /// # Errors
     /// [`StartError`].
-    pub fn start(settings: StationSettings) -> Result<Self, StartError> {
-        let secure = settings.is_secure();
+    pub fn start(mut settings: StationSettings) -> Result<Self, StartError> {
+        let (secure, stores) = (settings.is_secure(), settings.take_stores());
         // A station needs no resolver.
         let resolver = ResolverThread::default();
         let (shared, address) = Shared::start("tidings-station", resolver, |registry| {
             PollDriver::station(settings, registry, SOCKETS)
         })?;
         let id = shared.lock().driver.machine().id();
-        Ok(Self {
-            shared,
+        let server = Self {
+            shared: Arc::clone(&shared),
             id,
             address,
             secure,
-        })
+        };
+        let deliver = move |message| handle_store(&shared, message);
+        let started = server.shared.lock().stores.start(stores, deliver);
+        // This wakes the event loop, which then polls the station for the stores.
+        server.with(|_, _| {});
+        started.map(|()| server)
     }
 
     /// The station's id.
@@ -205,7 +219,8 @@ impl StationServer {
         self.close();
     }
 
-    /// Stops listening, closes all links and waits up to 2 s for the sockets to close.
+    /// Stops listening, closes all links and waits up to 2 s for the sockets and the stores of kept
+    /// realms to close.
     pub fn close(&self) {
         self.shared.close();
     }
@@ -213,6 +228,18 @@ impl StationServer {
     /// Drops all sockets without a goodbye, to simulate a crash, and waits until they are closed.
     pub fn kill(&self) {
         self.shared.kill();
+    }
+}
+
+fn handle_store(shared: &Shared<Station>, message: StoreMessage) {
+    let state = &mut *shared.lock();
+    let stores = &mut state.stores;
+    state
+        .driver
+        .with(|station, now| stores.handle(station, now, message));
+    shared.wake(state);
+    if state.stores.is_closed() {
+        shared.changed.notify_all();
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant as Host};
 
 use mio::{Events, Poll, Registry, Token, Waker};
 use tidings::{Action, AskId, Instant, Outcome, Question, Ready, Ticket};
-use tidings_common::{ResolverThread, Run, StartError, Step, timeouts};
+use tidings_common::{ResolverThread, Run, StartError, Step, StoreThreads, timeouts};
 
 use crate::poll_driver::{PollDriver, STEPS};
 
@@ -24,6 +24,8 @@ pub(crate) struct State<M> {
     pub(crate) driver: PollDriver<M>,
     /// The outcome for each live `Pending`.
     pub(crate) tickets: BTreeMap<Ticket, Option<Outcome>>,
+    /// The stores of a station's kept realms.
+    pub(crate) stores: StoreThreads,
     /// Set while the thread is polling or about to poll, with its deadline.
     asleep: Option<Option<Instant>>,
     /// Completed iterations of the event loop.
@@ -35,6 +37,9 @@ pub(crate) struct State<M> {
 impl<M: Run> State<M> {
     /// Takes one step. Outcomes arrive by the hundred and are cheap, so they do not count as steps.
     fn step(&mut self) -> Step {
+        // The step polls the actions that this queues.
+        let poll_stores = |machine: &mut M| machine.poll_stores(&self.stores);
+        self.driver.connections.take(poll_stores, |()| true);
         loop {
             match self.driver.step() {
                 Step::Hand(Action::Settle { ticket, outcome }) => {
@@ -78,6 +83,7 @@ impl<M: Run + Send + 'static> Shared<M> {
             state: Mutex::new(State {
                 driver,
                 tickets: BTreeMap::new(),
+                stores: StoreThreads::default(),
                 asleep: None,
                 turns: 0,
                 ended: false,
@@ -176,7 +182,7 @@ impl<M: Run + Send + 'static> Shared<M> {
 
     fn await_end(&self) {
         self.wait(&self.changed, timeouts::CLOSE, |state| {
-            state.ended.then_some(())
+            (state.ended && state.stores.is_closed()).then_some(())
         });
     }
 
@@ -249,6 +255,7 @@ impl<M: Run + Send + 'static> Drop for End<'_, M> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.driver.kill();
+        state.stores.stop();
         state.ended = true;
         drop(state);
         self.0.items.notify_all();

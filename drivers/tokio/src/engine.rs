@@ -15,7 +15,7 @@ use tidings::{
     Action, Binding, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready,
     StationRef, Turn,
 };
-use tidings_common::{Clock, IoCounters, LinkTask, Reporter, Run, timeouts};
+use tidings_common::{Clock, IoCounters, LinkTask, Reporter, Run, StoreThreads, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -119,6 +119,8 @@ pub(crate) struct State<H> {
     paused: BTreeSet<LinkId>,
     /// Whether a listener's socket is still open.
     pub(crate) listening: bool,
+    /// The stores of a station's kept realms.
+    pub(crate) stores: StoreThreads,
     /// TLS failures, by reason.
     pub(crate) tls_faults: TlsFaults,
     /// The deadline that the timer task is sleeping for.
@@ -153,7 +155,7 @@ impl<H: Host> State<H> {
     }
 
     fn all_closed(&self) -> bool {
-        self.links.is_empty() && !self.listening
+        self.links.is_empty() && !self.listening && self.stores.is_closed()
     }
 
     /// Dispatches the core's actions. The calling link `own` gathers its output itself and is not
@@ -213,6 +215,7 @@ impl<H: Host> Engine<H> {
                 links: BTreeMap::new(),
                 paused: BTreeSet::new(),
                 listening: false,
+                stores: StoreThreads::default(),
                 tls_faults: TlsFaults::default(),
                 armed: None,
             }),
@@ -272,6 +275,12 @@ impl<H: Host> Engine<H> {
         let result = call(&mut state, &mut after);
         state.dispatch(self, own, &mut after);
         while state.host.after_actions(self) {
+            state.dispatch(self, None, &mut after);
+        }
+        if !state.stores.is_closed() {
+            let state = &mut *state;
+            state.host.machine().poll_stores(&state.stores);
+            // The link `own` has gathered its output already, so it may need waking too.
             state.dispatch(self, None, &mut after);
         }
         let deadline = state.host.machine().poll_timeout();
@@ -338,6 +347,7 @@ impl<H: Host> Engine<H> {
                 return;
             }
             state.lifecycle = lifecycle;
+            state.stores.stop();
             call(state, self.clock.now(), after);
             for entry in state.links.values_mut() {
                 // This also closes links that are still in their handshake.
@@ -350,7 +360,7 @@ impl<H: Host> Engine<H> {
         self.changed.notify_waiters();
     }
 
-    /// Waits until every socket is closed, 2 s at most. Cancel safe.
+    /// Waits until every socket and store is closed, 2 s at most. Cancel safe.
     pub(crate) async fn ended(self: &Arc<Self>) {
         self.wait(timeouts::CLOSE, |state| state.all_closed().then_some(()))
             .await;

@@ -22,6 +22,7 @@
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |
+//! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `sim` | the simulator, as `tidings::sim` |
 
 /// Compiles the programs of the guide.
@@ -58,10 +59,11 @@ pub use publisher::Publisher;
 pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
+pub use tidings::store::Retention;
 pub use tidings::{
     self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
-    OnFull, Outcome, Publish, RealmId, Refusal, Refused, Sources, StationConfig, StationLimits,
-    Subscribe,
+    OnFull, Outcome, Publish, RealmId, Refusal, Refused, SlowSubscribers, Sources, Start,
+    StationConfig, StationLimits, Subscribe,
 };
 #[cfg(feature = "files")]
 #[doc(inline)]
@@ -78,6 +80,8 @@ pub use tidings_common::{
 };
 #[cfg(any(feature = "files", feature = "hub"))]
 pub use tidings_common::{CheckpointFile, CheckpointFileError};
+#[cfg(feature = "log-store")]
+pub use tidings_common::{LogStore, LogStoreError};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -18,7 +18,7 @@ use tidings::{
 };
 use tidings_common::{
     ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, PeerAddress,
-    PeerError, RejectedConnections, StationSettings, tcp, timeouts,
+    PeerError, RejectedConnections, StationSettings, Stores, tcp, timeouts,
 };
 use tidings_tls::{Tls, TlsFaults};
 use tokio::net::{TcpListener, TcpStream};
@@ -109,6 +109,13 @@ impl StationServerBuilder {
         self.configure(|config| config.probe_every(every))
     }
 
+    /// Keeps the realm of `store` on disk. See [`StationSettings::keep`].
+    #[cfg(feature = "log-store")]
+    pub fn keep(mut self, store: crate::LogStore, retention: crate::Retention) -> Self {
+        self.settings = self.settings.keep(store, retention);
+        self
+    }
+
     /// Reserves a slot for a realm, so that other realms cannot crowd it out.
     pub fn pin(self, realm: RealmId) -> Self {
         self.configure(|config| config.pin(realm))
@@ -148,8 +155,9 @@ impl StationServerBuilder {
         clippy::unused_async,
         reason = "listening is asynchronous on other transports"
     )]
-    pub async fn start(self) -> Result<StationServer, StartError> {
+    pub async fn start(mut self) -> Result<StationServer, StartError> {
         let runtime = crate::runtime::current()?;
+        let stores = self.settings.take_stores();
         let parts = self.settings.build()?;
         crate::runtime::check_drivers()?;
         let (listener, address) = tcp::listen(parts.listen.socket, self.tuning.socket_buffers)?;
@@ -173,14 +181,30 @@ impl StationServerBuilder {
         engine
             .runtime
             .spawn(accept(handle, listener, parts.tls, limiter.clone()));
-        Ok(StationServer {
+        let server = StationServer {
             engine,
             id,
             address,
             secure: parts.listen.secure,
             limiter,
-        })
+        };
+        start_stores(&server.engine, stores)?;
+        Ok(server)
     }
+}
+
+fn start_stores(engine: &Arc<Engine<StationHost>>, stores: Stores) -> Result<(), StartError> {
+    let shared = Arc::clone(engine);
+    let deliver = move |message| {
+        let is_closed = shared.with(|state, now| {
+            state.stores.handle(&mut state.host.station, now, message);
+            state.stores.is_closed()
+        });
+        if is_closed {
+            shared.wake_timer();
+        }
+    };
+    engine.with(|state, _| state.stores.start(stores, deliver))
 }
 
 /// Tells the engine on drop that the listening socket is closed.
@@ -428,8 +452,8 @@ impl StationServer {
         self.close().await;
     }
 
-    /// Stops listening, closes all links and waits up to 2 s for the sockets to close. The call may
-    /// be repeated or cancelled.
+    /// Stops listening, closes all links and waits up to 2 s for the sockets and the stores of kept
+    /// realms to close. The call may be repeated or cancelled.
     pub async fn close(&self) {
         self.engine.begin_close();
         self.engine.ended().await;

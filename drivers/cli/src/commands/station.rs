@@ -18,7 +18,7 @@ use super::monitor::snapshot::rejected_connections;
 use crate::files::keyfile;
 use crate::settings::station::DEFAULT_LISTEN;
 use crate::startup::node::counter;
-use crate::startup::station::start;
+use crate::startup::station::{key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
@@ -34,7 +34,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs `tidings station`.
 pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     let settings = args.into_settings()?;
-    let key_file = settings.key.as_deref();
+    let key_file = key_file(&settings)?;
+    let key_file = key_file.as_deref();
     let key = keyfile::load_or_generate(key_file)?;
     let monitor = settings.metrics.map(Monitor::bind).transpose()?;
     let mut builder = StationServer::builder(key)

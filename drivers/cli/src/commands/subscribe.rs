@@ -3,13 +3,14 @@
 pub(super) mod args;
 mod audit;
 mod checkpoints;
+mod history;
 mod missing;
 mod output;
 mod print;
 mod reader;
 mod template;
 
-use tidings::{OnFull, RealmId, Sources, Subscribe, topic};
+use tidings::{OnFull, RealmId, Sources, Start, Subscribe, topic};
 use tidings_common::CheckpointFile;
 use tidings_common::files::SourcesFile;
 
@@ -59,7 +60,10 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .mode(args.mode.into())
         .on_full(OnFull::Pause);
     if let Some(file) = &position_file {
-        request = file.resume(request)?;
+        request = file.resume(request)?.history(Start::Now);
+    }
+    if let Some(start) = args.history.start() {
+        request = request.history(start);
     }
     let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
         return Ok(stopped_early(&args));

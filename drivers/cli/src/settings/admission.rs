@@ -18,7 +18,7 @@ const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only no
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct AdmissionSettings {
-    /// Keep records in this folder, so that memberships and revocations survive a restart
+    /// The folder for kept realms, and for records such as memberships and revocations
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
     pub(crate) data: Option<PathBuf>,
     /// A realm and its key, as tidings realm create prints them; repeatable

@@ -8,7 +8,7 @@ pub(crate) const TEXT: &str = r#"# Settings of a tidings station and node. Every
 
 [station]                              # tidings station --config FILE
 listen = "tcp://127.0.0.1:7400"        # this host only; use "tls://0.0.0.0:7400" on a network
-#key = "station.key"                   # from tidings keygen; without it the node id changes on every start
+#key = "station.key"                   # from tidings keygen; without it or keep, the node id changes on every start
 #metrics = "127.0.0.1:7401"            # serve /metrics, /healthz and /status here, without authentication
 probe_every = "30s"                    # keepalive interval; two missed answers close the link
 max_frame = "1MiB"                     # the longest frame that the station accepts
@@ -17,8 +17,10 @@ gateways = []                          # node ids that may forward publications 
 peers = []                             # all stations of the mesh, as "tls://NODEID@HOST:7400"; may include this one
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
-slow_subscribers = "wait"              # "wait" slows publishers down for a slow reader; "skip" gives it a gap
-#data = "data"                         # the folder for records; without it a restart forgets them
+#data = "data"                         # the folder for kept realms and records; without it a restart forgets records
+keep = []                              # realms to store in that folder, as "REALM" for 24h or "REALM=7d"
+keep_bytes = "4GiB"                    # the size at which a kept realm removes its oldest entries
+slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use tidings::{SlowSubscribers, StationConfig, StationLimits};
+use tidings::{StationConfig, StationLimits};
 use tidings_common::PeerAddress;
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
@@ -11,6 +11,7 @@ use super::admission::AdmissionSettings;
 use super::backbone::BackboneSettings;
 use super::changes::Changes;
 use super::defaults;
+use super::keep::KeepSettings;
 use super::readers::{
     Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
     report_setting,
@@ -57,6 +58,7 @@ pub(crate) struct StationPart {
     pub(crate) peers: Vec<String>,
     pub(crate) mesh_name: Option<String>,
     pub(crate) admission: AdmissionSettings,
+    pub(crate) keep: KeepSettings,
     pub(crate) backbone: BackboneSettings,
     pub(crate) limits: StationLimits,
     pub(super) connection_limits: ConnectionLimits,
@@ -88,7 +90,7 @@ impl StationPart {
         let core = &mut self.core;
         self.listen = section.text("listen", context);
         self.key = file_path(section, "key", folder, context, |file| keyfile::load(file));
-        self.metrics = metrics(section, context);
+        self.metrics = parsed(section, "metrics", context, parse::socket_address);
         core.set(
             section.duration("probe_every", context),
             StationConfig::probe_every,
@@ -108,11 +110,17 @@ impl StationPart {
             section.duration("interest_interval", context),
             StationConfig::interest_interval,
         );
+        self.admission = AdmissionSettings::read(section, folder, context);
+        self.keep = KeepSettings::read(section, context);
         core.set(
-            slow_subscribers(section, context),
+            parsed(
+                section,
+                "slow_subscribers",
+                context,
+                parse::slow_subscribers,
+            ),
             StationConfig::slow_subscribers,
         );
-        self.admission = AdmissionSettings::read(section, folder, context);
         self.backbone = BackboneSettings::read(section, folder, context);
         let table = section.section("limits", context);
         self.limits = bounds(table, context, StationLimits::default(), STATION_LIMITS);
@@ -127,6 +135,8 @@ impl StationPart {
             None
         } else if !self.peers.is_empty() || self.mesh_name.is_some() {
             Some("a backbone replaces the mesh. remove the peers and the mesh name")
+        } else if !self.keep.is_empty() {
+            Some("a backbone stores the publications itself. remove the keep setting")
         } else {
             let data = self.admission.data.as_ref();
             data.map(|_| "a backbone stores the records itself. remove the data folder setting")
@@ -170,23 +180,14 @@ fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> Co
     limits
 }
 
-fn metrics(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<SocketAddr> {
-    let address = parse::socket_address(&section.text("metrics", context)?);
-    report_error(context, &section.key("metrics"), address.as_ref().err());
-    address.ok()
-}
-
-fn slow_subscribers(
+/// Reads an optional string and converts it with `parse`.
+fn parsed<T>(
     section: &mut Section<'_>,
+    key: &'static str,
     context: &mut Context<'_>,
-) -> Option<SlowSubscribers> {
-    match section.text("slow_subscribers", context)?.as_str() {
-        "wait" => Some(SlowSubscribers::Wait),
-        "skip" => Some(SlowSubscribers::Skip),
-        _ => {
-            let key = section.key("slow_subscribers");
-            context.report(&key, "expected \"wait\" or \"skip\"");
-            None
-        }
-    }
+    parse: fn(&str) -> Result<T, String>,
+) -> Option<T> {
+    let value = parse(&section.text(key, context)?);
+    report_error(context, &section.key(key), value.as_ref().err());
+    value.ok()
 }

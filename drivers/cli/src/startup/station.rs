@@ -1,16 +1,48 @@
-//! Starts a station on its backbone, on its record store, or in memory.
+//! Starts a station on its backbone, on its data folder, or in memory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use bytesize::ByteSize;
+use tidings::RealmId;
 use tidings_nats::BackboneError;
-use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
+use tidings_tokio::{LogStore, RecordStore, Retention, StationServer, StationServerBuilder};
 
 use super::failure::start_failure;
-use crate::settings::admission::AdmissionSettings;
+use crate::files::keyfile;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
+use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
+
+/// The key of a station that keeps realms, in its data folder.
+const KEY_FILE: &str = "station.key";
+
+/// Returns the station's key file. A station that keeps a realm needs a lasting node id, so without
+/// `--key` this creates a key in the data folder.
+pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failure> {
+    if settings.keep.is_empty() {
+        return Ok(settings.key.clone());
+    }
+    if let Some(why) = settings.backbone_conflict() {
+        return Err(Failure::usage(format!("cannot keep a realm: {why}")));
+    }
+    let folder = settings.admission.data.as_ref().ok_or_else(|| {
+        Failure::usage("cannot keep a realm without a data folder. add --data DIR")
+    })?;
+    let file = folder.join(KEY_FILE);
+    if settings.key.is_none() && !file.exists() {
+        std::fs::create_dir_all(folder).map_err(|error| {
+            folder_failure(
+                folder,
+                format!("{error}. check the path and its permissions"),
+            )
+        })?;
+        keyfile::create(&file)?;
+        log(format_args!("created the key {}", file.display()));
+    }
+    Ok(Some(settings.key.clone().unwrap_or(file)))
+}
 
 /// Applies the settings and starts the station. Returns `None` if a signal ends the wait for the
 /// backbone.
@@ -21,7 +53,7 @@ pub(crate) async fn start(
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
         true => Shutdown::cancels(start_on_backbone(settings, builder)).await,
-        false => Some(start_locally(&settings.admission, builder).await),
+        false => Some(start_locally(settings, builder).await),
     };
     let station = started.transpose()?;
     if let Some(address) = station.as_ref().map(StationServer::local_addr)
@@ -58,23 +90,50 @@ async fn start_on_backbone(
     })
 }
 
-/// Starts the station, with its record store if it has a data folder.
+/// Starts the station, with its stores if it has a data folder.
 async fn start_locally(
-    admission: &AdmissionSettings,
-    builder: StationServerBuilder,
+    settings: &StationPart,
+    mut builder: StationServerBuilder,
 ) -> Result<StationServer, Failure> {
+    let admission = &settings.admission;
     if admission.data.is_none() && !admission.trust.is_empty() {
         log("warning: a restart forgets all members and revocations. keep them with --data DIR");
     }
     let started = match &admission.data {
-        Some(folder) => builder.start_with_store(open_store(folder)?).await,
+        Some(folder) => {
+            let records =
+                RecordStore::open(folder).map_err(|error| folder_failure(folder, error))?;
+            for (name, retention) in settings.keep.realms() {
+                builder = builder.keep(open_log(folder, name, retention)?, retention);
+            }
+            builder.start_with_store(records).await
+        }
         None => builder.start().await,
     };
     started.map_err(|error| start_failure(&error))
 }
 
-fn open_store(folder: &Path) -> Result<RecordStore, Failure> {
-    let shown = folder.display();
-    RecordStore::open(folder)
-        .map_err(|error| Failure::usage(format!("cannot use data folder {shown}: {error}")))
+fn open_log(folder: &Path, name: &str, retention: Retention) -> Result<LogStore, Failure> {
+    let store = LogStore::open(folder, RealmId::of_name(name))
+        .map_err(|error| Failure::usage(format!("cannot keep realm {name:?}: {error}")))?;
+    let extent = store.contents().extent;
+    log(format_args!(
+        "keeping realm {name:?} for {}, up to {}. its log has {} entries",
+        humantime::format_duration(retention.age),
+        ByteSize(retention.bytes),
+        count(extent.last.saturating_sub(extent.removed)),
+    ));
+    if name.contains(['/', '*', ',']) {
+        log(
+            "hint: --keep takes one realm. a topic's realm is its first segment, unless --realm names another",
+        );
+    }
+    Ok(store)
+}
+
+fn folder_failure(folder: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::usage(format!(
+        "cannot use data folder {}: {why}",
+        folder.display()
+    ))
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use tidings::NodeId;
+use tidings::{NodeId, SlowSubscribers};
 pub(crate) use tidings_common::formats::parse::*;
 
 /// Restricts a parser of numbers to `range`.
@@ -36,6 +36,15 @@ pub(crate) fn probe(text: &str) -> Result<Duration, String> {
         .contains(&every)
         .then_some(every)
         .ok_or_else(|| "from 1s to 1h".to_owned())
+}
+
+/// `wait` or `skip`.
+pub(crate) fn slow_subscribers(text: &str) -> Result<SlowSubscribers, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "wait" => Ok(SlowSubscribers::Wait),
+        "skip" => Ok(SlowSubscribers::Skip),
+        _ => Err("write wait or skip".to_owned()),
+    }
 }
 
 /// Expands `~`, which a shell leaves alone in `--key=~/node.key`.

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use tidings::StationConfig;
+use tidings::{SlowSubscribers, StationConfig};
 
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
+use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
 use crate::values::parse;
@@ -24,7 +25,7 @@ pub(crate) struct StationArgs {
     /// port [default: tcp://127.0.0.1:7400]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<String>,
-    /// The station's key file [default: a temporary key]
+    /// The station's key file [default: a temporary key, or DIR/station.key with --keep]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
     key: Option<PathBuf>,
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
@@ -33,8 +34,12 @@ pub(crate) struct StationArgs {
     /// Publications retained per topic for slow or returning subscribers [default: 10,000]
     #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=10_000_000))]
     ring: Option<u32>,
+    /// In a realm that is not kept: wait slows publishers down for a slow subscriber, and skip
+    /// gives that subscriber a gap [default: wait]
+    #[arg(long, value_name = "POLICY", value_parser = parse::slow_subscribers)]
+    slow_subscribers: Option<SlowSubscribers>,
     /// Another station of the mesh: tls://NODEID@HOST:PORT, or tcp://NODEID@HOST:PORT on this host;
-    /// repeatable; needs --key; the station skips its own address
+    /// repeatable; needs --key or --keep; the station skips its own address
     #[arg(long = "peer", value_name = "ADDRESS")]
     peers: Vec<String>,
     /// The name of the mesh; peers with different names refuse each other
@@ -46,6 +51,8 @@ pub(crate) struct StationArgs {
     metrics: Option<SocketAddr>,
     #[command(flatten)]
     admission: AdmissionSettings,
+    #[command(flatten)]
+    keep: KeepSettings,
     #[command(flatten)]
     backbone: BackboneSettings,
 }
@@ -61,11 +68,15 @@ impl StationArgs {
             settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
         }
         settings.core.set(self.probe, StationConfig::probe_every);
+        settings
+            .core
+            .set(self.slow_subscribers, StationConfig::slow_subscribers);
         settings.mesh_name = self.mesh_name.or(settings.mesh_name);
         if !self.peers.is_empty() {
             settings.peers = self.peers;
         }
         settings.admission.override_with(self.admission)?;
+        settings.keep.override_with(self.keep)?;
         settings.backbone.override_with(self.backbone);
         Ok(settings)
     }

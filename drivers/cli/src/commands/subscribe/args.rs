@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use tidings::{NodeId, Sources, topic};
 
+use super::history::HistoryArgs;
 use super::template::Template;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
@@ -12,6 +13,7 @@ use crate::terminal::exit::Failure;
 use crate::values::parse;
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("origin").multiple(true)))]
 pub(crate) struct SubArgs {
     /// A topic or a quoted filter: * matches one segment, a final ** matches one or more
     pub(crate) filter: String,
@@ -24,9 +26,12 @@ pub(crate) struct SubArgs {
     /// Exit after this many facts
     #[arg(long, value_name = "N", value_parser = parse::within::<u64>(parse::count, 1..=u64::MAX))]
     pub(crate) count: Option<u64>,
-    /// Save the position in this file, and resume from it on the next run
-    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    /// Save the position in this file, and resume from it on the next run; a saved position wins
+    /// over --since and --last
+    #[arg(long, value_name = "FILE", group = "origin", value_parser = parse::path_flag())]
     pub(crate) resume: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) history: HistoryArgs,
     /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,

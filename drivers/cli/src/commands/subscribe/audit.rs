@@ -1,8 +1,8 @@
 //! The closing ledger of `sub`. It checks the core by tracking sequence numbers in the stream
 //! itself.
 //!
-//! Only refused and superseded facts are taken from the core's status, because they never appear in
-//! the stream.
+//! Only refused, superseded and expired facts are taken from the core's status, because they never
+//! appear in the stream.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -168,10 +168,12 @@ impl Audit {
                 sum.saturating_add(lane.missing)
             });
         let refused = status.map_or(0, |status| status.source_refused);
-        let silent = self.silently_lost();
+        let expired = status.map_or(0, |status| status.expired);
+        let silent = self.silently_lost().saturating_sub(expired);
         let figures = [
             ("late", self.late),
             ("superseded", status.map_or(0, |status| status.superseded)),
+            ("expired", expired),
             ("refused by source", refused),
             ("refused in the clear", clear_refused),
             ("interruptions", self.interruptions),

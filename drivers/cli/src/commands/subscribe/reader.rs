@@ -1,12 +1,13 @@
 //! The main loop of `sub`: moves items from the subscription to the output, and ends the run.
 //!
-//! A slow output fills the subscription's queue. `OnFull::Pause` then stops the links.
+//! A slow output fills the subscription's queue. `OnFull::Pause` then withholds credit.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
-use tidings::{Delivery, Item, Notice};
+use tidings::{Delivery, Item, Notice, StationRef};
 use tidings_common::CheckpointFile;
 use tidings_tokio::{Node, Subscription};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -14,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::args::SubArgs;
 use super::audit::Audit;
 use super::checkpoints::Checkpoints;
+use super::history::Progress;
 use super::output::Output;
 use super::print::Printer;
 use crate::startup::node::{self, ready};
@@ -21,6 +23,7 @@ use crate::terminal::exit::{Exit, Failure, output_failed};
 use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
+use crate::values::realm;
 
 /// How often the status of the subscription and of the output is checked.
 const TICK: Duration = Duration::from_millis(100);
@@ -52,6 +55,10 @@ pub(super) struct Reader<'a> {
     /// The number of carriers that was logged last.
     carriers: usize,
     refused_by_station: bool,
+    /// The stations that have refused the history.
+    not_kept: BTreeSet<StationRef>,
+    is_caught_up: bool,
+    progress: Progress,
     logged: LoggedOnce,
     /// Prepared before the node closes, because closed links report no clock offset.
     clock_advice: Option<String>,
@@ -86,6 +93,9 @@ impl<'a> Reader<'a> {
             next_save: Instant::now(),
             carriers: 0,
             refused_by_station: false,
+            not_kept: BTreeSet::new(),
+            is_caught_up: false,
+            progress: Progress::new(args.history.is_given() || args.resume.is_some()),
             logged: LoggedOnce::default(),
             clock_advice: None,
         }
@@ -127,10 +137,11 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads until the stream ends, `--count` is reached or the output closes. Cancel safe.
+    /// Reads until the stream ends, the run is complete or the output closes. Cancel safe.
     async fn read(&mut self) -> Result<(), Failure> {
         let mut tick = std::pin::pin!(sleep_until(Instant::now()));
-        while !self.count_reached() {
+        while !self.is_complete() {
+            self.check_kept()?;
             let may_read = self.save_start()? && !self.output.is_full();
             tokio::select! {
                 biased;
@@ -140,6 +151,7 @@ impl<'a> Reader<'a> {
                     }
                     self.audit_unsealed();
                     self.log_status();
+                    self.progress.show_if_due(self.audit.delivered);
                     self.checkpoint();
                     self.save_if_due()?;
                     tick.as_mut().reset(Instant::now() + TICK);
@@ -170,7 +182,7 @@ impl<'a> Reader<'a> {
             if !self.output.is_file() && self.checkpoints.is_due(self.output.produced()) {
                 self.checkpoint();
             }
-            if !(self.needs_start || self.count_reached() || self.output.is_full()) {
+            if !(self.needs_start || self.is_complete() || self.output.is_full()) {
                 next = ready(self.subscription.next()).flatten();
             }
         }
@@ -192,23 +204,48 @@ impl<'a> Reader<'a> {
         Ok(!self.needs_start || status.queued > 0)
     }
 
-    fn count_reached(&self) -> bool {
-        self.args
-            .count
-            .is_some_and(|count| self.audit.delivered >= count)
+    /// Whether `--count` or `--until-now` ends the run.
+    fn is_complete(&self) -> bool {
+        let count = self.args.count;
+        count.is_some_and(|count| self.audit.delivered >= count)
+            || self.args.history.until_now && self.is_caught_up
+    }
+
+    /// Fails once every station has refused the history.
+    fn check_kept(&self) -> Result<(), Failure> {
+        if self.not_kept.len() < self.args.node.stations.len() {
+            return Ok(());
+        }
+        let realm = realm::name(self.args.node.realm.as_deref(), &self.args.filter);
+        let next = "start one with --data DIR --keep REALM, or omit --since and --last";
+        let line = format!("cannot read the history: no station keeps realm {realm:?}. {next}");
+        Err(Failure::new(Exit::Refused, line))
     }
 
     fn handle(&mut self, item: Item) {
         match item {
             Item::Fact(fact) => {
                 self.audit.fact(&fact);
+                self.progress.reached = Some(fact.published_at());
                 self.printer.fact(self.output.buffer(), &fact);
                 if !self.is_repeatable(&fact) {
                     self.unrepeatable_until = self.output.produced();
                 }
             }
+            Item::Notice(notice) if matches!(*notice, Notice::CaughtUp) => {
+                self.is_caught_up = true;
+                self.progress.finish(self.audit.delivered);
+                if self.args.history.is_given() {
+                    self.printer.notice(self.output.buffer(), &notice);
+                }
+            }
             Item::Notice(notice) => {
-                self.refused_by_station |= matches!(*notice, Notice::SubscriptionRefused { .. });
+                if let Notice::SubscriptionRefused { station, reason } = *notice {
+                    self.refused_by_station = true;
+                    if reason == SubscribeRefusal::NotKept {
+                        self.not_kept.insert(station);
+                    }
+                }
                 self.audit.notice(&notice);
                 self.printer.notice(self.output.buffer(), &notice);
                 if matches!(
@@ -252,7 +289,7 @@ impl<'a> Reader<'a> {
             }
             match ready(self.subscription.next()).flatten() {
                 // The previous checkpoint stands, so the next run repeats some facts.
-                Some(Item::Fact(_)) if self.count_reached() => return,
+                Some(Item::Fact(_)) if self.is_complete() => return,
                 Some(item) => self.handle(item),
                 None => return,
             }
@@ -291,7 +328,7 @@ impl<'a> Reader<'a> {
         let is_open = !self.output.is_closed();
         let wants_facts = self.args.resume.is_none() && is_open;
         while let Some(item) = ready(self.subscription.next()).flatten() {
-            let printing = wants_facts && !self.count_reached();
+            let printing = wants_facts && !self.is_complete();
             let wanted = match &item {
                 Item::Notice(notice) => match **notice {
                     Notice::Ended { .. } => false,
@@ -301,7 +338,7 @@ impl<'a> Reader<'a> {
                     }
                     _ => printing,
                 },
-                Item::Fact(fact) => is_open && !self.is_repeatable(fact) && !self.count_reached(),
+                Item::Fact(fact) => is_open && !self.is_repeatable(fact) && !self.is_complete(),
                 _ => printing,
             };
             if wanted {

@@ -1,0 +1,100 @@
+//! A station's kept realms, as flags and as keys of `[station]`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Args;
+use tidings::store::Retention;
+
+use super::readers::report_error;
+use crate::files::tomlfile::{Context, Section};
+use crate::terminal::exit::Failure;
+use crate::values::{parse, realm};
+
+/// A realm's name and the age of its oldest entries.
+type Kept = (String, Duration);
+
+const MIN_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct KeepSettings {
+    /// Store a realm's publications in the --data folder, such as demo or demo=7d; repeatable
+    /// [default age: 24h]
+    #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
+    keep: Vec<Kept>,
+    /// The size at which a kept realm removes its oldest entries [default: 4GiB]
+    #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]
+    keep_bytes: Option<u64>,
+}
+
+impl KeepSettings {
+    pub(super) fn read(section: &mut Section<'_>, context: &mut Context<'_>) -> Self {
+        let keep = section.list("keep", context, parse_kept);
+        report_error(context, &section.key("keep"), check_ages(&keep).err());
+        let keep_bytes = section.number("keep_bytes", context);
+        let keep_bytes = keep_bytes.map(|bytes| bytes as u64);
+        let too_small = keep_bytes.and_then(|bytes| check_bytes(bytes).err());
+        report_error(context, &section.key("keep_bytes"), too_small);
+        Self { keep, keep_bytes }
+    }
+
+    /// Applies the flags. They override the file realm by realm, so no realm stops being kept.
+    pub(crate) fn override_with(&mut self, flags: Self) -> Result<(), Failure> {
+        check_ages(&flags.keep)
+            .map_err(|why| Failure::usage(format!("cannot use --keep: {why}")))?;
+        self.keep.extend(flags.keep);
+        if flags.keep_bytes.is_some() && self.is_empty() {
+            return Err(Failure::usage(
+                "cannot use --keep-bytes: no realm is kept. add --keep REALM",
+            ));
+        }
+        self.keep_bytes = flags.keep_bytes.or(self.keep_bytes);
+        Ok(())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keep.is_empty()
+    }
+
+    /// The retention of each kept realm, by name.
+    pub(crate) fn realms(&self) -> BTreeMap<&str, Retention> {
+        let realms = self.keep.iter().map(|(name, age)| {
+            let mut retention = Retention::default();
+            retention.age = *age;
+            retention.bytes = self.keep_bytes.unwrap_or(retention.bytes);
+            (name.as_str(), retention)
+        });
+        realms.collect()
+    }
+}
+
+fn parse_kept(text: &str) -> Result<Kept, String> {
+    let (name, age) = match text.rsplit_once('=') {
+        // Elsewhere a bare number means seconds. Here that mistake would delete the log.
+        Some((_, age)) if age.trim().parse::<f64>().is_ok() => {
+            return Err("add a unit to the age, as in demo=7d".into());
+        }
+        Some((name, age)) => (name.trim(), parse::duration(age)?),
+        None => (text.trim(), Retention::default().age),
+    };
+    realm::parse(name)?;
+    if age < Duration::from_secs(1) {
+        return Err("the age is at least 1s".into());
+    }
+    Ok((name.to_owned(), age))
+}
+
+fn check_bytes(bytes: u64) -> Result<u64, String> {
+    let checked = (bytes >= MIN_BYTES).then_some(bytes);
+    checked.ok_or_else(|| "at least 1MiB".into())
+}
+
+fn check_ages(keep: &[Kept]) -> Result<(), String> {
+    let mut ages = BTreeMap::new();
+    for (name, age) in keep {
+        if ages.insert(name, age).is_some_and(|other| other != age) {
+            return Err(format!("realm {name:?} has two ages. give only one"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Runs the store of each kept realm on a thread of its own, outside the station's lock.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Mutex, PoisonError};
+use std::{fmt, thread};
+
+use tidings::store::{Event, Request};
+use tidings::{Now, RealmId, Station};
+
+use crate::StartError;
+
+type Store = Box<dyn FnMut(Request) -> Event + Send>;
+
+/// The stores of a station that has not started. The mutex keeps the settings `Sync`.
+#[derive(Default)]
+pub struct Stores(BTreeMap<RealmId, Mutex<Store>>);
+
+impl Stores {
+    #[cfg(feature = "log-store")]
+    pub(crate) fn insert(&mut self, mut store: crate::LogStore) {
+        let realm = store.realm();
+        let handle: Store = Box::new(move |request| store.handle(request));
+        self.0.insert(realm, Mutex::new(handle));
+    }
+
+    /// Whether the station keeps no realm.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Debug for Stores {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+/// What a store's thread hands to its driver, for [`StoreThreads::handle`].
+#[derive(Debug)]
+pub struct StoreMessage {
+    realm: RealmId,
+    /// `None` once the store has closed.
+    event: Option<Event>,
+}
+
+/// The threads of a running station's stores. The driver keeps this value under its lock.
+#[derive(Debug, Default)]
+pub struct StoreThreads {
+    /// A channel holds at most one request, because the station waits for each answer.
+    requests: Vec<(RealmId, Sender<Request>)>,
+    open: usize,
+}
+
+impl StoreThreads {
+    /// Starts one thread per store. Each thread calls `deliver`, which must take the driver's lock.
+    ///
+    /// # Errors
+    /// The system cannot start a thread.
+    pub fn start(
+        &mut self,
+        stores: Stores,
+        deliver: impl Fn(StoreMessage) + Clone + Send + 'static,
+    ) -> Result<(), StartError> {
+        for (realm, store) in stores.0 {
+            let mut store = store.into_inner().unwrap_or_else(PoisonError::into_inner);
+            let (sender, requests) = mpsc::channel();
+            let deliver = deliver.clone();
+            let run = move || {
+                for request in requests {
+                    let event = Some(store(request));
+                    deliver(StoreMessage { realm, event });
+                }
+                drop(store);
+                deliver(StoreMessage { realm, event: None });
+            };
+            let started = thread::Builder::new().name("tidings-store".into());
+            let started = started.spawn(run);
+            started.map_err(|error| StartError::Io { kind: error.kind() })?;
+            self.requests.push((realm, sender));
+            self.open += 1;
+        }
+        Ok(())
+    }
+
+    /// Passes the station's requests to the threads. Call it after every call to the station, and
+    /// then poll the station's actions.
+    pub fn poll(&self, station: &mut Station) {
+        for (realm, thread) in &self.requests {
+            if let Some(request) = station.poll_store(*realm) {
+                // This fails only after the thread has panicked, which the panic hook reports.
+                thread.send(request).ok();
+            }
+        }
+    }
+
+    /// Handles a message of one of the threads.
+    pub fn handle(&mut self, station: &mut Station, now: Now, message: StoreMessage) {
+        match message.event {
+            Some(event) => station.handle_store(now, message.realm, event),
+            None => self.open -= 1,
+        }
+    }
+
+    /// Lets each thread finish its request and close its store.
+    pub fn stop(&mut self) {
+        self.requests.clear();
+    }
+
+    /// Whether no store is open.
+    pub fn is_closed(&self) -> bool {
+        self.open == 0
+    }
+}
