@@ -2,11 +2,23 @@
 //! and each test checks that they arrive once and in order.
 //!
 //! To add a fault, start a [`pipeline::Pipeline`], act on its relays or processes, and finish it.
+//! A fault in [`scripts`] is also played against other brokers. For that, `benches/e2e` compiles
+//! the modules `commands`, `output`, `party`, `pipeline`, `relay` and `scripts`.
+//!
 //! Mark a test that takes longer than 20 s as ignored, with a reason. `.ci/run deep` runs those.
-#![cfg(unix)]
+#![cfg(target_os = "linux")]
 
+mod checks;
+mod commands;
 #[path = "../common/mod.rs"]
 mod common;
+mod history;
+mod kept;
+mod memory;
+mod output;
+mod party;
 mod pipeline;
 mod publisher;
 mod relay;
+mod scripts;
+mod storage;

@@ -1,108 +1,191 @@
-//! `pub`, a station and `sub --json --resume`, with a relay on each link.
+//! A publisher, one or two servers and a subscriber, with a relay on each link.
 
-use std::fs::{File, read_to_string};
-use std::io::Write;
+use std::io::{BufWriter, Write};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::sync::mpsc::{Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use tokio::net::TcpSocket;
 
-use crate::common::{
-    Running, Station, Subscriber, TIMEOUT, folder, numbers, run, tidings, wait_until,
-};
-use crate::relay::Relay;
+use super::commands::Commands;
+use super::output::{Output, Received};
+use super::party::{Ended, Party, Signal};
+use super::relay::Relay;
+
+/// Missing lines count as lost when no new line has arrived for this long.
+const SILENCE: Duration = Duration::from_secs(75);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    Lone,
+    /// Two meshed servers. The publisher knows the first, and the subscriber the second.
+    Across,
+    /// Two meshed servers. The publisher and the subscriber know both.
+    Failover,
+}
 
 pub(crate) struct Pipeline {
-    pub(crate) station: Station,
+    pub(crate) publisher: Party,
+    pub(crate) subscriber: Party,
+    pub(crate) servers: Vec<Party>,
     pub(crate) publisher_link: Relay,
     pub(crate) subscriber_link: Relay,
-    publisher: Running,
-    subscriber: Subscriber,
-    folder: PathBuf,
+    pub(crate) peer_link: Relay,
+    pub(crate) output: Output,
+    pub(crate) folder: PathBuf,
+    /// The servers' own addresses, which bypass the relays.
+    pub(crate) addresses: Vec<SocketAddr>,
+    commands: Box<dyn Commands>,
+    layout: Layout,
+    input: Option<Sender<Range<u64>>>,
+    /// How many lines the publishers were given.
+    pub(crate) lines: u64,
+    /// The finished runs of the publisher and the subscriber.
+    ends: Vec<Ended>,
+    /// These sockets never listen. They keep others from taking the port of a stopped server.
+    _ports: Vec<TcpSocket>,
+}
+
+/// The result of a pipeline.
+pub(crate) struct Tally {
+    pub(crate) lines: u64,
+    pub(crate) received: Received,
+    /// Each run of the publisher and the subscriber, in the order in which they ended.
+    pub(crate) ends: Vec<Ended>,
+}
+
+impl Tally {
+    pub(crate) fn lost(&self) -> Vec<u64> {
+        let is_lost = |number: &u64| !self.received.distinct.contains(number);
+        (0..self.lines).filter(is_lost).collect()
+    }
 }
 
 impl Pipeline {
-    /// Starts all processes and waits for their links. `pub` sends 200 lines a second.
-    pub(crate) fn start(pub_flags: &[&str]) -> Self {
-        let folder = folder("faults");
-        let path = |name: &str| folder.join(name).to_str().unwrap().to_owned();
-        let file = |name: &str| File::create(folder.join(name)).unwrap();
-        assert!(run(&["keygen", &path("key")]).status.success());
-        let station = Station::start(&["--key", &path("key"), "--data", &path("data")]);
-        let [publisher_link, subscriber_link] = [(); 2].map(|()| Relay::start(&station.address));
-
-        let sub = [
-            "sub",
-            "demo/lines",
-            "--from",
-            "open",
-            "--json",
-            "--wait",
-            "5m",
-        ];
-        let (resume, at) = (path("positions"), &subscriber_link.address);
-        let sub = [&sub[..], &["--resume", &resume, "--station", at]].concat();
-        let subscriber = Subscriber::start(&sub, file("facts").into(), 1);
-
-        let mut command = tidings(&["pub", "demo/lines", "--rate", "200", "--station"]);
-        command.arg(&publisher_link.address).args(pub_flags);
-        let publisher = Running::start(command.stdin(Stdio::piped()).stderr(file("pub.log")));
-        let pipeline = Self {
-            station,
-            publisher_link,
-            subscriber_link,
-            publisher,
-            subscriber,
+    /// Starts the servers and the subscriber, and waits until they are ready.
+    pub(crate) fn start(commands: Box<dyn Commands>, folder: PathBuf, layout: Layout) -> Self {
+        let servers = 0..if layout == Layout::Lone { 1 } else { 2 };
+        let ports: Vec<_> = servers.clone().map(|_| reserve_port()).collect();
+        let addresses: Vec<_> = ports.iter().flat_map(TcpSocket::local_addr).collect();
+        let party = |name: &str| Party::new(folder.join(format!("{name}.log")));
+        let server = |index| party(&format!("server{index}"));
+        let mut pipeline = Self {
+            publisher: party("publisher"),
+            subscriber: party("subscriber"),
+            servers: servers.clone().map(server).collect(),
+            publisher_link: Relay::start(&addresses),
+            subscriber_link: Relay::start(&addresses),
+            peer_link: Relay::start(&addresses),
+            output: Output::default(),
             folder,
+            addresses,
+            commands,
+            layout,
+            input: None,
+            lines: 0,
+            ends: Vec::new(),
+            _ports: ports,
         };
-        wait_until(|| pipeline.read("pub.log").contains("key: "));
+        servers.for_each(|index| pipeline.start_server(index));
+        pipeline.start_subscriber();
+        let [_, ready] = pipeline.commands.ready();
+        pipeline.subscriber.wait_for_log(ready);
         pipeline
     }
 
-    fn read(&self, name: &str) -> String {
-        read_to_string(self.folder.join(name)).unwrap()
+    /// Starts a server and waits until it is ready.
+    pub(crate) fn start_server(&mut self, index: usize) {
+        self.spawn_server(index);
+        self.servers[index].wait_for_log(self.commands.ready()[0]);
     }
 
-    /// Gives `pub` these numbers, a line each. They must fit into the pipe.
-    pub(crate) fn feed(&mut self, lines: Range<u64>) {
-        let input = self.publisher.0.stdin.as_mut().unwrap();
-        let text = numbers(lines.start, lines.end);
-        input.write_all(text.as_bytes()).unwrap();
+    pub(crate) fn spawn_server(&mut self, index: usize) {
+        let own = (index, self.addresses[index]);
+        let peers = targets(&self.peer_link, |peer| peer != index);
+        self.servers[index].start(self.commands.server(&self.folder, own, &peers));
     }
 
-    /// Waits until `sub` has printed this number.
-    pub(crate) fn wait_for(&self, number: u64) {
-        wait_until(|| {
-            self.read("facts")
-                .contains(&format!("\"payload\":\"{number}\""))
+    pub(crate) fn start_subscriber(&mut self) {
+        let is_known = |index| self.layout != Layout::Across || index == 1;
+        let servers = targets(&self.subscriber_link, is_known);
+        let command = self.commands.subscriber(&self.folder, &servers);
+        self.output.follow(self.subscriber.start_piped(command));
+    }
+
+    pub(crate) fn stop_subscriber(&mut self, signal: Signal) {
+        self.ends.push(self.subscriber.stop(signal));
+        self.output.drain();
+    }
+
+    /// Starts a publisher that sends at most `rate` lines a second.
+    pub(crate) fn start_publisher(&mut self, rate: Option<u32>) {
+        let is_known = |index| self.layout != Layout::Across || index == 0;
+        let servers = targets(&self.publisher_link, is_known);
+        let command = self.commands.publisher(&self.folder, &servers, rate);
+        let mut pipe = BufWriter::new(self.publisher.start(command));
+        let (input, ranges) = channel::<Range<u64>>();
+        // A publisher that fails stops reading, which ends this thread.
+        thread::spawn(move || {
+            ranges.into_iter().try_for_each(|mut lines| {
+                lines.try_for_each(|number| writeln!(pipe, "{number}"))?;
+                pipe.flush()
+            })
         });
+        self.input = Some(input);
     }
 
-    /// Ends the input of `pub`, and returns its exit code and its log.
-    pub(crate) fn end_publisher(&mut self) -> (i32, String) {
-        self.publisher.0.stdin = None;
-        (self.publisher.wait(TIMEOUT), self.read("pub.log"))
+    /// Gives the publisher these numbers, a line each. Does not wait for it.
+    pub(crate) fn feed(&mut self, lines: Range<u64>) {
+        self.lines = lines.end;
+        self.input.as_ref().unwrap().send(lines).ok();
     }
 
-    /// Checks that exactly these numbers arrived, once and in order, and that neither command
-    /// reports a loss.
-    pub(crate) fn finish(mut self, lines: Range<u64>) {
-        let (code, log) = self.end_publisher();
-        assert_eq!(code, 0, "{log}");
-        self.wait_for(lines.end - 1);
-        self.subscriber.process.signal("-TERM");
-        let (code, log) = self.subscriber.end(TIMEOUT);
-        let mut received = Vec::new();
-        for line in read_to_string(self.folder.join("facts")).unwrap().lines() {
-            let item: Value = serde_json::from_str(line).unwrap();
-            match item["notice"].as_str() {
-                None => received.push(item["payload"].as_str().unwrap().parse::<u64>().unwrap()),
-                Some("interrupted" | "resumed" | "ended") => {}
-                Some(_) => panic!("{line}"),
+    /// Ends the publisher's input, and waits for its exit.
+    pub(crate) fn end_publisher(&mut self) -> Ended {
+        self.input = None;
+        let ended = self.publisher.wait();
+        self.ends.push(ended.clone());
+        ended
+    }
+
+    /// Ends the publisher, waits for all lines that still come, and stops the subscriber.
+    pub(crate) fn finish(&mut self) -> Tally {
+        if self.input.is_some() {
+            self.end_publisher();
+        }
+        let (mut arrived, mut since) = (0, Instant::now());
+        while arrived < self.lines && since.elapsed() < SILENCE {
+            thread::sleep(Duration::from_millis(20));
+            let now = self.output.received().distinct.len() as u64;
+            if now > arrived {
+                (arrived, since) = (now, Instant::now());
             }
         }
-        assert!(received.iter().copied().eq(lines), "{received:?}");
-        assert_eq!(code, 0, "{log}");
+        self.stop()
     }
+
+    /// Stops the subscriber without waiting for missing lines.
+    pub(crate) fn stop(&mut self) -> Tally {
+        self.stop_subscriber(Signal::TERM);
+        Tally {
+            lines: self.lines,
+            received: self.output.received().clone(),
+            ends: std::mem::take(&mut self.ends),
+        }
+    }
+}
+
+fn targets(relay: &Relay, is_wanted: impl Fn(usize) -> bool) -> Vec<(usize, SocketAddr)> {
+    let all = relay.addresses.iter().copied().enumerate();
+    all.filter(|(index, _)| is_wanted(*index)).collect()
+}
+
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket
 }

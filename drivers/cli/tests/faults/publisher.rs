@@ -1,23 +1,35 @@
-//! Faults on the publisher's link.
+//! Faults on the publisher's link, with a station in memory.
 
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::pipeline::Pipeline;
+use crate::checks::{assert_complete, in_memory, start};
+use crate::party::{Ended, Signal};
+use crate::pipeline::{Layout, Pipeline};
 use crate::relay::Frozen;
+
+/// Starts all processes and waits for their links. `pub` sends 200 lines a second.
+fn connected(wait: &str) -> Pipeline {
+    let mut commands = in_memory();
+    commands.publisher = format!("--wait {wait}");
+    let mut pipeline = start(&commands, Layout::Lone);
+    pipeline.start_publisher(Some(200));
+    pipeline.publisher.wait_for_log("key: ");
+    pipeline
+}
 
 /// Publishes `before` lines, and `during` more while the link is frozen. `end` ends the freeze.
 fn freeze(directions: Frozen, seconds: u64, [before, during]: [u64; 2], end: fn(&Pipeline)) {
-    let mut pipeline = Pipeline::start(&["--wait", "5m"]);
+    let mut pipeline = connected("5m");
     pipeline.feed(0..before);
     if let Some(last) = before.checked_sub(1) {
-        pipeline.wait_for(last);
+        pipeline.output.wait_for(last);
     }
     pipeline.publisher_link.freeze(directions);
     pipeline.feed(before..before + during);
     sleep(Duration::from_secs(seconds));
     end(&pipeline);
-    pipeline.finish(0..before + during);
+    assert_complete(&pipeline.finish());
 }
 
 #[test]
@@ -45,18 +57,18 @@ fn lost_answers_and_a_reset_of_both_links_repeat_nothing() {
 
 #[test]
 fn a_publisher_that_gives_up_names_the_lines_whose_fate_is_unknown() {
-    let mut pipeline = Pipeline::start(&["--wait", "3s"]);
+    let mut pipeline = connected("3s");
     pipeline.feed(0..10);
-    pipeline.wait_for(9);
+    pipeline.output.wait_for(9);
     // The answers to the first lines pass before the freeze.
     sleep(Duration::from_secs(1));
     pipeline.publisher_link.freeze(Frozen::Answers);
     pipeline.feed(10..15);
-    pipeline.wait_for(14);
-    pipeline.station.process.signal("-KILL");
+    pipeline.output.wait_for(14);
+    pipeline.servers[0].stop(Signal::KILL);
     pipeline.publisher_link.reset();
-    let (code, log) = pipeline.end_publisher();
-    assert_eq!(code, 1, "{log}");
+    let Ended { code, log } = pipeline.end_publisher();
+    assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("lines 11 to 15 may or may not"), "{log}");
     assert!(
         log.contains("routed 10, no subscriber 0, refused 0, unknown 5"),
@@ -66,11 +78,11 @@ fn a_publisher_that_gives_up_names_the_lines_whose_fate_is_unknown() {
 
 #[test]
 fn a_publisher_stops_reading_when_nothing_is_accepted_for_the_whole_wait() {
-    let mut pipeline = Pipeline::start(&["--wait", "3s"]);
+    let mut pipeline = connected("3s");
     pipeline.publisher_link.freeze(Frozen::Both);
     pipeline.feed(0..5000);
-    let (code, log) = pipeline.end_publisher();
-    assert_eq!(code, 1, "{log}");
+    let Ended { code, log } = pipeline.end_publisher();
+    assert_eq!(code, Some(1), "{log}");
     for part in ["lines 1 to ", "stopped at line ", "gave up: "] {
         assert!(log.contains(part), "{log}");
     }

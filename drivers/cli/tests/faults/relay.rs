@@ -1,4 +1,4 @@
-//! A TCP relay that freezes and resets the connections to a station.
+//! A TCP relay that freezes and resets the connections to servers.
 
 use std::net::SocketAddr;
 
@@ -18,30 +18,31 @@ pub(crate) enum Frozen {
 }
 
 pub(crate) struct Relay {
-    /// The station's address, with the relay's port.
-    pub(crate) address: String,
+    /// Where to connect for each of the targets.
+    pub(crate) addresses: Vec<SocketAddr>,
     frozen: watch::Sender<Frozen>,
     resets: watch::Sender<()>,
     _runtime: Runtime,
 }
 
 impl Relay {
-    pub(crate) fn start(station: &str) -> Self {
-        let (prefix, endpoint) = station.rsplit_once('@').unwrap();
-        let target: SocketAddr = endpoint.parse().unwrap();
+    pub(crate) fn start(targets: &[SocketAddr]) -> Self {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().unwrap();
-        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        let address = format!("{prefix}@{}", listener.local_addr().unwrap());
         let (frozen, resets) = (watch::Sender::new(Frozen::Neither), watch::Sender::new(()));
-        let (state, signal) = (frozen.clone(), resets.clone());
-        runtime.spawn(async move {
-            while let Ok((node, _)) = listener.accept().await {
-                tokio::spawn(serve(node, target, state.subscribe(), signal.subscribe()));
-            }
-        });
+        let mut addresses = Vec::new();
+        for &target in targets {
+            let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+            addresses.push(listener.local_addr().unwrap());
+            let (state, signal) = (frozen.clone(), resets.clone());
+            runtime.spawn(async move {
+                while let Ok((node, _)) = listener.accept().await {
+                    tokio::spawn(serve(node, target, state.subscribe(), signal.subscribe()));
+                }
+            });
+        }
         Self {
-            address,
+            addresses,
             frozen,
             resets,
             _runtime: runtime,

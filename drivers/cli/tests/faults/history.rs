@@ -1,0 +1,117 @@
+//! Old history, and history from many publishers.
+
+use std::fs;
+
+use futures_util::{StreamExt, stream};
+use tidings::{Outcome, Publish, RealmId};
+use tidings_tokio::Node;
+
+use crate::checks::{assert_complete, kept, losses, publish, replay, start};
+use crate::common::{folder, wait_until};
+use crate::party::Signal;
+use crate::pipeline::{Layout, Pipeline};
+
+/// The library that shifts a process's clock, where Debian installs it.
+fn libfaketime() -> Option<String> {
+    let arch = std::env::consts::ARCH;
+    let path = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
+    fs::exists(&path).unwrap().then_some(path)
+}
+
+/// The subscriber reads 100 lines, and then misses 100 on each of three days.
+fn resume_after_three_days(is_sealed: bool) {
+    let Some(library) = libfaketime() else {
+        eprintln!("not run: install libfaketime");
+        return;
+    };
+    let (mut commands, folder) = (kept(), folder("faults"));
+    let clock = folder.join("clock");
+    fs::write(&clock, "-3d").unwrap();
+    commands.environment = vec![
+        ("LD_PRELOAD", library),
+        ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+    ];
+    if is_sealed {
+        let created = commands.command(&folder, "group keygen demo keys").output();
+        assert!(created.unwrap().status.success());
+        commands.publisher += " --keys keys --group demo";
+        commands.subscriber += " --keys keys --group demo";
+    }
+    let mut pipeline = Pipeline::start(Box::new(commands), folder, Layout::Lone);
+    publish(&mut pipeline, 0..100);
+    pipeline.output.wait_for(99);
+    pipeline.stop_subscriber(Signal::TERM);
+    for (first, next_day) in [(100, "-2d"), (200, "-1d"), (300, "+0")] {
+        publish(&mut pipeline, first..first + 100);
+        pipeline.servers[0].stop(Signal::TERM);
+        fs::write(&clock, next_day).unwrap();
+        pipeline.start_server(0);
+    }
+    pipeline.start_subscriber();
+    publish(&mut pipeline, 400..500);
+    let tally = pipeline.finish();
+    assert_complete(&tally);
+    assert_eq!(tally.received.historic, 300);
+    assert_eq!(tally.received.sealed, if is_sealed { 500 } else { 0 });
+}
+
+#[test]
+fn a_subscriber_resumes_after_three_days_without_a_gap() {
+    resume_after_three_days(false);
+}
+
+#[test]
+fn a_key_file_opens_what_was_sealed_during_three_days_of_absence() {
+    resume_after_three_days(true);
+}
+
+/// Each line has its own key. The first ones come from `pub`, and the rest from library nodes.
+fn replay_keyless_publishers(publishers: u64, layout: Layout) {
+    const COMMANDS: u64 = 10;
+    let mut pipeline = start(&kept(), layout);
+    for number in 0..COMMANDS {
+        publish(&mut pipeline, number..number + 1);
+    }
+    let addresses = pipeline.addresses.iter().cycle();
+    let nodes = stream::iter((COMMANDS..publishers).zip(addresses));
+    let all = nodes.for_each_concurrent(8, async |(number, address)| {
+        let node = Node::connect(&format!("tcp://{address}")).await.unwrap();
+        let line = Publish::new(RealmId::of_name("demo"), "demo/lines", &number.to_string());
+        let outcome = node.try_publish(line.unwrap()).unwrap().await;
+        assert!(matches!(outcome, Outcome::Routed { .. }), "{outcome:?}");
+        node.close().await;
+    });
+    tokio::runtime::Runtime::new().unwrap().block_on(all);
+
+    let stations: Vec<_> = (0..pipeline.addresses.len()).collect();
+    let replay_count = |stations: &[usize]| {
+        let (received, ended) = replay(&pipeline, stations);
+        assert_eq!(losses(&received), "");
+        assert_eq!(ended.code, Some(0), "{}", ended.log);
+        assert_eq!(received.repeated(), 0, "repeated");
+        received.distinct.range(..publishers).count() as u64
+    };
+    if layout != Layout::Lone {
+        // A station may still be reading its peer's log.
+        wait_until(|| replay_count(&[0]) == publishers && replay_count(&[1]) == publishers);
+    }
+    assert_eq!(replay_count(&stations), publishers);
+}
+
+#[test]
+fn a_replay_from_two_meshed_stations_delivers_each_of_200_keyless_publishers_once() {
+    replay_keyless_publishers(200, Layout::Across);
+}
+
+#[test]
+#[ignore = "starts 10,000 nodes"]
+fn a_replay_delivers_each_of_10_000_keyless_publishers_once() {
+    replay_keyless_publishers(10_000, Layout::Lone);
+}
+
+#[test]
+#[ignore = "starts 10,000 nodes"]
+fn a_replay_from_two_meshed_stations_delivers_each_of_10_000_keyless_publishers_once() {
+    replay_keyless_publishers(10_000, Layout::Across);
+}

@@ -1,0 +1,124 @@
+//! Reads a subscriber's JSON lines, and counts the numbers in them.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
+use std::process::ChildStdout;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::party::comes_true;
+
+/// The notices that report no loss.
+const HARMLESS: [&str; 4] = ["interrupted", "resumed", "caught_up", "ended"];
+
+/// What a subscriber has printed in all its runs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Received {
+    /// The numbers in the order of their arrival.
+    pub(crate) numbers: Vec<u64>,
+    pub(crate) distinct: BTreeSet<u64>,
+    /// New numbers that followed a higher one.
+    pub(crate) out_of_order: u64,
+    /// Those of them that were not marked as late.
+    pub(crate) unmarked: u64,
+    pub(crate) historic: u64,
+    pub(crate) sealed: u64,
+    /// The notices that report a loss.
+    pub(crate) losses: Vec<Loss>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Loss {
+    pub(crate) notice: String,
+    /// How many facts came before it.
+    pub(crate) after: usize,
+    pub(crate) line: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Item {
+    notice: Option<String>,
+    payload: String,
+    late: bool,
+    historic: bool,
+    seal_key_id: Option<String>,
+}
+
+impl Received {
+    pub(crate) fn repeated(&self) -> usize {
+        self.numbers.len() - self.distinct.len()
+    }
+
+    pub(crate) fn record(&mut self, line: &str) {
+        let item: Item = serde_json::from_str(line).expect(line);
+        if let Some(notice) = item.notice {
+            if !HARMLESS.contains(&notice.as_str()) {
+                self.losses.push(Loss {
+                    notice,
+                    after: self.numbers.len(),
+                    line: line.to_owned(),
+                });
+            }
+            return;
+        }
+        let number = item.payload.parse().expect(line);
+        self.numbers.push(number);
+        if self.distinct.insert(number) && self.distinct.last() != Some(&number) {
+            self.out_of_order += 1;
+            self.unmarked += u64::from(!item.late);
+        }
+        self.historic += u64::from(item.historic);
+        self.sealed += u64::from(item.seal_key_id.is_some());
+    }
+}
+
+/// The reader at the end of a subscriber's pipe.
+#[derive(Default)]
+pub(crate) struct Output {
+    received: Arc<Mutex<Received>>,
+    is_slow: Arc<AtomicBool>,
+    reader: Option<JoinHandle<()>>,
+}
+
+impl Output {
+    /// Reads the next run of the subscriber.
+    pub(crate) fn follow(&mut self, pipe: ChildStdout) {
+        self.drain();
+        let (received, is_slow) = (self.received.clone(), self.is_slow.clone());
+        self.reader = Some(thread::spawn(move || {
+            for line in BufReader::new(pipe).lines() {
+                received.lock().unwrap().record(&line.unwrap());
+                if is_slow.load(Ordering::Relaxed) {
+                    thread::sleep(Duration::from_millis(10));
+                }
+            }
+        }));
+    }
+
+    /// Waits for the last lines of a subscriber that has ended.
+    pub(crate) fn drain(&mut self) {
+        if let Some(reader) = self.reader.take() {
+            reader.join().unwrap();
+        }
+    }
+
+    /// A slow reader takes 100 lines a second.
+    pub(crate) fn set_slow(&self, is_slow: bool) {
+        self.is_slow.store(is_slow, Ordering::Relaxed);
+    }
+
+    pub(crate) fn received(&self) -> MutexGuard<'_, Received> {
+        self.received.lock().unwrap()
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for(&self, number: u64) {
+        let has_arrived = comes_true(|| self.received().distinct.contains(&number));
+        assert!(has_arrived, "no {number}: {:?}", self.received().losses);
+    }
+}

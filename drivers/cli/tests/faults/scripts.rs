@@ -1,0 +1,163 @@
+//! The everyday faults, as steps that work with any system.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::party::Signal;
+use super::pipeline::{Layout, Pipeline};
+use super::relay::Frozen;
+
+pub(crate) struct Fault {
+    pub(crate) title: &'static str,
+    pub(crate) layout: Layout,
+    steps: fn(&mut Run<'_>),
+}
+
+impl Fault {
+    const fn lone(title: &'static str, steps: fn(&mut Run<'_>)) -> Self {
+        Self {
+            title,
+            layout: Layout::Lone,
+            steps,
+        }
+    }
+
+    /// Plays the fault. Its durations and its number of lines are divided by `divisor`.
+    pub(crate) fn play(&self, pipeline: &mut Pipeline, divisor: u32) {
+        (self.steps)(&mut Run { pipeline, divisor });
+    }
+}
+
+pub(crate) const SERVER_KILLED: Fault = Fault::lone("The server gets SIGKILL 8 times", |run| {
+    run.restart_server(Signal::KILL)
+});
+
+pub(crate) const SERVER_STOPPED: Fault = Fault::lone("The server gets SIGTERM 8 times", |run| {
+    run.restart_server(Signal::TERM)
+});
+
+pub(crate) const SERVER_LATE: Fault =
+    Fault::lone("The publisher starts 10 s before the server", |run| {
+        run.pipeline.servers[0].stop(Signal::TERM);
+        run.publish(4000, Some(200)).wait(10).start_server(0);
+    });
+
+pub(crate) const PUBLISHER_RESET: Fault = Fault::lone(
+    "The publisher's link freezes for 12 s and is reset",
+    |run| {
+        run.publish(4000, Some(200)).wait(4);
+        run.pipeline.publisher_link.freeze(Frozen::Both);
+        run.wait(12).publisher_link.reset();
+    },
+);
+
+pub(crate) const PUBLISHER_FROZEN: Fault =
+    Fault::lone("The publisher's link freezes for 45 s", |run| {
+        run.publish(11_000, Some(200)).wait(5);
+        run.pipeline.publisher_link.freeze(Frozen::Both);
+        run.wait(45).publisher_link.freeze(Frozen::Neither);
+    });
+
+pub(crate) const SUBSCRIBER_RESET: Fault = Fault::lone(
+    "The subscriber's link freezes for 45 s and is reset",
+    |run| {
+        run.publish(11_000, Some(200)).wait(5);
+        run.pipeline.subscriber_link.freeze(Frozen::Both);
+        run.wait(45).subscriber_link.reset();
+    },
+);
+
+pub(crate) const SUBSCRIBER_KILLED: Fault =
+    Fault::lone("The subscriber gets SIGKILL 4 times", |run| {
+        run.publish(10_000, Some(200));
+        for _ in 0..4 {
+            run.wait(8).stop_subscriber(Signal::KILL);
+            run.wait(2).start_subscriber();
+        }
+    });
+
+pub(crate) const LONG_ABSENCE: Fault = Fault::lone("The subscriber is away for 150 s", |run| {
+    run.publish(3200, Some(20));
+    run.wait(5).stop_subscriber(Signal::TERM);
+    run.wait(150).start_subscriber();
+});
+
+pub(crate) const BUSY_ABSENCE: Fault =
+    Fault::lone("The subscriber is away for 30,000 lines", |run| {
+        run.pipeline.stop_subscriber(Signal::TERM);
+        run.publish(30_000, Some(2000)).pipeline.end_publisher();
+        run.pipeline.start_subscriber();
+    });
+
+pub(crate) const SLOW_READER: Fault =
+    Fault::lone("The reader is slow for 6 s, under 200,000 lines", |run| {
+        run.pipeline.output.set_slow(true);
+        run.publish(200_000, None).pipeline.output.wait_for(0);
+        // A server tolerates a shorter time anyway, so this one is never divided.
+        sleep(Duration::from_secs(6));
+        run.pipeline.output.set_slow(false);
+    });
+
+pub(crate) const MESH: Fault = Fault {
+    title: "Faults overlap in a mesh of two",
+    layout: Layout::Across,
+    steps: overlap,
+};
+
+pub(crate) const MESH_WITH_FAILOVER: Fault = Fault {
+    title: "The same, and both clients know both servers",
+    layout: Layout::Failover,
+    steps: overlap,
+};
+
+/// Restarts, frozen links and absences, with two or three of them at most times.
+fn overlap(run: &mut Run<'_>) {
+    run.publish(24_000, Some(200));
+    run.wait(5).peer_link.freeze(Frozen::Both);
+    run.wait(5).servers[0].stop(Signal::KILL);
+    run.wait(5).stop_subscriber(Signal::TERM);
+    run.wait(5).start_server(0);
+    run.wait(5).servers[1].stop(Signal::KILL);
+    run.wait(5).start_subscriber();
+    run.wait(5).start_server(1);
+    run.wait(5).publisher_link.freeze(Frozen::Answers);
+    run.wait(10).peer_link.reset();
+    run.wait(2).publisher_link.reset();
+    run.wait(8).subscriber_link.freeze(Frozen::Both);
+    run.wait(5).servers[1].stop(Signal::TERM);
+    run.wait(5).servers[0].stop(Signal::KILL);
+    run.wait(5).start_server(1);
+    run.wait(5).subscriber_link.reset();
+    run.wait(5).start_server(0);
+    run.wait(10).peer_link.freeze(Frozen::Both);
+    run.wait(15).peer_link.freeze(Frozen::Neither);
+}
+
+/// A pipeline under a fault.
+struct Run<'a> {
+    pipeline: &'a mut Pipeline,
+    divisor: u32,
+}
+
+impl Run<'_> {
+    fn publish(&mut self, lines: u64, rate: Option<u32>) -> &mut Self {
+        self.pipeline.start_publisher(rate);
+        self.pipeline.feed(0..lines / u64::from(self.divisor));
+        self
+    }
+
+    /// Returns the pipeline for the next step.
+    fn wait(&mut self, seconds: u64) -> &mut Pipeline {
+        sleep(Duration::from_secs(seconds) / self.divisor);
+        self.pipeline
+    }
+
+    fn restart_server(&mut self, signal: Signal) {
+        self.publish(20_000, Some(200));
+        // Many restarts in quick succession would only make the clients back off.
+        for _ in 0..(8 / self.divisor).max(2) {
+            self.wait(9).servers[0].stop(signal);
+            self.wait(2).start_server(0);
+        }
+    }
+}
