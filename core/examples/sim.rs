@@ -16,7 +16,7 @@
 //! | `--resending` | Simulate short link faults that must lose nothing. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
-//! | `--check-habits` | Require the same trace from a repeat and from small, delayed reads. |
+//! | `--check-habits` | Require the same trace from a repeat and, without credit, from small, delayed reads. |
 //! | `--real-keys` | Require the same trace with Ed25519. |
 //! | `--json` | Print one JSON object per line. |
 //! | `--threads N` | Use N threads. |
@@ -165,16 +165,18 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
     let options = args.options();
     let mut outcome = run(seed, &options);
     if args.habits {
-        let mut other = options.clone();
-        other.habit = lazily(seed);
         let again = run(seed, &options);
+        let mut other = options.clone();
+        other.without_credit = true;
+        let promptly = run(seed, &other);
+        other.habit = lazily(seed);
         let lazily = run(seed, &other);
         if again.trace != outcome.trace {
             outcome
                 .broken
                 .push(Broken::new("same seed", "the trace differs on a repeat"));
         }
-        if lazily.trace != outcome.trace {
+        if lazily.trace != promptly.trace {
             outcome
                 .broken
                 .push(Broken::new("habits", "the trace differs with lazy reads"));

@@ -88,25 +88,15 @@ impl Run {
             return;
         }
         for sub in 0..self.subs.len() {
-            if !self.grants_credit(sub) {
-                self.read_now(sub);
-            }
+            self.read_now(sub);
         }
-    }
-
-    /// Credit shows on the wire when its reader reads, so such a reader has no other habit.
-    pub(super) fn grants_credit(&self, sub: usize) -> bool {
-        let sub = &self.subs[sub];
-        let host = self.oracle.client_runs[sub.client_run].host;
-        matches!(&self.net.hosts[host].kind, Some(Kind::Client(client)) if client.grants_for(sub.id))
     }
 
     pub(super) fn read(&mut self, sub: usize) {
         let plan = &self.plan.nodes[self.nodes[self.node_of(sub)].plan];
         // If a queue can fill, the time of reading affects the result.
         let fills = self.subs[sub].wanted.capacity < 64 || plan.held_bytes < 1 << 20;
-        let shows = fills || self.commits(sub) || self.grants_credit(sub);
-        if self.options.habit == Habit::Prompt || shows {
+        if self.options.habit == Habit::Prompt || fills || self.commits(sub) {
             self.read_now(sub);
         }
     }

@@ -262,23 +262,19 @@ impl Run {
             self.publish_final_round();
         }
         self.resting = true;
-        self.run_until(self.net.true_time().saturating_add(second * 10));
-        // A reader with a tiny queue gets one item of credit per round trip.
-        let mut read = None;
-        while self.is_running() && read.replace(self.facts_read()) != read {
-            self.run_until(self.net.true_time().saturating_add(second * 4));
+        self.run_until(self.net.true_time().saturating_add(second * 3));
+        // A tiny queue takes a round trip for each fact, and a notice can follow 10 s later.
+        let mut arrived = None;
+        while self.is_running() && arrived.replace(self.count_arrivals()) != arrived {
+            self.run_until(self.net.true_time().saturating_add(second * 11));
         }
         self.finish();
         self.inspect(true);
     }
 
-    fn facts_read(&self) -> usize {
-        let subs = self.subs.iter().enumerate();
-        let paced = subs.filter(|(index, _)| self.grants_credit(*index));
-        let items = paced.flat_map(|(_, sub)| &sub.items);
-        items
-            .filter(|(_, item)| matches!(item, StreamItem::Fact { .. }))
-            .count()
+    fn count_arrivals(&self) -> usize {
+        let inboxes = self.oracle.inboxes.iter();
+        inboxes.map(|inbox| inbox.arrivals.len()).sum()
     }
 
     fn is_running(&self) -> bool {

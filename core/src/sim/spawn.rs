@@ -125,7 +125,7 @@ impl Run {
             .limits(limits)
             .batch_signatures(self.station_takes_batches(station));
         let mut draw = Draw(rng(self.plan.seed, &alloc::format!("credit {station}")));
-        config.has_credit = !draw.once_in(5);
+        config.has_credit = !(self.options.without_credit || draw.once_in(5));
         match self.small_limits {
             Some(_) => config.max_frame(MAX_FRAME),
             None => config,

@@ -134,7 +134,8 @@ fn deadlines_stop_while_the_client_is_not_reading() {
 #[test]
 fn a_replay_that_progress_passes_is_a_gap() {
     let mut rig = Rig::new(1);
-    let id = rig.resume_with(withhold(FrameKind::Event));
+    let id = rig.resume_with(withhold(FrameKind::Event).withhold(FrameKind::Progress));
+    rig.script(withhold(FrameKind::Event));
     rig.run_ms(60_000);
     assert_eq!(rig.read(id), ["gap station_skipped 3"]);
 }
@@ -142,7 +143,7 @@ fn a_replay_that_progress_passes_is_a_gap() {
 #[test]
 fn a_replay_that_a_live_event_passes_is_a_gap() {
     let mut rig = Rig::new(1);
-    let id = rig.resume_with(withhold(FrameKind::Event));
+    let id = rig.resume_with(withhold(FrameKind::Event).withhold(FrameKind::Progress));
     rig.script(Script::default());
     rig.publish_at_station(1);
     rig.run_ms(60_000);

@@ -137,7 +137,10 @@ fn detects_a_commit_of_unread_facts() {
 
 #[test]
 fn detects_a_commit_past_an_unreported_drop() {
-    caught(Sabotage::CommitUntold, &["ledger"]);
+    // Credit prevents most of the drops.
+    let mut options = with(Sabotage::CommitUntold);
+    options.without_credit = true;
+    caught_with(&options, &["ledger"]);
 }
 
 #[test]
@@ -167,21 +170,19 @@ fn trace_is_independent_of_habit_and_profile() {
     for seed in 0..20 {
         let first = run(seed, &options);
         assert_eq!(first.trace, run(seed, &options).trace, "seed {seed} again");
-        let mut lazily = options.clone();
-        lazily.habit = Habit::Small {
+        let mut other = options.clone();
+        other.habit = Habit::Small {
             cut: 5 + seed as usize * 7,
             every: 1 + seed as u32 % 4,
         };
-        assert_eq!(
-            first.streams,
-            run(seed, &lazily).streams,
-            "seed {seed} read lazily"
-        );
-        assert_eq!(
-            first.trace,
-            run(seed, &lazily).trace,
-            "seed {seed} read lazily"
-        );
+        let broken = run(seed, &other).broken;
+        assert!(broken.is_empty(), "seed {seed} read lazily: {broken:?}");
+        other.without_credit = true;
+        let lazily = run(seed, &other);
+        other.habit = Habit::Prompt;
+        let promptly = run(seed, &other);
+        assert_eq!(promptly.streams, lazily.streams, "seed {seed} read lazily");
+        assert_eq!(promptly.trace, lazily.trace, "seed {seed} read lazily");
         if seed < 4 {
             let mut real = options.clone();
             real.real_keys = true;

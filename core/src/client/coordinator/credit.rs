@@ -22,13 +22,6 @@ impl Client {
         self.upstream.readers(id).first().copied()
     }
 
-    /// Whether a station gets credit when this reader takes an item.
-    #[cfg(feature = "sim")]
-    pub(crate) fn grants_for(&self, reader: SubscriptionId) -> bool {
-        let id = self.upstream.watched_for(reader);
-        id.is_some_and(|id| self.upstream.is_watched(id))
-    }
-
     /// Lets each lane of a paced subscription keep what all stations may send within their credit.
     pub(super) fn fit_lanes(&mut self, id: UpstreamId, room: Room) {
         let in_flight = room.window.items * self.config.stations.len();

@@ -255,13 +255,13 @@ impl<'a> Reader<'a> {
         let Wants::Since(since) = self.plan.wants else {
             return false;
         };
+        // A time in the future means the present.
+        let first = self.entries.first().map(|(at, _)| millis(*at));
+        let since = first.unwrap_or(i64::MAX).min(since as i64);
         // A station that takes over starts at a level, which may lie before that time.
         self.stations.len() == 1
             && !self.may_lose()
-            && made
-                .stored
-                .iter()
-                .all(|stored| millis(stored.at) < since as i64)
+            && made.stored.iter().all(|stored| millis(stored.at) < since)
     }
 
     fn check_notices(&self, found: &mut Findings) {

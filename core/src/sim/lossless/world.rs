@@ -7,6 +7,7 @@ use super::check::is_complete;
 use super::disk::Disk;
 use super::history::{Entry, History, Stored};
 use super::scenario::{Condition, Op, Pair, SETTLED, Scenario, Wants};
+use crate::code::HandshakeRefusal;
 use crate::notice::Notice;
 use crate::sim::check::{CreditAudit, check_wakeups, memory_violations};
 use crate::sim::connection::LinkModel;
@@ -335,7 +336,7 @@ impl<'a> World<'a> {
                         }
                     }
                 }
-                Observation::Fault { conn, error, .. } if error != LinkError::HandshakeTimeout => {
+                Observation::Fault { conn, error, .. } if !is_expected(error) => {
                     self.found
                         .add("wire", || format!("connection {conn} failed: {error}"));
                 }
@@ -550,4 +551,14 @@ fn client_limits() -> ClientLimits {
         publishers: 16,
         ..ClientLimits::default()
     }
+}
+
+/// Whether a frozen link or a stopping station explains the failure of a link.
+fn is_expected(error: LinkError) -> bool {
+    matches!(
+        error,
+        LinkError::HandshakeTimeout
+            | LinkError::Refused(HandshakeRefusal::Draining)
+            | LinkError::RefusedByStation(HandshakeRefusal::Draining)
+    )
 }
