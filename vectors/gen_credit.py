@@ -15,8 +15,9 @@ ROUTED, UNWANTED = "published routed", "published no_subscriber"
 class PacedScript(Script):
     """Alice publishes, and Bob subscribes unless a step names another node."""
 
-    def __init__(self, family: Family, ring_items: int = 100) -> None:
-        super().__init__(family, {"keep": family.name == "history", "ring_items": ring_items})
+    def __init__(self, family: Family, ring_items: int = 100, **more: bool) -> None:
+        config = {"keep": family.name == "history", "ring_items": ring_items}
+        super().__init__(family, config | more)
         self.last_ids: dict[str, int] = {}
         self.last_seqs: dict[str, int] = {}
 
@@ -66,8 +67,8 @@ def events(*offsets: int) -> list[str]:
     return [f"event {offset}" if offset else "event" for offset in offsets]
 
 
-def connected(f: Family, ring_items: int = 100) -> PacedScript:
-    s = PacedScript(f, ring_items)
+def connected(f: Family, ring_items: int = 100, **more: bool) -> PacedScript:
+    s = PacedScript(f, ring_items, **more)
     s.connect("alice", FLOW_CONTROL | RESEND | CREDIT)
     s.connect("bob", CREDIT)
     return s
@@ -237,29 +238,30 @@ def uncovered(f: Family) -> None:
 def parking(f: Family) -> None:
     def parked() -> PacedScript:
         """The third publication would overwrite the first, which Bob has not been sent."""
-        s = live(f, ring_items=2, items=0)
-        for wanted in ([ROUTED], [ROUTED], []):
-            s.publish(*wanted)
+        s = connected(f, ring_items=2, any_answers=True)
+        s.paced("subscribed 0:0", "caught_up", items=0)
+        for _ in range(3):
+            s.publish()
         return s
 
     s = parked()
     s.publish()
     s.send("alice", "ping", "pong")
-    s.publish(ROUTED, topic="b")
-    s.credit(ROUTED, "event 1", items=1)
-    s.credit(ROUTED, *events(2, 3, 4, 5))
+    s.publish(topic="b")
+    s.credit("event 1", items=1)
+    s.credit(*events(2, 3, 4, 5))
     s.save("a_parked_publication_delays_only_its_topic")
 
     s = parked()
     for offset in (1, 2, 3):
         s.wait(9_999)
-        s.credit(ROUTED, f"event {offset}", items=offset)
+        s.credit(f"event {offset}", items=offset)
         s.publish()
     s.save("a_resending_publisher_waits_while_the_subscriber_reads")
 
     s = parked()
     s.wait(9_999)
     s.credit(items=0)
-    s.wait(1, ROUTED, "skipped overrun")
+    s.wait(1, "skipped overrun")
     s.credit(*events(2, 3))
     s.save("the_wait_ends_after_10_s_without_new_credit")

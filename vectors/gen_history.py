@@ -194,6 +194,6 @@ def positions(f: Family) -> None:
     restart(s, "backup")
     s.publish(ROUTED)
     s.publish(ROUTED)
-    replay = ["checkpoint 0:0", "event 1", "checkpoint 2:1", *events(2, 3)]
-    s.paced("subscribed 1", *replay, "caught_up", resume=(0, 2))
+    replay = ["checkpoint 1:1", *events(2, 3)]
+    s.paced("subscribed 0", *replay, "caught_up", resume=(0, 2))
     s.save("a_position_that_a_backup_lacks_is_expired")

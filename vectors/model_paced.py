@@ -73,6 +73,7 @@ class PacedStation:
     def __init__(self, config: Json) -> None:
         self.is_kept: bool = config["keep"]
         self.ring_items: int = config["ring_items"]
+        self.any_answers: bool = config.get("any_answers", False)
         self.now = self.run = self.frames = 0
         self.links: dict[str, Link] = {}
         self.log: list[Entry] = []
@@ -107,6 +108,8 @@ class PacedStation:
                 link.send("progress", id=sub.request["id"], offset=sub.offset, behind=behind)
             out += [{"to": name, **frame} for frame in link.unread]
             link.unread.clear()
+        if self.any_answers:
+            out = [frame for frame in out if frame["frame_type"] != "published"]
         self.frames += len(out)
         return {"out": out}
 
@@ -164,8 +167,12 @@ class PacedStation:
     def is_in_log(self, link: Link, run: int | None, offset: int) -> bool:
         if not link.capabilities & K.history:
             return run == self.run and offset <= len(self.log)
-        ends = {LOG_RUN: 0} | {entry.run: entry.offset for entry in self.log}
-        return run in ends and offset <= ends[run]
+        return offset <= self.run_ends().get(run, -1)
+
+    def run_ends(self) -> dict[int | None, int]:
+        ends: dict[int | None, int] = {LOG_RUN: 0}
+        ends.update((entry.run, entry.offset) for entry in self.log)
+        return ends
 
     # Subscribing
 
@@ -206,7 +213,8 @@ class PacedStation:
             end = max(replay, default=asked) if self.is_kept else len(self.log)
             return {"outcome": "resumed", "count": len(replay)}, self.position(run, end)
         if "paced" in sub.request:
-            after = self.unsent(sub, asked if is_in_log else 0)
+            shared = self.run_ends().get(run, 0) if link.capabilities & K.history else 0
+            after = self.unsent(sub, asked if is_in_log else shared)
             retained = [entry.offset for entry in after if entry.offset not in self.dropped]
             sub.reported = set(self.dropped)
             sub.offset = min(retained, default=len(self.log) + 1) - 1

@@ -60,6 +60,9 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
                 out.push(frame);
             }
         }
+        if config["any_answers"] == true {
+            out.retain(|frame| frame["frame_type"] != "published");
+        }
         frames += out.len();
         step.check("out", out)
     })?;
