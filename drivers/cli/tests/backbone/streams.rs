@@ -19,14 +19,20 @@ async fn read_three(station: &Station) -> (Subscription, Subscribe) {
     (reader, resume.unwrap())
 }
 
-/// Grows the stream past the position, and resumes at a station that knows nothing of the past.
-async fn assert_gap(nats: &Nats, resume: Subscribe) {
+/// Grows the stream past the position, and resumes at a station that knows nothing of the past. The
+/// gap is followed by `retained`, and then by what the stream has gained.
+async fn assert_gap(nats: &Nats, resume: Subscribe, retained: &[u32]) {
     let station = nats.station(&[]);
     let publisher = connect(&station).await;
     publish(&publisher, 10..30).await;
     let mut reader = subscribe(&station, resume).await;
     publish(&publisher, 30..31).await;
-    assert_eq!(read_until(&mut reader, "30").await, "gap 30");
+    let numbers = retained.iter().copied().chain(10..31);
+    let expected: String = numbers.map(|number| format!(" {number}")).collect();
+    assert_eq!(
+        read_until(&mut reader, "30").await,
+        format!("gap{expected}")
+    );
 }
 
 async fn assert_live_gap(station: &Station, mut reader: Subscription) {
@@ -75,7 +81,7 @@ async fn a_purged_stream_is_a_gap() {
     let (_, resume) = read_three(&nats.station(&[])).await;
     let stream = nats.jetstream().await.get_stream(log_stream()).await;
     stream.unwrap().purge().await.unwrap();
-    assert_gap(&nats, resume).await;
+    assert_gap(&nats, resume, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,7 +95,7 @@ async fn a_deleted_stream_is_created_again_and_is_a_gap() {
         .await
         .unwrap();
     assert_live_gap(&station, reader).await;
-    assert_gap(&nats, resume).await;
+    assert_gap(&nats, resume, &[40]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,7 +109,7 @@ async fn a_stream_that_was_rolled_back_and_has_regrown_is_a_gap() {
     let (reader, resume) = read_three(&station).await;
     station.process.signal("-STOP");
     nats.restart(shell("rm -r store && mv backup store"));
-    assert_gap(&nats, resume).await;
+    assert_gap(&nats, resume, &[]).await;
     station.process.signal("-CONT");
     assert_live_gap(&station, reader).await;
 }

@@ -86,7 +86,8 @@ fn a_slow_pipe_loses_nothing() {
         writeln!(lines, "{n:0200}").unwrap();
     }
     let input = lines.clone();
-    let publisher = std::thread::spawn(move || publish(&[&station], &[], &input));
+    // The backlog waits at the station, so the station must outlive the publisher.
+    let publisher = std::thread::spawn(move || (publish(&[&station], &[], &input).0, station));
     let mut got = Vec::new();
     let mut buffer = [0; 8192];
     while got.len() < lines.len() {
