@@ -9,6 +9,9 @@
 //!
 //! `signed-v1/` holds the first format of `sub --json --signed`: single and batch signatures, a
 //! sealed fact, an anycast and a notice. `NODE` published the facts.
+//!
+//! `log-v1/` holds the first format of a kept realm. `NODE` published 1, 2 and 3 on `demo/a`, and
+//! then x on `demo/b`.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -21,7 +24,7 @@ use std::time::Duration;
 
 use common::{Station, Subscriber, folder, run, stderr, stdout};
 use serde_json::Value;
-use tidings_tokio::{EpochFile, RecordStore, RecordStoreError};
+use tidings_tokio::{EpochFile, LogStore, RealmId, RecordStore, RecordStoreError, Retention};
 
 const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
 const REALM_KEY: &str = "8508cedccf05536191f6c15b5561c8e497896a7984677ee221ea4174a53f6b58";
@@ -175,4 +178,29 @@ fn signed_facts_keep_their_proof() {
         report.contains("verified 12, late 0, repeated 0, unsigned notices 1"),
         "{report}"
     );
+}
+
+/// The station runs on mio, because the command's tests of kept realms all use tokio.
+#[test]
+fn a_kept_log_keeps_its_entries_and_its_last_values() {
+    let files = Files::of("log-v1");
+    let store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
+    let mut retention = Retention::default();
+    retention.age = Duration::from_secs(100 * 365 * 86_400);
+    let settings = tidings_mio::StationSettings::new(tidings_mio::generate_key().unwrap());
+    let settings = settings.listen("127.0.0.1:0").unwrap();
+    let station = tidings_mio::StationServer::start(settings.keep(store, retention)).unwrap();
+    let address = station.address();
+    let read = |start| {
+        let sub = ["sub", "demo/**", "--from", NODE, "--until-now", start];
+        stdout(&run(&[&sub[..], &["--station", &address]].concat()))
+    };
+    assert_eq!(read("--since=start"), "1\n2\n3\nx\n");
+    assert_eq!(read("--last"), "3\nx\n");
+
+    let published = run(&["pub", "demo/b", "-m", "y", "--station", &address]);
+    assert!(published.status.success(), "{}", stderr(&published));
+    station.close();
+    let store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
+    assert!(store.contents().extent.last > 4);
 }
