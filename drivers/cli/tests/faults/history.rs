@@ -9,7 +9,7 @@ use tidings_tokio::Node;
 use crate::checks::{assert_complete, kept, losses, publish, replay, start};
 use crate::common::{folder, wait_until};
 use crate::party::Signal;
-use crate::pipeline::{Layout, Pipeline};
+use crate::pipeline::{Layout, Pipeline, Tally};
 
 /// The library that shifts a process's clock, where Debian installs it.
 fn libfaketime() -> Option<String> {
@@ -19,10 +19,10 @@ fn libfaketime() -> Option<String> {
 }
 
 /// The subscriber reads 100 lines, and then misses 100 on each of three days.
-fn resume_after_three_days(is_sealed: bool) {
+fn resume_after_three_days(is_sealed: bool) -> Option<Tally> {
     let Some(library) = libfaketime() else {
         eprintln!("not run: install libfaketime");
-        return;
+        return None;
     };
     let (mut commands, folder) = (kept(), folder("faults"));
     let clock = folder.join("clock");
@@ -33,10 +33,12 @@ fn resume_after_three_days(is_sealed: bool) {
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
     ];
     if is_sealed {
-        let created = commands.command(&folder, "group keygen demo keys").output();
+        let created = commands
+            .command(&folder, "group keygen demo/lines keys")
+            .output();
         assert!(created.unwrap().status.success());
-        commands.publisher += " --keys keys --group demo";
-        commands.subscriber += " --keys keys --group demo";
+        commands.publisher += " --keys keys --group demo/lines";
+        commands.subscriber += " --keys keys --group demo/lines";
     }
     let mut pipeline = Pipeline::start(Box::new(commands), folder, Layout::Lone);
     publish(&mut pipeline, 0..100);
@@ -50,20 +52,26 @@ fn resume_after_three_days(is_sealed: bool) {
     }
     pipeline.start_subscriber();
     publish(&mut pipeline, 400..500);
-    let tally = pipeline.finish();
-    assert_complete(&tally);
-    assert_eq!(tally.received.historic, 300);
-    assert_eq!(tally.received.sealed, if is_sealed { 500 } else { 0 });
+    pipeline.output.wait_for(499);
+    Some(pipeline.stop())
 }
 
 #[test]
 fn a_subscriber_resumes_after_three_days_without_a_gap() {
-    resume_after_three_days(false);
+    if let Some(tally) = resume_after_three_days(false) {
+        assert_complete(&tally);
+        assert_eq!(tally.received.historic, 300);
+    }
 }
 
 #[test]
-fn a_key_file_opens_what_was_sealed_during_three_days_of_absence() {
-    resume_after_three_days(true);
+fn each_sealed_fact_whose_key_has_expired_is_reported_as_unopened() {
+    if let Some(Tally { received, .. }) = resume_after_three_days(true) {
+        assert_eq!(received.numbers, Vec::from_iter((0..100).chain(400..500)));
+        assert_eq!(received.sealed, 200);
+        let notices = received.losses.iter().map(|loss| &loss.notice);
+        assert_eq!(notices.filter(|notice| *notice == "unopened").count(), 300);
+    }
 }
 
 /// Each line has its own key. The first ones come from `pub`, and the rest from library nodes.
