@@ -1,6 +1,7 @@
 //! Starts a station on its backbone, on its data folder, or in memory.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::RealmId;
@@ -119,7 +120,7 @@ fn open_log(folder: &Path, name: &str, retention: Retention) -> Result<LogStore,
     let extent = store.contents().extent;
     log(format_args!(
         "keeping realm {name:?} for {}, up to {}. its log has {} entries",
-        humantime::format_duration(retention.age),
+        in_days(retention.age),
         ByteSize(retention.bytes),
         count(extent.last.saturating_sub(extent.removed)),
     ));
@@ -136,4 +137,13 @@ fn folder_failure(folder: &Path, why: impl std::fmt::Display) -> Failure {
         "cannot use data folder {}: {why}",
         folder.display()
     ))
+}
+
+/// `humantime` would turn a number of days into months and their odd remainder.
+fn in_days(age: Duration) -> String {
+    const DAY: u128 = 86_400_000;
+    match age.as_millis() {
+        millis if millis % DAY == 0 => format!("{}d", millis / DAY),
+        _ => humantime::format_duration(age).to_string(),
+    }
 }
