@@ -262,6 +262,7 @@ def parking(f: Family) -> None:
     s = parked()
     s.wait(9_999)
     s.credit(items=0)
-    s.wait(1, "skipped overrun")
+    # A station may poll for the end of the wait.
+    s.wait(501, "skipped overrun")
     s.credit(*events(2, 3))
     s.save("the_wait_ends_after_10_s_without_new_credit")
