@@ -263,6 +263,6 @@ def parking(f: Family) -> None:
     s.wait(9_999)
     s.credit(items=0)
     # A station may poll for the end of the wait.
-    s.wait(501, "skipped overrun")
-    s.credit(*events(2, 3))
+    s.wait(501)
+    s.credit("skipped overrun", *events(2, 3))
     s.save("the_wait_ends_after_10_s_without_new_credit")

@@ -235,6 +235,8 @@ class PacedStation:
             entry, history = unsent[0], "history" in sub.request
             if entry.offset in self.dropped:
                 if entry.offset not in sub.reported:
+                    if not sub.has_credit():
+                        return
                     link.send("skipped", id=sub.request["id"], count=1, reason="overrun")
             elif not history and entry.expires_at < NOW + self.now:
                 link.send("skipped", id=sub.request["id"], count=1, reason="expired")
