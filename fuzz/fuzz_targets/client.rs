@@ -244,6 +244,7 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
     {
         let mut reader = Reader::new(filter, from, mode);
         reader.source = source;
+        reader.is_exclusive = on_full == OnFull::Pause;
         reader.group = group.filter(|_| named.is_some());
         harness.reads(id, reader);
     }

@@ -142,7 +142,8 @@ impl Books {
                             && self.is_read(&wired.filter)
                     });
                     let due = held && (sent.from..=sent.until).contains(&now.wall);
-                    self.record_event(sent, due, now.mono.as_micros());
+                    let filter = wired.filter(|_| due).map(|wired| wired.filter.clone());
+                    self.record_event(sent, filter.as_deref(), now.mono.as_micros());
                 }
             }
             // To a station.
@@ -182,14 +183,24 @@ impl Books {
         }
     }
 
-    /// Records an event at a client.
-    fn record_event(&mut self, sent: Sent, is_due: bool, at: u64) {
+    /// Records an event at a client. `filter` is that of its subscription, if the event is due.
+    fn record_event(&mut self, sent: Sent, filter: Option<&str>, at: u64) {
         // Anycast targets one subscription and has weaker guarantees.
-        if !self.known.insert(sent.hash) || !is_due || sent.one || topic::is_system(sent.topic) {
+        let is_owed = self.known.insert(sent.hash) && !sent.one && !topic::is_system(sent.topic);
+        let Some(filter) = filter.filter(|_| is_owed) else {
             return;
-        }
+        };
+        // An exclusive subscription serves only its own reader. Equal filters look alike on the
+        // wire, so nothing is owed if the event's filter could name several subscriptions.
+        let owners = self.readers.iter().filter(|reader| reader.filter == filter);
+        let is_shared = owners.clone().all(|reader| !reader.is_exclusive);
+        let has_one_owner = owners.count() == 1;
         for reader in &mut self.readers {
-            if reader.wants(&sent) {
+            let is_served = match reader.is_exclusive {
+                true => has_one_owner && reader.filter == filter,
+                false => is_shared,
+            };
+            if is_served && reader.wants(&sent) {
                 reader.expected.push((sent, at));
             }
         }

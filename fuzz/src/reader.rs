@@ -17,6 +17,8 @@ pub struct Reader {
     /// One of [`crate::keys::PREFIXES`].
     pub group: Option<usize>,
     pub mode: Mode,
+    /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.
+    pub is_exclusive: bool,
     /// Each publication with its first arrival time in µs.
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
@@ -38,6 +40,7 @@ impl Reader {
             source: None,
             group: None,
             mode,
+            is_exclusive: false,
             expected: Vec::new(),
             seen: BTreeSet::new(),
             skipped: Vec::new(),
