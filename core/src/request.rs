@@ -243,7 +243,8 @@ impl Subscribe {
     }
 
     /// Whether the subscription takes events only from a wire subscription of its own, and judges
-    /// their copies itself. Other events would bypass its credit, and its replays would reach others.
+    /// their copies itself. Other events would bypass its credit, and its replays would reach
+    /// others.
     pub(crate) fn is_exclusive(&self) -> bool {
         self.on_full == OnFull::Pause || self.history.is_some() || self.has_saved_stations()
     }

@@ -99,11 +99,12 @@ pub struct Options {
     /// Such a run ignores the other kinds, and [`drawn`] does not describe it.
     pub kept: bool,
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
-    /// faults, which must lose nothing. Only `kept` wins over it, and [`drawn`] does not describe it.
+    /// faults, which must lose nothing. Only `kept` wins over it, and [`drawn`] does not describe
+    /// it.
     pub resending: bool,
     /// Whether all stations lack credit, as those of 0.1.1 do. Credit shows on the wire when a
-    /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds of
-    /// run ignore this.
+    /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
+    /// of run ignore this.
     pub without_credit: bool,
 }
 

@@ -147,12 +147,11 @@ impl ClientLimits {
     /// The most bytes that [`crate::Client::memory`] can report, saturating at `usize::MAX`.
     ///
     /// A subscription with a queue longer than `queue_capacity` adds 1152 bytes per extra item.
-    /// With credit, pulled keys or the built-in resolver, a lane can keep more than `order_max_buffer`
-    /// facts. Each further one adds 768 bytes until the lane is empty.
-    /// The report omits the buffers of outgoing batches. Up to 11 MiB of them remain for 30 s
-    /// after a burst.
-    /// A node that makes or serves calls adds the line `calls`: at most 210 MiB, and 140 MiB for
-    /// each link.
+    /// With credit, pulled keys or the built-in resolver, a lane can keep more than
+    /// `order_max_buffer` facts. Each further one adds 768 bytes until the lane is empty. The
+    /// report omits the buffers of outgoing batches. Up to 11 MiB of them remain for 30 s after a
+    /// burst. A node that makes or serves calls adds the line `calls`: at most 210 MiB, and 140 MiB
+    /// for each link.
     pub fn worst_case_bytes(&self) -> usize {
         // The sizes allow for storage that grows by doubling.
         let link = sum(&[

@@ -126,8 +126,8 @@ impl StationLimits {
         self.ring_bytes / 8
     }
 
-    /// The most bytes that [`crate::Station::memory`] can report with `pinned` pinned or kept realms,
-    /// saturating at `usize::MAX`.
+    /// The most bytes that [`crate::Station::memory`] can report with `pinned` pinned or kept
+    /// realms, saturating at `usize::MAX`.
     pub fn worst_case_bytes(&self, pinned: usize) -> usize {
         let link = sum(&[
             (1, 4096),

@@ -1,7 +1,8 @@
 //! Runs in which a notice does not excuse a loss, because the publishers resend.
 //!
 //! With [`Options::kept`], one to three meshed stations keep the realm, and anything may restart.
-//! With [`Options::resending`], one station holds it in memory and stays up, and slow readers pause.
+//! With [`Options::resending`], one station holds it in memory and stays up, and slow readers
+//! pause.
 
 mod check;
 mod disk;

@@ -162,7 +162,8 @@ impl Backpressure {
         true
     }
 
-    /// Defers a publication of `length` bytes if necessary, and returns the queue that it waits for.
+    /// Defers a publication of `length` bytes if necessary, and returns the queue that it waits
+    /// for.
     ///
     /// A peer without `flow_control` times its whole window from the moment it published, so
     /// repeated deferrals would make it time out. Such a link is deferred only if the ring can hold

@@ -72,7 +72,8 @@ impl<V> LaneMap<V> {
             .collect()
     }
 
-    /// Examines the next `budget` slots and returns the entry with the lowest `age`, if one has any.
+    /// Examines the next `budget` slots and returns the entry with the lowest `age`, if one has
+    /// any.
     pub(super) fn scan_oldest<A: Ord>(
         &mut self,
         budget: usize,

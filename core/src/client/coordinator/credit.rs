@@ -50,7 +50,8 @@ impl Client {
         }
     }
 
-    /// Grants the stations of a subscription the room of its readers. Only a `tick` grants a little.
+    /// Grants the stations of a subscription the room of its readers. Only a `tick` grants a
+    /// little.
     pub(super) fn renew_credit(&mut self, id: UpstreamId, tick: bool) {
         if !self.upstream.is_watched(id) {
             return;
@@ -92,7 +93,8 @@ impl Client {
 
     /// The room of the slowest reader. A stalled reader counts only if all are stalled.
     pub(super) fn room(&self, id: UpstreamId) -> Room {
-        // The remaining quarter is for sealed facts, which take twice the bytes that they arrive in.
+        // The remaining quarter is for sealed facts, which take twice the bytes that they arrive
+        // in.
         let share = self.config.limits.held_bytes / 4 * 3 / self.upstream.watched().max(1);
         let rooms = self.upstream.readers(id).iter().filter_map(|reader| {
             let mut backlog = self.subscriptions.backlog(self.now.mono, *reader)?;

@@ -45,7 +45,8 @@ pub(in crate::station) trait Log {
         wake: &mut dyn FnMut(CursorId),
     ) -> Option<TopicId>;
 
-    /// Takes over the answer to a copy if the original may not be stored yet. Returns whether it did.
+    /// Takes over the answer to a copy if the original may not be stored yet. Returns whether it
+    /// did.
     fn delay_copy(&mut self, _: Origin) -> bool {
         false
     }

@@ -9,8 +9,9 @@
 //! source      = peer (32) ‖ horizon (8) ‖ way (1) ‖ run (8) ‖ offset (8) ‖ floor (8)
 //! ```
 //!
-//! Bit 0 of `kind` marks a publication from a peer, and bit 1 a batch signature. `way` is 0 while it
-//! is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for 2.
+//! Bit 0 of `kind` marks a publication from a peer, and bit 1 a batch signature. `way` is 0 while
+//! it is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for
+//! 2.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -92,7 +92,8 @@ impl Log for KeptLog {
         if let Some(reader) = self.readers.get_mut(id) {
             reader.join(self.appends.last());
         }
-        // A node assumes that it is up to date at its acceptance. A `progress` gives it the horizon.
+        // A node assumes that it is up to date at its acceptance. A `progress` gives it the
+        // horizon.
         cursor.progress_due |= self.sources.horizon().is_some();
         true
     }

@@ -1,7 +1,7 @@
 //! Which run of the station stored which entries. A position names the run of its offset.
 //!
-//! A log that loses its tail gives the same numbers to other entries, but under a new run. Positions
-//! in the lost part are therefore never covered again.
+//! A log that loses its tail gives the same numbers to other entries, but under a new run.
+//! Positions in the lost part are therefore never covered again.
 
 use alloc::vec::Vec;
 

@@ -248,8 +248,8 @@ impl Sources {
         }
     }
 
-    /// Returns to the stored places after a failed commit, and returns the requests to end. What the
-    /// feeds have brought since `lost_since` is gone.
+    /// Returns to the stored places after a failed commit, and returns the requests to end. What
+    /// the feeds have brought since `lost_since` is gone.
     pub(super) fn abandon(
         &mut self,
         now: Instant,

@@ -55,7 +55,8 @@ fn parse_since(text: &str, now: u64) -> Result<Start, String> {
     }
 }
 
-/// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies them.
+/// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
+/// them.
 fn parse_time(text: &str) -> Option<u64> {
     let millis = |utc: &str| {
         let time = humantime::parse_rfc3339_weak(utc).ok()?;
