@@ -13,7 +13,7 @@ use crate::message::Ledger;
 pub(crate) const REALM: &str = "bench";
 const TOPIC: &str = "bench/load/data";
 /// The most unacknowledged messages per publisher, for every system.
-const WINDOW: usize = 1024;
+pub(crate) const WINDOW: usize = 1024;
 
 pub(crate) trait Publisher: Sized {
     async fn connect(job: &Job) -> Result<Self>;

@@ -4,6 +4,8 @@
 //! `docs/performance.md` describes the method.
 
 mod client;
+mod faults;
+mod history;
 mod job;
 mod load;
 mod measure;
@@ -12,12 +14,13 @@ mod plot;
 mod process;
 mod report;
 mod server;
+mod suite;
 mod worker;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 
 use load::{LoadName, System};
 use report::Table;
@@ -27,7 +30,10 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 
 /// Measures tidings end to end beside NATS and Mosquitto
 #[derive(Debug, Parser)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Args {
+    #[command(subcommand)]
+    other: Option<Other>,
     /// The loads to run
     #[arg(value_enum, default_values_t = LoadName::COMPARED)]
     loads: Vec<LoadName>,
@@ -41,7 +47,7 @@ struct Args {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// The tidings command [default: build it with the profile of this program]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", global = true)]
     tidings: Option<PathBuf>,
     /// An earlier tidings command, whose station is measured too
     #[arg(long, value_name = "FILE")]
@@ -52,6 +58,17 @@ struct Args {
     /// Run as a publisher or subscriber
     #[arg(long, hide = true)]
     job: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Other {
+    /// Fill a kept realm, and measure restarts and replays
+    History(history::Args),
+    /// Play everyday faults against each system, and count the lost and repeated lines
+    Faults(faults::Args),
+    /// Run as a publisher or subscriber under faults
+    #[command(hide = true)]
+    Lines(faults::ClientArgs),
 }
 
 fn main() -> ExitCode {
@@ -67,6 +84,13 @@ fn main() -> ExitCode {
 fn run(args: Args) -> Result<()> {
     if let Some(job) = &args.job {
         return worker::run(serde_json::from_str(job)?);
+    }
+    let command = || Result::Ok(Programs::new(args.tidings.clone(), None)?.tidings);
+    match &args.other {
+        Some(Other::History(history)) => return history::run(history, command()?),
+        Some(Other::Faults(faults)) => return faults::run(faults, command()?),
+        Some(Other::Lines(client)) => return faults::run_client(client),
+        None => {}
     }
     let mut tables: Vec<Table> = args.loads.iter().map(|name| plan(&args, *name)).collect();
     tables.retain(|table| !table.rows.is_empty());

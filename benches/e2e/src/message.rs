@@ -65,13 +65,18 @@ impl Ledger {
     }
 
     /// The median latency and the 99th percentile. Both are zero at full speed.
-    pub(crate) fn latency(mut self) -> [Duration; 2] {
-        self.latencies.sort();
-        [50, 99].map(|percent| {
-            let index = self.latencies.len() * percent / 100;
-            self.latencies.get(index).copied().unwrap_or_default()
-        })
+    pub(crate) fn latency(self) -> [Duration; 2] {
+        percentiles(self.latencies)
     }
+}
+
+/// The median and the 99th percentile. Both are zero without samples.
+pub(crate) fn percentiles(mut samples: Vec<Duration>) -> [Duration; 2] {
+    samples.sort();
+    [50, 99].map(|percent| {
+        let index = samples.len() * percent / 100;
+        samples.get(index).copied().unwrap_or_default()
+    })
 }
 
 #[cfg(test)]

@@ -108,15 +108,25 @@ impl fmt::Display for Table {
 
 /// Replaces the table under each load's heading in a Markdown page.
 pub(crate) fn update(page: &Path, tables: &[Table]) -> Result<()> {
+    let mut tables = tables.iter();
+    tables.try_for_each(|table| write(page, table.name.title(), &table.to_string()))
+}
+
+/// Replaces the table under the heading `title` in a Markdown page.
+pub(crate) fn write(page: &Path, title: &str, table: &str) -> Result<()> {
     let name = page.display();
-    let mut text =
-        fs::read_to_string(page).map_err(|error| format!("cannot read {name}: {error}"))?;
-    for table in tables {
-        let title = table.name.title();
-        text = replace_table(&text, title, &table.to_string())
-            .ok_or_else(|| format!("{name} has no heading {title:?}. add it"))?;
-    }
+    let text = fs::read_to_string(page).map_err(|error| format!("cannot read {name}: {error}"))?;
+    let text = replace_table(&text, title, table)
+        .ok_or_else(|| format!("{name} has no heading {title:?}. add it"))?;
     Ok(fs::write(page, text)?)
+}
+
+/// Writes a number with commas between its thousands.
+pub(crate) fn grouped(number: u64) -> String {
+    match number {
+        0..1000 => number.to_string(),
+        _ => format!("{},{:03}", grouped(number / 1000), number % 1000),
+    }
 }
 
 fn replace_table(page: &str, title: &str, table: &str) -> Option<String> {

@@ -23,6 +23,8 @@ pub(crate) struct Programs {
 impl Programs {
     pub(crate) fn new(tidings: Option<PathBuf>, baseline: Option<PathBuf>) -> Result<Self> {
         let tidings = tidings.map_or_else(build_command, Ok)?;
+        // Some runs change the working directory. A bare name is looked up in the path.
+        let tidings = fs::canonicalize(&tidings).unwrap_or(tidings);
         Ok(Self { tidings, baseline })
     }
 }
@@ -49,7 +51,7 @@ pub(crate) fn check_installed(system: System) -> Result<()> {
 }
 
 /// Finds the third-party server of a system, if it has one.
-fn broker(system: System) -> Result<Option<PathBuf>> {
+pub(crate) fn broker(system: System) -> Result<Option<PathBuf>> {
     let name = match system {
         System::Mosquitto => "mosquitto",
         _ if system.has_nats() => "nats-server",

@@ -27,15 +27,29 @@ pub(crate) struct Sender {
 impl Publisher for Sender {
     async fn connect(job: &Job) -> Result<Self> {
         let (node, group) = connect(job).await?;
-        Ok(Self {
-            node,
-            group,
-            pending: VecDeque::new(),
-        })
+        Ok(Self::new(node, group))
     }
 
     async fn send(&mut self, payload: String) -> Result<()> {
-        let mut request = publication(&payload)?;
+        self.submit(publication(&payload)?).await
+    }
+
+    async fn finish(&mut self) -> Result<()> {
+        self.settle(0).await
+    }
+}
+
+impl Sender {
+    pub(crate) fn new(node: Node, group: Option<GroupId>) -> Self {
+        Self {
+            node,
+            group,
+            pending: VecDeque::new(),
+        }
+    }
+
+    /// Publishes without waiting for this publication's outcome.
+    pub(crate) async fn submit(&mut self, mut request: Publish) -> Result<()> {
         if let Some(group) = self.group {
             request = request.group(group);
         }
@@ -58,12 +72,6 @@ impl Publisher for Sender {
         Ok(())
     }
 
-    async fn finish(&mut self) -> Result<()> {
-        self.settle(0).await
-    }
-}
-
-impl Sender {
     /// Waits for all but the newest `keep` outcomes.
     async fn settle(&mut self, keep: usize) -> Result<()> {
         for pending in self
