@@ -19,7 +19,7 @@ use crate::diagnostic::Diagnostic;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
 use crate::request::Token;
-use crate::time::Instant;
+use crate::time::{Instant, WallMs};
 use crate::wire::{Object, object::PUBLICATION_LABEL};
 use crate::{AskId, GroupId, LinkId, NodeId, RealmId, StationRef, SubscriptionId, Ticket};
 
@@ -166,6 +166,9 @@ pub struct KeyQuestion {
     pub prefix: String,
     /// The requested key period.
     pub which: KeySelector,
+    /// For a fact of history, the time of its publication. The period must have been valid then,
+    /// and may have ended since.
+    pub published_at: Option<WallMs>,
     /// The credential to present to the key distributor.
     pub token: Option<Token>,
 }

@@ -19,6 +19,7 @@ pub use self::answer::{
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
 use self::periods::{MergeResult, PeriodStatus, Periods};
+pub(crate) use self::requests::Wanted;
 use self::requests::{Attempt, KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
 pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
@@ -87,7 +88,7 @@ pub struct KeyringStats {
     pub failures: u64,
     /// Answers rejected as invalid.
     pub refused_answers: u64,
-    /// RequestStatus periods that arrived again with a different key or end.
+    /// Known periods that arrived again with a different key or end.
     pub contradictions: u64,
     /// Keys wiped on expiry.
     pub erased: u64,
@@ -217,14 +218,19 @@ where
     /// Requests the key for a received publication, unless the key is held, pending or known not to
     /// exist.
     pub fn want(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) {
+        self.prefetch(now, Wanted::now(*id), publisher);
+    }
+
+    pub(crate) fn prefetch(&mut self, now: Now, wanted: Wanted, publisher: &NodeId) {
         let now = self.advance(now);
-        if self.subkeys.find(id, publisher).is_some() {
+        if self.subkeys.find(&wanted.id, publisher).is_some() {
             return;
         }
-        if self.periods.find(id) == PeriodStatus::Unknown && self.may_request_by_id() {
-            match self.requests.status(now.mono, id) {
+        let status = self.periods.find(&wanted.id, wanted.is_history());
+        if status == PeriodStatus::Unknown && self.may_request_by_id() {
+            match self.requests.status(now.mono, &wanted) {
                 RequestStatus::Unknown | RequestStatus::Failed(_) => {
-                    self.request_by_id(now.mono, id, publisher);
+                    self.request_by_id(now.mono, wanted, publisher);
                 }
                 RequestStatus::Pending | RequestStatus::Denied(_) => (),
             }
@@ -234,30 +240,44 @@ where
     /// Looks up the key that decrypts `publisher`'s publications in period `id`.
     #[inline]
     pub fn lookup(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
+        self.find(now, Wanted::now(*id), publisher)
+    }
+
+    #[inline]
+    pub(crate) fn find(&mut self, now: Now, wanted: Wanted, publisher: &NodeId) -> KeyLookup<'_> {
         let now = self.advance(now);
-        // Subkeys are removed with their period, so a cache hit needs no expiry check.
-        if let Some(at) = self.subkeys.find(id, publisher) {
+        // Subkeys are removed with their period, so a cache hit needs no check of the time.
+        if let Some(at) = self.subkeys.find(&wanted.id, publisher) {
             let (subkey, period) = self.subkeys.used(at);
+            if !self.periods.opens(period, wanted.is_history()) {
+                return KeyLookup::Unopened(UnopenedReason::PeriodExpired);
+            }
             let period = self.periods.key(period);
             return KeyLookup::Held { subkey, period };
         }
-        self.lookup_period(now, id, publisher)
+        self.find_period(now, wanted, publisher)
     }
 
     #[inline(never)]
-    fn lookup_period(&mut self, now: Now, id: &[u8; 8], publisher: &NodeId) -> KeyLookup<'_> {
-        match self.periods.find(id) {
+    fn find_period(&mut self, now: Now, wanted: Wanted, publisher: &NodeId) -> KeyLookup<'_> {
+        match self.periods.find(&wanted.id, wanted.is_history()) {
             PeriodStatus::Held(at) => {
                 let period = self.periods.key(at);
                 let subkey = self.subkeys.subkey_in(period, at, publisher);
                 KeyLookup::Held { subkey, period }
             }
             PeriodStatus::Expired => KeyLookup::Unopened(UnopenedReason::PeriodExpired),
-            PeriodStatus::Unknown => match self.missing_reason(now.mono, id, publisher) {
+            PeriodStatus::Unknown => match self.missing_reason(now.mono, wanted, publisher) {
                 Some(reason) => KeyLookup::Unopened(reason),
                 None => KeyLookup::Waiting,
             },
         }
+    }
+
+    /// Whether a distributor has wiped the key of a publication from this time.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn has_outlived_key(&self, now: WallMs, published_at: WallMs) -> bool {
+        published_at.saturating_add(self.rotation_ms + ACCEPT_MS + crate::wire::SKEW_MS) < now
     }
 
     /// Returns the reason a key is missing, or `None` while a request is pending.
@@ -265,7 +285,7 @@ where
     fn missing_reason(
         &mut self,
         now: Instant,
-        id: &[u8; 8],
+        wanted: Wanted,
         publisher: &NodeId,
     ) -> Option<UnopenedReason> {
         if !self.joined {
@@ -278,10 +298,10 @@ where
                 None => Some(self.failed.unwrap_or(UnopenedReason::NoDistributor)),
             };
         }
-        match self.requests.status(now, id) {
+        match self.requests.status(now, &wanted) {
             RequestStatus::Pending => None,
             RequestStatus::Denied(reason) | RequestStatus::Failed(reason) => Some(reason),
-            RequestStatus::Unknown => match self.request_by_id(now, id, publisher) {
+            RequestStatus::Unknown => match self.request_by_id(now, wanted, publisher) {
                 Attempt::Queued | Attempt::Postponed => None,
                 Attempt::Refused => Some(UnopenedReason::UnknownPeriod),
             },
@@ -293,11 +313,11 @@ where
         self.joined && self.policy.is_some()
     }
 
-    fn request_by_id(&mut self, now: Instant, id: &[u8; 8], publisher: &NodeId) -> Attempt {
+    fn request_by_id(&mut self, now: Instant, wanted: Wanted, publisher: &NodeId) -> Attempt {
         let rotation = Duration::from_millis(self.rotation_ms);
         let asked = self
             .requests
-            .ask(now, *id, publisher, rotation, PULL_PATIENCE);
+            .ask(now, wanted, publisher, rotation, PULL_PATIENCE);
         match asked {
             Attempt::Queued => self.stats.pulls += 1,
             Attempt::Postponed => (),
@@ -348,7 +368,8 @@ where
         if !self.is_requested(which) {
             return Err(KeysFault::NotAsked);
         }
-        if let Err(fault) = check_keys(which, periods, now.wall) {
+        let published_at = self.published_at(which);
+        if let Err(fault) = check_keys(which, periods, published_at.unwrap_or(now.wall)) {
             self.stats.refused_answers += 1;
             self.fail(now.mono, which, UnopenedReason::NoDistributor);
             self.update_deadlines();
@@ -357,10 +378,10 @@ where
         let evicted_before = self.stats.evicted;
         for period in periods {
             match self.periods.merge(now, period) {
-                MergeResult::New { evicted } => {
-                    if let Some(id) = evicted {
+                MergeResult::New { wiped, was_live } => {
+                    if let Some(id) = wiped {
                         self.subkeys.forget(&id);
-                        self.stats.evicted += 1;
+                        self.stats.evicted += u64::from(was_live);
                     }
                 }
                 MergeResult::Contradicts => self.stats.contradictions += 1,
@@ -377,6 +398,12 @@ where
                 (self.request_deadline, self.unsent) = (None, false);
                 (self.failures, self.failed) = (0, None);
                 self.schedule(now);
+            }
+            // No quota would stop history from asking again for a key that finds no room.
+            KeySelector::One(_)
+                if published_at.is_some() && self.stats.evicted > evicted_before =>
+            {
+                self.fail(now.mono, which, UnopenedReason::PeriodExpired);
             }
             KeySelector::One(id) => {
                 // Keys that evict each other could otherwise be requested without end.
@@ -482,7 +509,15 @@ where
     fn is_requested(&self, which: KeySelector) -> bool {
         match which {
             KeySelector::Current => self.request_deadline.is_some(),
-            KeySelector::One(id) => self.requests.is_requested(&id),
+            KeySelector::One(id) => self.requests.requested(&id).is_some(),
+        }
+    }
+
+    /// The time of the publication, if a pending request is for history.
+    pub(crate) fn published_at(&self, which: KeySelector) -> Option<WallMs> {
+        match which {
+            KeySelector::Current => None,
+            KeySelector::One(id) => self.requests.requested(&id)?.published_at,
         }
     }
 

@@ -20,7 +20,7 @@ use crate::delivery::{Delivery, PolicyCheck};
 use crate::distributor::{Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
-use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot};
+use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot, Wanted};
 use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
 use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
@@ -46,6 +46,20 @@ struct JoinedGroup {
 impl JoinedGroup {
     fn has_new_failure(&self) -> bool {
         self.keyring.stats().failures > self.seen_failures
+    }
+
+    /// The key period of a sealed fact. `None` if no distributor has it any more.
+    ///
+    /// Only a driver can supply keys that have ended, so only it learns the time of the fact.
+    #[inline]
+    fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
+        let id = fact.sealed_under().unwrap_or_default();
+        let published_at = fact.historic().then(|| fact.published_at());
+        match published_at.filter(|_| self.group.pulls) {
+            Some(at) if self.keyring.has_outlived_key(now.wall, at) => None,
+            Some(_) => Some(Wanted::now(id)),
+            None => Some(Wanted { id, published_at }),
+        }
     }
 
     fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
@@ -272,8 +286,13 @@ impl Groups {
         fact: &Delivery,
         actions: &mut Actions,
     ) {
-        if let (Some(key_id), Some(joined)) = (fact.sealed_under(), self.joined.get_mut(id)) {
-            joined.keyring.want(now, &key_id, &fact.publisher());
+        if let Some(joined) = self
+            .joined
+            .get_mut(id)
+            .filter(|_| fact.sealed_under().is_some())
+            && let Some(wanted) = joined.wanted(now, fact)
+        {
+            joined.keyring.prefetch(now, wanted, &fact.publisher());
             self.refresh(now, id, actions);
         }
     }
@@ -289,8 +308,10 @@ impl Groups {
     ) -> Result<bool, UnopenedReason> {
         let id = id.ok_or(UnopenedReason::NoGroup)?;
         let joined = self.joined.get_mut(id).ok_or(UnopenedReason::NoGroup)?;
-        let key_id = fact.sealed_under().unwrap_or_default();
-        let result = match joined.keyring.lookup(now, &key_id, &fact.publisher()) {
+        let wanted = joined
+            .wanted(now, fact)
+            .ok_or(UnopenedReason::PeriodExpired)?;
+        let result = match joined.keyring.find(now, wanted, &fact.publisher()) {
             KeyLookup::Held { subkey, period } => {
                 fact.open(subkey, period, self.profile).map(|()| true)
             }
@@ -453,6 +474,7 @@ impl Groups {
                 realm: joined.group.realm,
                 prefix: joined.group.prefix.clone(),
                 which,
+                published_at: joined.keyring.published_at(which),
                 token: joined.group.token.clone(),
             };
             actions.push_back(Action::Ask {

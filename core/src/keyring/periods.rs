@@ -6,13 +6,18 @@ use core::fmt;
 
 use super::KeyPeriod;
 use crate::crypto::PeriodKey;
-use crate::time::{Instant, Now, WallMs, soonest};
+use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::SKEW_MS;
+
+/// How long the key of a period that has ended stays available to history.
+const RECALLED_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Free,
     Held,
+    /// The period has ended, and its key only decrypts history.
+    Recalled,
     /// The key is wiped, and only its id remains.
     Expired,
 }
@@ -47,8 +52,16 @@ impl PeriodSlot {
         self.accept_until.saturating_add(SKEW_MS)
     }
 
+    fn has_key(&self) -> bool {
+        matches!(self.state, State::Held | State::Recalled)
+    }
+
     fn is_over(&self, now: Now) -> bool {
-        now.wall > self.last_wall() || now.mono >= self.ends
+        match self.state {
+            State::Held => now.wall > self.last_wall() || now.mono >= self.ends,
+            State::Recalled => now.mono >= self.ends,
+            State::Free | State::Expired => false,
+        }
     }
 
     fn seals(&self, now: Now) -> bool {
@@ -113,16 +126,23 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
             .unwrap_or_default()
     }
 
-    pub(super) fn find(&self, id: &[u8; 8]) -> PeriodStatus {
+    /// Only history sees a recalled key, and may request an expired one again.
+    pub(super) fn find(&self, id: &[u8; 8], is_history: bool) -> PeriodStatus {
         let found = self.used().iter().enumerate();
         let found = found
             .filter(|(_, slot)| slot.key.id() == id)
             .find(|(_, slot)| slot.state != State::Free);
         match found {
-            Some((at, slot)) if slot.state == State::Held => PeriodStatus::Held(at as u16),
-            Some(_) => PeriodStatus::Expired,
-            None => PeriodStatus::Unknown,
+            Some((at, _)) if self.opens(at as u16, is_history) => PeriodStatus::Held(at as u16),
+            Some(_) if !is_history => PeriodStatus::Expired,
+            _ => PeriodStatus::Unknown,
         }
+    }
+
+    #[inline]
+    pub(super) fn opens(&self, at: u16, is_history: bool) -> bool {
+        let state = self.slots.as_ref()[usize::from(at)].state;
+        state == State::Held || is_history && state == State::Recalled
     }
 
     #[inline]
@@ -146,8 +166,8 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         Some((newest.issued_at, newest.publish_until))
     }
 
-    /// Inserts a period unless it is already held. A full table evicts the period that expires
-    /// first.
+    /// Inserts a period unless it is already held. A full table evicts a recalled period, or else
+    /// the one that expires first.
     pub(super) fn merge(&mut self, now: Now, period: &KeyPeriod) -> MergeResult {
         let mut here = self.used().iter();
         let here =
@@ -163,7 +183,7 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
                     false => MergeResult::Contradicts,
                 };
             }
-            // A wall clock jump expired this period early. Reuse its slot.
+            // The period is recalled, or a wall clock jump expired it early. Reuse its slot.
             Some(at) => Some(at),
             None => self.place(period.accept_until),
         };
@@ -171,7 +191,8 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
             return MergeResult::Full;
         };
         let slot = &mut self.slots.as_mut()[at];
-        let evicted = (slot.state == State::Held).then_some(*slot.key.id());
+        let wiped = slot.has_key().then_some(*slot.key.id());
+        let was_live = slot.state == State::Held;
         slot.key.set(&period.key);
         slot.issued_at = period.issued_at;
         slot.publish_until = period.publish_until;
@@ -179,8 +200,11 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         slot.seals_end = mono_at(now, period.publish_until);
         slot.ends = mono_at(now, period.accept_until.saturating_add(SKEW_MS + 1));
         slot.state = State::Held;
-        self.held += usize::from(evicted.is_none());
-        MergeResult::New { evicted }
+        if now.wall > slot.last_wall() {
+            (slot.state, slot.ends) = (State::Recalled, now.mono.saturating_add(RECALLED_FOR));
+        }
+        self.held += usize::from(wiped.is_none());
+        MergeResult::New { wiped, was_live }
     }
 
     fn place(&mut self, accept_until: WallMs) -> Option<usize> {
@@ -192,18 +216,21 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
             self.slots_used += 1;
             return Some(self.slots_used - 1);
         }
-        let key = |slot: &PeriodSlot| (slot.state == State::Held, slot.accept_until);
+        let key = |slot: &PeriodSlot| match slot.state {
+            State::Recalled => (1, slot.ends.as_micros()),
+            State::Held => (2, slot.accept_until.as_millis()),
+            State::Free | State::Expired => (0, slot.accept_until.as_millis()),
+        };
         let (at, first) = used.min_by_key(|(_, slot)| key(slot))?;
-        let room = first.state == State::Expired || first.accept_until < accept_until;
+        let room = first.state != State::Held || first.accept_until < accept_until;
         room.then_some(at)
     }
 
     /// Wipes one expired key and returns its id. Call until it returns `None`.
     pub(super) fn expire_one(&mut self, now: Now) -> Option<[u8; 8]> {
         let slots_used = self.slots_used;
-        let slots = self.slots.as_mut().iter_mut().take(slots_used);
-        let mut held = slots.filter(|slot| slot.state == State::Held);
-        let slot = held.find(|slot| slot.is_over(now))?;
+        let mut slots = self.slots.as_mut().iter_mut().take(slots_used);
+        let slot = slots.find(|slot| slot.is_over(now))?;
         slot.key.wipe();
         slot.state = State::Expired;
         self.held -= 1;
@@ -212,15 +239,12 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
 
     /// Returns the earliest expiry on each clock.
     pub(super) fn ends(&self) -> (Option<Instant>, Option<WallMs>) {
-        let held = self.used().iter().filter(|slot| slot.state == State::Held);
-        held.fold((None, None), |(mono, wall), slot| {
-            let last = slot.last_wall();
-            let wall: Option<WallMs> = wall;
-            (
-                soonest(mono, Some(slot.ends)),
-                Some(wall.map_or(last, |wall| wall.min(last))),
-            )
-        })
+        let keys = self.used().iter().filter(|slot| slot.has_key());
+        let held = keys.clone().filter(|slot| slot.state == State::Held);
+        (
+            keys.map(|slot| slot.ends).min(),
+            held.map(PeriodSlot::last_wall).min(),
+        )
     }
 
     /// Wipes all keys.
@@ -249,8 +273,11 @@ pub(super) enum MergeResult {
     Known,
     /// The id is held with a different key or end. The held period stays.
     Contradicts,
-    /// The period was stored. `evicted` is the id of a live period that it replaced.
-    New { evicted: Option<[u8; 8]> },
+    /// The period was stored. `wiped` is the id of the key that it replaced.
+    New {
+        wiped: Option<[u8; 8]>,
+        was_live: bool,
+    },
     /// The table is full of periods that expire later.
     Full,
 }
@@ -260,7 +287,7 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
     /// Returns whether every slot without a live key is zeroed.
     pub(super) fn is_wiped(&self) -> bool {
         let slots = self.slots.as_ref().iter();
-        let mut rest = slots.filter(|slot| slot.state != State::Held);
+        let mut rest = slots.filter(|slot| !slot.has_key());
         rest.all(|slot| slot.key.is_wiped())
     }
 }

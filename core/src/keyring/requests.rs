@@ -1,20 +1,50 @@
 //! Requests for key periods by id.
 //!
 //! A quota per publisher limits the requests that invented key ids can cause. A request that
-//! brings a key does not count.
+//! brings a key does not count. Nor does a request for history, which the driver answers.
 
 use core::fmt;
 
+use super::MAX_ROTATION_MS;
 use crate::NodeId;
 use crate::code::UnopenedReason;
 use crate::collections::TableKey;
-use crate::time::{Duration, Instant, soonest};
+use crate::time::{Duration, Instant, WallMs, soonest};
 
 /// The maximum number of one publisher's requests by id that are pending, or have failed in the
 /// current rotation.
 pub const PULLS_PER_PUBLISHER: usize = 3;
 /// How long the keyring caches the answer that a period does not exist.
 pub const REMEMBERED: Duration = Duration::from_secs(65 * 60);
+
+/// The key period of a received publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    pub(crate) id: [u8; 8],
+    /// For history, the time at which the period must have been valid. Otherwise that is now.
+    pub(crate) published_at: Option<WallMs>,
+}
+
+impl Wanted {
+    pub(crate) const fn now(id: [u8; 8]) -> Self {
+        Self {
+            id,
+            published_at: None,
+        }
+    }
+
+    pub(super) const fn is_history(&self) -> bool {
+        self.published_at.is_some()
+    }
+
+    /// Whether both times could lie in one period. A refusal says nothing about other times.
+    fn is_near(&self, other: &Self) -> bool {
+        match (self.published_at, other.published_at) {
+            (Some(own), Some(other)) => own.since(other).unsigned_abs() <= MAX_ROTATION_MS,
+            (own, other) => own == other,
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -38,7 +68,7 @@ enum State {
 /// Storage for one key request.
 #[derive(Clone, Copy)]
 pub struct RequestSlot {
-    id: [u8; 8],
+    wanted: Wanted,
     publisher: [u64; 2],
     /// The end of the publisher's quota window.
     counts_until: Instant,
@@ -48,14 +78,14 @@ pub struct RequestSlot {
 impl RequestSlot {
     /// An empty slot.
     pub const EMPTY: Self = Self {
-        id: [0; 8],
+        wanted: Wanted::now([0; 8]),
         publisher: [0; 2],
         counts_until: Instant::ORIGIN,
         state: State::Free,
     };
 
     fn is_of(&self, id: &[u8; 8]) -> bool {
-        self.state != State::Free && self.id == *id
+        self.state != State::Free && self.wanted.id == *id
     }
 
     fn counts(&self, now: Instant) -> bool {
@@ -124,11 +154,13 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     }
 
     /// A pending request takes precedence over a denial, and a denial over a failure.
-    pub(super) fn status(&self, now: Instant, id: &[u8; 8]) -> RequestStatus {
+    pub(super) fn status(&self, now: Instant, wanted: &Wanted) -> RequestStatus {
         let mut status = RequestStatus::Unknown;
-        for slot in self.slots.as_ref().iter().filter(|slot| slot.is_of(id)) {
+        let slots = self.slots.as_ref().iter();
+        for slot in slots.filter(|slot| slot.is_of(&wanted.id)) {
             match slot.state {
                 State::Pending { .. } => return RequestStatus::Pending,
+                _ if !slot.wanted.is_near(wanted) => (),
                 State::Denied { reason, until } if until > now => {
                     status = RequestStatus::Denied(reason)
                 }
@@ -145,7 +177,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     pub(super) fn ask(
         &mut self,
         now: Instant,
-        id: [u8; 8],
+        wanted: Wanted,
         publisher: &NodeId,
         rotation: Duration,
         timeout: Duration,
@@ -165,7 +197,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
                 (eviction_rank, place) = (room, Some(at));
             }
         }
-        let has_quota = used < PULLS_PER_PUBLISHER;
+        let has_quota = used < PULLS_PER_PUBLISHER || wanted.is_history();
         let (Some(place), true) = (place, has_quota) else {
             let may_make_room = |slot: &RequestSlot| {
                 matches!(slot.state, State::Pending { .. })
@@ -177,9 +209,12 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
             };
         };
         self.slots.as_mut()[place] = RequestSlot {
-            id,
+            wanted,
             publisher,
-            counts_until: window.unwrap_or_else(|| now.saturating_add(rotation)),
+            counts_until: match wanted.is_history() {
+                true => now,
+                false => window.unwrap_or_else(|| now.saturating_add(rotation)),
+            },
             state: State::Pending {
                 deadline: now.saturating_add(timeout),
                 sent: false,
@@ -198,7 +233,7 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         let next = slots.find_map(|slot| match &mut slot.state {
             State::Pending { deadline, sent } if !*sent => {
                 *sent = true;
-                Some((slot.id, *deadline))
+                Some((slot.wanted.id, *deadline))
             }
             _ => None,
         });
@@ -209,15 +244,16 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     fn pending(&mut self, id: &[u8; 8]) -> Option<&mut State> {
         let slots = self.slots.as_mut().iter_mut();
         slots
-            .filter(|slot| slot.id == *id)
+            .filter(|slot| slot.wanted.id == *id)
             .map(|slot| &mut slot.state)
             .find(|state| matches!(state, State::Pending { .. }))
     }
 
-    /// Returns whether a request for `id` is pending.
-    pub(super) fn is_requested(&self, id: &[u8; 8]) -> bool {
-        let mut slots = self.slots.as_ref().iter();
-        slots.any(|slot| slot.id == *id && matches!(slot.state, State::Pending { .. }))
+    /// Returns what the pending request for `id` asks for.
+    pub(super) fn requested(&self, id: &[u8; 8]) -> Option<Wanted> {
+        let slots = self.slots.as_ref().iter();
+        let mut pending = slots.filter(|slot| matches!(slot.state, State::Pending { .. }));
+        pending.find(|slot| slot.is_of(id)).map(|slot| slot.wanted)
     }
 
     /// Completes a request. Unless it was `useful`, it still counts towards the quota.

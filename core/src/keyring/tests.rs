@@ -7,6 +7,7 @@ use super::*;
 use crate::Seed;
 use crate::wire::SKEW_MS;
 
+mod history;
 mod property;
 
 const R: u64 = DEFAULT_ROTATION_MS;

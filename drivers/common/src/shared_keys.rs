@@ -3,8 +3,8 @@
 //!
 //! The secret yields all past and future keys. To remove a member, give the others a new secret. A
 //! group can hold several secrets during the change
-//! ([`StaticResolver::group`](crate::StaticResolver::group)). The old secret is no longer needed 70
-//! minutes after the last publisher has switched.
+//! ([`StaticResolver::group`](crate::StaticResolver::group)). Live facts need the old secret for 70
+//! minutes after the last publisher has switched, and history for as long as it is kept.
 
 use std::fmt;
 

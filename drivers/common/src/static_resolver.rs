@@ -58,7 +58,7 @@ impl StaticResolver {
         &self.groups
     }
 
-    /// Returns the requested keys at the given time.
+    /// Returns the requested keys at the given time, or for history at the time of the publication.
     ///
     /// # Errors
     /// `NoDistributor` for an unknown group, or `UnknownPeriod`.
@@ -71,6 +71,7 @@ impl StaticResolver {
             |keys: &&SharedKeys| keys.realm() == question.realm && keys.prefix() == question.prefix;
         let mut found = self.groups.iter().filter(is_it);
         let first = found.next().ok_or(UnopenedReason::NoDistributor)?;
+        let wall = question.published_at.unwrap_or(wall);
         let given = first.periods(question.which, wall);
         match question.which {
             KeySelector::Current => given,

@@ -65,12 +65,10 @@ fn a_subscriber_resumes_after_three_days_without_a_gap() {
 }
 
 #[test]
-fn each_sealed_fact_whose_key_has_expired_is_reported_as_unopened() {
-    if let Some(Tally { received, .. }) = resume_after_three_days(true) {
-        assert_eq!(received.numbers, Vec::from_iter((0..100).chain(400..500)));
-        assert_eq!(received.sealed, 200);
-        let notices = received.losses.iter().map(|loss| &loss.notice);
-        assert_eq!(notices.filter(|notice| *notice == "unopened").count(), 300);
+fn a_key_file_opens_what_was_sealed_three_days_ago() {
+    if let Some(tally) = resume_after_three_days(true) {
+        assert_complete(&tally);
+        assert_eq!((tally.received.historic, tally.received.sealed), (300, 500));
     }
 }
 
