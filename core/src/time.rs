@@ -111,8 +111,12 @@ impl Now {
 
 impl Now {
     /// Clamps the monotonic time so that it is no earlier than `before`.
+    ///
+    /// It also stays before the last instant, where a timer that restarts itself would be due again
+    /// at once.
     pub(crate) fn after(self, before: Self) -> Self {
-        Self::new(self.mono.max(before.mono), self.wall)
+        const LATEST: Instant = Instant::from_micros(u64::MAX - 1);
+        Self::new(self.mono.max(before.mono).min(LATEST), self.wall)
     }
 
     /// Returns the larger elapsed time of the two clocks. The monotonic clock may stop during a

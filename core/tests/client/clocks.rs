@@ -205,6 +205,13 @@ fn a_station_acts_at_exactly_the_deadline_it_reports() {
     work_off(&mut station, at(4_000_000));
 }
 
+#[test]
+fn timers_finish_at_the_last_instant() {
+    let end = Now::new(Instant::from_micros(u64::MAX), WallMs::new(u64::MAX));
+    let mut client = client(ClientConfig::new(signer(1)).station(None));
+    assert!((0..10).any(|_| client.handle_timeout(end) == Turn::Done));
+}
+
 /// Very distant deadlines overflowed.
 #[test]
 fn deadlines_near_the_end_of_time_saturate() {

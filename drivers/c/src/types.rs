@@ -38,9 +38,10 @@ pub struct TidingsNow {
 
 impl From<TidingsNow> for Now {
     fn from(now: TidingsNow) -> Self {
-        // At the last instant, a timer that restarts itself would be due again at once.
-        let micros = now.monotonic_us.min(u64::MAX / 2);
-        Self::new(Instant::from_micros(micros), WallMs::new(now.unix_ms))
+        Self::new(
+            Instant::from_micros(now.monotonic_us),
+            WallMs::new(now.unix_ms),
+        )
     }
 }
 
