@@ -142,6 +142,8 @@ pub struct Subscribe {
     pub(crate) sources: Sources,
     pub(crate) mode: Mode,
     pub(crate) on_full: OnFull,
+    /// Whether live traffic waits for credit. `None` until the caller chooses.
+    holds_back: Option<bool>,
     pub(crate) queue_capacity: Option<usize>,
     pub(crate) sparse: Vec<NodeId>,
     /// The positions of an earlier run. Empty positions only enable commits.
@@ -161,6 +163,7 @@ impl Subscribe {
             sources,
             mode: Mode::default(),
             on_full: OnFull::default(),
+            holds_back: None,
             queue_capacity: None,
             sparse: Vec::new(),
             resume: None,
@@ -194,7 +197,21 @@ impl Subscribe {
     #[must_use]
     pub fn on_full(mut self, on_full: OnFull) -> Self {
         self.on_full = on_full;
+        self.holds_back = Some(on_full == OnFull::Pause);
         self
+    }
+
+    /// Withholds credit like `Pause`, unless [`on_full`](Self::on_full) has chosen a policy. At a
+    /// station without credit the subscription lags, so it never pauses a link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holding_back(mut self) -> Self {
+        self.holds_back.get_or_insert(true);
+        self
+    }
+
+    pub(crate) fn holds_back(&self) -> bool {
+        self.holds_back == Some(true)
     }
 
     /// Sets the capacity of the reader's queue in items. Default: `ClientLimits::queue_capacity`.
@@ -246,7 +263,7 @@ impl Subscribe {
     /// their copies itself. Other events would bypass its credit, and its replays would reach
     /// others.
     pub(crate) fn is_exclusive(&self) -> bool {
-        self.on_full == OnFull::Pause || self.history.is_some() || self.has_saved_stations()
+        self.holds_back() || self.history.is_some() || self.has_saved_stations()
     }
 
     pub(crate) fn has_saved_stations(&self) -> bool {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use tidings::{Delivery, OnFull, Sources, Subscribe};
+use tidings::{Delivery, Sources, Subscribe};
 use tidings_tokio::hub::config::Config;
 use tidings_tokio::hub::{Event, Hub, Routes, Subscription};
 use tidings_tokio::{CheckpointFile, Node};
@@ -31,8 +31,7 @@ pub(crate) async fn serve(config: &str, station: &str, path: &str) -> Result<(),
     let mut file = None;
     let mut routes = Routes::start(&wiring, &node, |_route, realm, filter| {
         let file = file.insert(CheckpointFile::open(path, realm, filter)?);
-        let request = Subscribe::new(realm, filter, Sources::Open).on_full(OnFull::Pause);
-        Ok(file.resume(request)?)
+        Ok(file.resume(Subscribe::new(realm, filter, Sources::Open))?)
     })
     .await?;
     while routes.changed().await {

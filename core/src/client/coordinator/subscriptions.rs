@@ -4,7 +4,7 @@
 //! cannot pause meanwhile, so a whole burst waits and is then released at once.
 
 use super::Client;
-use crate::{OnFull, Sources, Subscribe};
+use crate::{Sources, Subscribe};
 
 /// The extra queue capacity for the facts that one pulled key releases.
 const QUEUED_PER_KEY: usize = 32_768;
@@ -23,7 +23,7 @@ impl Client {
         };
         // A pausing stream leaves the burst in its lanes. A longer queue would exhaust `held_bytes`
         // before it pauses.
-        if request.on_full != OnFull::Pause {
+        if !request.holds_back() {
             let capacity = limits.queue_capacity + burst.min(limits.facts_per_share());
             request.queue_capacity.get_or_insert(capacity);
         }

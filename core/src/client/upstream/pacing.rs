@@ -5,7 +5,7 @@ use super::{Timer, Upstream, UpstreamSubscription};
 use crate::client::types::{Load, Paced, UpstreamId};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{self, CreditLimits};
-use crate::{LinkId, SubscriptionId};
+use crate::{LinkId, OnFull, Subscribe, SubscriptionId};
 
 /// The interval at which a slow reader's credit is renewed. Stations expect that once a second.
 const TICK: Duration = Duration::from_millis(400);
@@ -45,7 +45,9 @@ impl Room {
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
     /// Whether the reader paces live traffic too, and not only replays.
-    pub(super) pauses: bool,
+    pub(super) holds_back: bool,
+    /// Whether its queue waits even at a station without credit.
+    pauses: bool,
     /// Whether a station has used up its credit.
     pub(super) is_starved: bool,
     pub(super) tick: Option<Instant>,
@@ -54,9 +56,10 @@ pub(super) struct Pacing {
 }
 
 impl Pacing {
-    pub(super) fn new(pauses: bool) -> Self {
+    pub(super) fn new(request: &Subscribe) -> Self {
         Self {
-            pauses,
+            holds_back: request.holds_back(),
+            pauses: request.on_full == OnFull::Pause,
             ..Self::default()
         }
     }
@@ -64,7 +67,7 @@ impl Pacing {
 
 impl UpstreamSubscription {
     /// Whether the reader is owed `CaughtUp`. No credit is granted then, so that the lanes empty.
-    fn is_finishing(&self) -> bool {
+    pub(super) fn is_finishing(&self) -> bool {
         self.history.as_ref().is_some_and(|plan| plan.is_due())
     }
 

@@ -83,8 +83,8 @@ impl Upstream {
         let continuity = &subscription.continuity;
         let predecessor = backbone.and_then(|mesh| continuity.predecessor(&mesh));
         let saved = predecessor.or_else(|| continuity.saved_carrier(&to.station));
-        let pauses = subscription.pacing.pauses;
-        let is_paced = to.has_credit() && (pauses || saved.is_some() || history.is_some());
+        let holds_back = subscription.pacing.holds_back;
+        let is_paced = to.has_credit() && (holds_back || saved.is_some() || history.is_some());
         let credit = is_paced.then(|| Credit::new(room.limits()));
         let level = saved.map(|carrier| continuity.shown(carrier.level(), now));
         let since = level.unwrap_or(WallMs::new(0)).saturating_sub(to.behind_ms);
@@ -119,7 +119,11 @@ impl Upstream {
         Some(Frame::SubscribePaced(wire::SubscribePaced {
             subscribe,
             limits: credit.limits(),
-            paced: if pauses { Pace::Always } else { Pace::Replay },
+            paced: if holds_back {
+                Pace::Always
+            } else {
+                Pace::Replay
+            },
             since: history.map_or(since, |terms| terms.since),
             history: history.map(|terms| terms.start),
         }))

@@ -50,8 +50,9 @@ impl Routes {
     /// accepted publishers, and resumes from the route's stored checkpoint, for example with
     /// [`CheckpointFile::resume`](crate::CheckpointFile::resume).
     ///
-    /// A route ends if its subscription lags, which [`tidings::OnFull::Pause`] prevents. At a
-    /// station without credit, a pause also holds back the outcomes of the node's publications.
+    /// A busy route withholds credit, so its backlog waits at the station. It ends if its
+    /// subscription lags all the same. That takes a station without credit, or an explicit
+    /// [`Subscribe::on_full`].
     ///
     /// # Errors
     /// `subscribe` failed, no station accepted a subscription, or a source topic is closed. No
@@ -158,7 +159,9 @@ async fn task(
             to,
             skip_failed,
         } => {
-            let request = subscribe(realm(filter)?, filter)?.committing();
+            let request = subscribe(realm(filter)?, filter)?
+                .committing()
+                .holding_back();
             let subscription = node.subscribe_and_wait(request, timeouts::STATION).await?;
             let feed = Feed::new(subscription, to.topic(), to.tracking().unwrap_or_default());
             Ok(Box::pin(run_feed(feed, *skip_failed, progress)))

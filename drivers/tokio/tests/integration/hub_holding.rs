@@ -147,11 +147,33 @@ async fn a_departing_broadcast_subscriber_makes_no_route_skip() {
 }
 
 #[tokio::test]
-async fn a_lag_ends_the_route_and_a_restart_recovers_the_facts() {
+async fn a_busy_route_leaves_its_backlog_at_the_station() {
     let (_station, router, peer) = network().await;
     let wiring = wiring(&ONE_TOPIC.replace("auto", "auto, max_in_flight: 2"));
     let started = Routes::start(&wiring, &router, |_, realm, filter| {
         Ok(Subscribe::new(realm, filter, Sources::Open).queue_capacity(4))
+    });
+    let routes = started.await.unwrap();
+    publish(&peer, 1..=600).await;
+    // The node's link still runs.
+    let mut marker = subscribe(&router, open("suite/marker")).await;
+    peer.publish(numbered("suite/marker", 0)).await.unwrap();
+    fact(&mut marker).await;
+
+    let mut worker = wiring.global["from_t"].subscribe().unwrap();
+    for n in 1..=600 {
+        assert_eq!(process(&mut worker).await, n);
+    }
+    assert_eq!(routes.status()["routes.in"].failed, 0);
+}
+
+#[tokio::test]
+async fn a_lag_ends_the_route_and_a_restart_recovers_the_facts() {
+    let (_station, router, peer) = network().await;
+    let wiring = wiring(&ONE_TOPIC.replace("auto", "auto, max_in_flight: 2"));
+    let started = Routes::start(&wiring, &router, |_, realm, filter| {
+        let request = Subscribe::new(realm, filter, Sources::Open).queue_capacity(4);
+        Ok(request.on_full(tidings::OnFull::Lag))
     });
     let mut routes = started.await.unwrap();
     publish(&peer, 1..=20).await;
