@@ -17,6 +17,7 @@ mod kept;
 mod memory;
 mod output;
 mod party;
+mod pausing;
 mod pipeline;
 mod publisher;
 mod relay;
