@@ -32,7 +32,6 @@ mod keys;
 mod lookups;
 mod lossless;
 mod membership;
-mod memory_store;
 mod mesh;
 mod net;
 mod observe;
@@ -60,7 +59,6 @@ pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]
 pub use self::membership::Deployment;
 #[doc(hidden)]
-pub use self::memory_store::MemoryStore;
 pub use self::net::{Net, START, entropy};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};

@@ -9,11 +9,14 @@
 //!
 //! A store must detect damage. It never returns a changed entry, and it never omits one silently.
 
+mod memory;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+pub use self::memory::MemoryStore;
 use crate::{Duration, NodeId, RealmId, RunId, WallMs};
 #[cfg(doc)]
 use crate::{Station, StationConfig};

@@ -19,7 +19,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub(super) use self::credit::CreditAudit;
-pub(super) use self::resources::{check_wakeups, memory_violations};
+pub(super) use self::resources::{check_hosts_memory, check_wakeups};
 use super::findings::Findings;
 use super::oracle::Upstream;
 use super::report::Broken;

@@ -13,7 +13,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::types::{Queue, SubscriberLag};
+use super::types::{Queue, RETRY_INTERVAL, SubscriberLag};
 use crate::LinkId;
 use crate::deadlines::Deadlines;
 use crate::time::{Duration, Instant, soonest};
@@ -24,8 +24,6 @@ const MAX_DELAY: Duration = Duration::from_secs(1);
 const MAX_DEFERRAL: Duration = Duration::from_secs(3);
 /// A link gives way to one that has been deferred for this much longer.
 const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
-/// The interval at which deferred links retry.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a queue is exempt from back-pressure after a subscriber has stalled it.
 const EXEMPTION: Duration = Duration::from_secs(30);
 /// The default publish window of a client.

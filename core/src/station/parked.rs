@@ -6,14 +6,12 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::types::Queue;
+use super::types::{Queue, RETRY_INTERVAL};
 use crate::LinkId;
 use crate::limits::MemoryReport;
-use crate::time::{Duration, Instant};
+use crate::time::Instant;
 use crate::wire::{InterestEntry, Publication, Publish, Route};
 
-/// The interval at which all lines are tried, because a wait can also end with time.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// What a publication costs besides its own bytes.
 const OVERHEAD: usize = 256;
 

@@ -16,6 +16,8 @@ use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// How long a filter outlives its last subscription.
 pub(super) const LINGER: Duration = Duration::from_secs(120);
+/// The interval at which waiting publications are tried, because a wait can also end with time.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The filter that a station claims in a realm that it keeps.
 pub(super) const WHOLE_REALM: &str = "**";

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::sim::findings::Findings;
-use crate::sim::net::Net;
+use crate::sim::net::{Kind, Net};
 use crate::sim::plan::Op;
 use crate::sim::run::Run;
 use crate::{Duration, Instant, MemoryReport, Outcome};
@@ -104,7 +104,7 @@ impl Run {
 }
 
 /// Describes each table that exceeds its limit. At rest, transient tables must be empty.
-pub(in crate::sim) fn memory_violations(
+fn memory_violations(
     host: usize,
     report: &MemoryReport,
     most: usize,
@@ -146,6 +146,25 @@ pub(in crate::sim) fn check_wakeups(net: &Net, found: &mut Findings) {
                     host.inputs
                 )
             });
+        }
+    }
+}
+
+/// Checks the memory of every client and station. `station_bytes` gives the bound of a station.
+pub(in crate::sim) fn check_hosts_memory(
+    net: &mut Net,
+    (client_bytes, station_bytes): (usize, impl Fn(usize) -> usize),
+    at_rest: bool,
+    found: &mut Findings,
+) {
+    for (index, host) in net.hosts.iter().enumerate() {
+        let (report, most) = match &host.kind {
+            Some(Kind::Client(client)) => (client.memory(), client_bytes),
+            Some(Kind::Station(station)) => (station.memory(), station_bytes(index)),
+            _ => continue,
+        };
+        for how in memory_violations(index, &net.saboteur.report(report), most, at_rest) {
+            found.add("memory", || how);
         }
     }
 }

@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 use super::scenario::StationPlan;
 use crate::sim::generate::{ms, rng};
 use crate::sim::keys::Keys;
-use crate::sim::memory_store::MemoryStore;
-use crate::store::{Event, Rank, Request};
+use crate::store::{Event, MemoryStore, Rank, Request};
 use crate::{Instant, Rng, Station};
 
 /// The number, topic and rank of each publication that a commit has stored.

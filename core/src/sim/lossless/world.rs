@@ -9,7 +9,7 @@ use super::history::{Entry, History, Stored};
 use super::scenario::{Condition, Op, Pair, SETTLED, Scenario, Wants};
 use crate::code::HandshakeRefusal;
 use crate::notice::Notice;
-use crate::sim::check::{CreditAudit, check_wakeups, memory_violations};
+use crate::sim::check::{CreditAudit, check_hosts_memory, check_wakeups};
 use crate::sim::connection::LinkModel;
 use crate::sim::findings::Findings;
 use crate::sim::frame_log::payload_of;
@@ -172,19 +172,9 @@ impl<'a> World<'a> {
     }
 
     fn check_resources(&mut self) {
-        for (index, host) in self.net.hosts.iter().enumerate() {
-            let (report, most) = match &host.kind {
-                Some(Kind::Client(client)) => (client.memory(), client_limits().worst_case_bytes()),
-                Some(Kind::Station(station)) => (
-                    station.memory(),
-                    self.scenario.stations[index].limits().worst_case_bytes(1),
-                ),
-                _ => continue,
-            };
-            for how in memory_violations(index, &report, most, false) {
-                self.found.add("memory", || how);
-            }
-        }
+        let station = |index: usize| self.scenario.stations[index].limits().worst_case_bytes(1);
+        let bounds = (client_limits().worst_case_bytes(), station);
+        check_hosts_memory(&mut self.net, bounds, false, self.found);
         check_wakeups(&self.net, self.found);
         if let Some((host, how)) = self.net.stuck {
             self.found

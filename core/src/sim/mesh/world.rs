@@ -7,7 +7,7 @@ use super::backbone::Backbone;
 use super::disruptions::Disruptions;
 use super::history::{History, Publication, Sub};
 use super::scenario::{Condition, LogOp, Op, Pair, Scenario};
-use crate::sim::check::{check_wakeups, memory_violations};
+use crate::sim::check::{check_hosts_memory, check_wakeups};
 use crate::sim::connection::LinkModel;
 use crate::sim::findings::Findings;
 use crate::sim::frame_log::payload_of;
@@ -216,20 +216,9 @@ impl<'a> World<'a> {
     }
 
     fn check_memory(&mut self, at_rest: bool, found: &mut Findings) {
-        for (index, host) in self.net.hosts.iter().enumerate() {
-            let (report, most) = match &host.kind {
-                Some(Kind::Client(client)) => (client.memory(), client_limits().worst_case_bytes()),
-                Some(Kind::Station(station)) => (
-                    station.memory(),
-                    self.scenario.stations[index].limits().worst_case_bytes(0),
-                ),
-                _ => continue,
-            };
-            let report = self.net.saboteur.report(report);
-            for how in memory_violations(index, &report, most, at_rest) {
-                found.add("memory", || how);
-            }
-        }
+        let station = |index: usize| self.scenario.stations[index].limits().worst_case_bytes(0);
+        let bounds = (client_limits().worst_case_bytes(), station);
+        check_hosts_memory(&mut self.net, bounds, at_rest, found);
     }
 
     fn wait(&mut self, seconds: u64) {

@@ -152,7 +152,7 @@ fn a_full_disk_refuses_publications_serves_reads_and_recovers() {
     let mut mesh = kept();
     let (patient, impatient) = (resending(&mut mesh, &[0]), mesh.node(&[0]));
     mesh.publish(patient, 3);
-    store(&mut mesh, 0).is_full = true;
+    store(&mut mesh, 0).log.is_full = true;
     mesh.publish(patient, 3);
     mesh.run(10_000);
     mesh.publish(impatient, 1);
@@ -165,7 +165,7 @@ fn a_full_disk_refuses_publications_serves_reads_and_recovers() {
     assert_eq!(mesh.words(reader), with(&[], 1..=3, &["caught_up"]));
     mesh.send(impatient, 1, TOPIC, true);
     assert_eq!(mesh.words(reader), ["1"]);
-    store(&mut mesh, 0).is_full = false;
+    store(&mut mesh, 0).log.is_full = false;
     mesh.run(3000);
     assert!(mesh.stations[0].status().accepting);
     assert_eq!(
@@ -179,7 +179,7 @@ fn damage_gives_a_gap_and_the_rest_is_read() {
     let mut mesh = kept();
     let publisher = mesh.node(&[0]);
     mesh.publish(publisher, 20);
-    store(&mut mesh, 0).damaged.insert(10);
+    store(&mut mesh, 0).log.damage(10);
     mesh.restart(0);
     let mut expected = with(&[], 1..=9, &["gap", "skipped 10..10"]);
     expected.extend(with(&[], 11..=20, &["caught_up"]));

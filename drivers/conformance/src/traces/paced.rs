@@ -1,19 +1,16 @@
 //! `credit` and `history`: a whole station with paced subscriptions, with or without a store.
 
-mod store;
-
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidings::crypto::Profile;
-use tidings::store::Retention;
+use tidings::store::{MemoryStore, Request, Retention};
 use tidings::wire::{Frame, Publication, SubscribePaced};
 use tidings::{Now, RealmId, RunId, Station, StationConfig, StationLimits};
 
 use super::exchange::{describe, send};
 use crate::entry::{Fields, Result, at, ensure, intern, key, unknown, without_nulls};
 use crate::peer::{self, Peer, advance};
-use store::MemoryStore;
 
 const KINDS: &[&str] = &[
     "connect",
@@ -29,8 +26,8 @@ const MAX_ROUNDS: usize = 10_000;
 
 pub(crate) fn run(entry: &Value) -> Result<Value> {
     let config = &entry["config"];
-    let mut rig = Rig::start(config, MemoryStore::default(), 0, at(0))?;
-    let (mut backup, mut runs, mut frames) = (MemoryStore::default(), Vec::new(), 0);
+    let mut rig = Rig::start(config, MemoryStore::new(0), 0, at(0))?;
+    let (mut backup, mut runs, mut frames) = (MemoryStore::new(0), Vec::new(), 0);
     entry.each_step(|step| {
         let now = step.now()?;
         advance(&mut rig.station, now)?;
@@ -129,8 +126,12 @@ impl Rig {
                 received.entry(name.clone()).or_default().extend(bodies);
             }
             match self.station.poll_store(realm()) {
-                Some(request) => {
-                    let event = self.store.handle(request)?;
+                Some(mut request) => {
+                    // One entry per page makes every replay cross pages.
+                    if let Request::Read(read) = &mut request {
+                        read.max_bytes = 1;
+                    }
+                    let event = self.store.serve(request);
                     self.station.handle_store(now, realm(), event);
                 }
                 None if is_idle => return Ok(received),
