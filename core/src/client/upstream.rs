@@ -34,7 +34,7 @@ use crate::notice::Notice;
 use crate::request::{Start, Subscribe};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::{LinkId, OnFull, RealmId, StationRef, SubscriptionId};
+use crate::{LinkId, RealmId, StationRef, SubscriptionId};
 
 type Carriers = Continuity<LinkId, Vec<Option<Carrier<LinkId>>>>;
 
@@ -96,9 +96,10 @@ struct UpstreamSubscription {
 }
 
 impl UpstreamSubscription {
-    /// Whether a station holds publications back that may fill a gap.
+    /// Whether a station holds publications back that may fill a gap. Without further credit, a
+    /// replay cannot.
     fn is_behind(&self) -> bool {
-        self.pacing.is_starved || self.continuity.is_replaying()
+        self.pacing.is_starved || self.continuity.is_replaying() && !self.is_finishing()
     }
 
     /// Whether the stations' positions already lie behind last values that are still to come.
@@ -235,7 +236,7 @@ impl Upstream {
             filter: request.filter.clone(),
             readers: vec![reader],
             scope,
-            pacing: Pacing::new(request.on_full == OnFull::Pause),
+            pacing: Pacing::new(request),
             history: start.map(HistoryPlan::new),
             continuity,
             meshes: vec![None; self.stations],

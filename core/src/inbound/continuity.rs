@@ -297,8 +297,10 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
     pub fn handle_skipped(&mut self, now: Now, link: L, skip: &Skip) -> Option<ContinuityEvent> {
         let (from, to) = (before(now, skip.from), before(now, skip.to));
         let skipping = self.carrier_mut(link)?;
-        // This carrier no longer covers the window for the others.
-        skipping.covers_since = skipping.covers_since.max(to.mono);
+        // This carrier no longer covers the window for the others, even if that lies before the
+        // origin of the monotonic clock.
+        let end = to.mono.max(Instant::from_micros(1));
+        skipping.covers_since = skipping.covers_since.max(end);
         if let Some(replay) = &mut skipping.replay {
             replay.remaining = replay.remaining.saturating_sub(skip.count);
         }

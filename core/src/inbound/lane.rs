@@ -562,6 +562,17 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         result
     }
 
+    /// Like `coverage`, for a reader that can still get what was skipped.
+    pub(crate) fn coverage_with_holes(&self) -> [Option<Coverage>; 2] {
+        let mut all = self.coverage();
+        for (covered, order) in all.iter_mut().zip(&self.orders) {
+            if let Some(covered) = covered {
+                covered.expect(order.history().missing.as_slice());
+            }
+        }
+        all
+    }
+
     /// Joins each new sequence at its first fact, without waiting for earlier ones.
     pub(crate) fn join(&mut self) {
         for index in 0..self.orders.len() {

@@ -183,18 +183,21 @@ impl Lanes {
         self.settings.mode == Mode::LatestOnly
     }
 
-    /// How far each lane has advanced in each of its epochs.
+    /// How far each lane has advanced in each of its epochs. History leaves its holes open, because
+    /// a peer's backlog can fill them after a restart.
     fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
-        let live = self.live.iter().map(|(_, key, state)| match state {
+        let has_holes = self.reads_history();
+        let live = self.live.iter().map(move |(_, key, state)| match state {
             LaneState::Compact(lane) => (key, [Some(lane.coverage()), None]),
+            LaneState::Active(lane) if has_holes => (key, lane.machine.coverage_with_holes()),
             LaneState::Active(lane) => (key, lane.machine.coverage()),
         });
-        live.chain(
-            self.idle
-                .iter()
-                .map(|(_, key, lane)| (key, lane.coverage())),
-        )
-        .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
+        let idle = self.idle.iter().map(move |(_, key, lane)| match has_holes {
+            true => (key, lane.coverage_with_holes()),
+            false => (key, lane.coverage()),
+        });
+        live.chain(idle)
+            .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
     }
 
     /// The positions of all lanes, including those that carry over from an earlier run.
@@ -327,10 +330,11 @@ impl Lanes {
     /// Makes a lane idle if it has been silent for long enough. At `ClientLimits::resting_lanes`
     /// the lane is forgotten instead, and the reader gets `Resynced` if the publisher returns.
     pub(super) fn retire(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        let Some(idle) = self
-            .activate(cx, id)
-            .and_then(|lane| lane.machine.rest(cx.now))
-        else {
+        let floor = self.reads_history().then(|| self.expiry_clock(cx).wall);
+        let Some(idle) = self.activate(cx, id).and_then(|lane| match floor {
+            Some(floor) => lane.machine.rest_above(cx.now, floor),
+            None => lane.machine.rest(cx.now),
+        }) else {
             return self.store(cx, id);
         };
         self.replace_with_idle(cx, id, idle);

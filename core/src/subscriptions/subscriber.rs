@@ -375,6 +375,8 @@ impl Subscriber {
         self.is_catching_up = false;
         self.stream.flush_drops(cx, None);
         self.flush_conflicts(cx);
+        // After last values, this is the first moment with a position.
+        self.checkpoint(cx);
         self.stream.notify(cx, Notice::CaughtUp);
         true
     }

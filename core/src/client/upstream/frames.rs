@@ -54,14 +54,18 @@ impl Upstream {
         let (requested_at, predecessor) = (request.pending.take()?, request.predecessor.take());
         request.timer = AnswerTimer::start(from.clock);
         subscription.refusals.remove(&from.link);
-        // The level of a replay from a time starts there, and rises with each `progress`.
+        // The level of history starts where it was requested, and rises with each `progress`.
         let replays_since = request.history.filter(|terms| terms.is_replay);
-        let since = match replays_since {
-            Some(terms) => read_by(now, terms.floor),
+        let since = match request.history {
+            Some(terms) => read_by(now, terms.level),
             None => core::cmp::max_by_key(requested_at, from.sent_after, |at| at.mono),
         };
         let accepted = Accepted::from_frame(from.link, from.peer, since, frame);
         let continuity = &mut subscription.continuity;
+        let is_first = request.history.is_some() && continuity.carriers().next().is_none();
+        let starts_at_level = replays_since.is_some()
+            && accepted.resume == Resume::None
+            && continuity.latest_level(now, Some(&accepted.mesh)).is_some();
         let event = match predecessor {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
             None if replays_since.is_some() && accepted.resume == Resume::None => {
@@ -69,6 +73,9 @@ impl Upstream {
             }
             None => continuity.handle_accepted(now, accepted),
         };
+        if accepted.resume == Resume::None && (is_first || replays_since.is_some()) {
+            continuity.cover_from_start(from.link);
+        }
         let meshes = &mut subscription.meshes;
         let previous = meshes
             .get_mut(usize::from(from.station.0))
@@ -84,7 +91,8 @@ impl Upstream {
             continuity.forget_covered(mesh);
         }
         let start = subscription.continuity.carrier(from.link).map(offset);
-        let start = start.filter(|_| !subscription.awaits_last_values());
+        // The level of the mesh lies beyond what earlier checkpoints cover.
+        let start = start.filter(|_| !subscription.awaits_last_values() && !starts_at_level);
         let replaying = subscription.continuity.is_replaying();
         self.events.push_back((id, UpstreamEvent::Accepted(start)));
         self.continuity_changed(id, event);
@@ -150,7 +158,12 @@ impl Upstream {
             request.timer = AnswerTimer::start(from.clock);
         }
         if let Some((terms, carrier)) = request.history.as_mut().zip(continuity.carrier(link)) {
-            terms.floor = terms.floor.max(continuity.shown(carrier.level(), now));
+            let proven = now
+                .earliest_wall(from.sent_after)
+                .saturating_sub(frame.behind_ms);
+            terms.floor = terms
+                .floor
+                .max(continuity.shown(carrier.level(), now).min(proven));
         }
         if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
             self.skip(now, id, link, &skip, None);
@@ -288,7 +301,7 @@ impl Upstream {
         let request = request.filter(|request| request.pending.is_none())?;
         request.is_replayed = true;
         request.is_caught_up |= is_caught_up;
-        if is_caught_up && !subscription.pacing.pauses {
+        if is_caught_up && !subscription.pacing.holds_back {
             request.credit = None;
         }
         if let Some(plan) = &mut subscription.history {

@@ -21,6 +21,8 @@ pub(super) struct Terms {
     pub(super) start: History,
     /// The `since` of the request, by the station's clock.
     pub(super) since: WallMs,
+    /// The subscription is owed nothing before this time.
+    pub(super) level: WallMs,
     /// A publication must not have expired at this time.
     pub(super) floor: WallMs,
     /// Whether the stream begins at the floor, and not at the end of the log.
@@ -114,7 +116,8 @@ impl UpstreamSubscription {
             (Some(level), _) => (level, level.saturating_sub(to.behind_ms)),
             (None, Start::Time(time)) => (time.min(now.wall), time),
             (None, Start::Oldest) => (WallMs::new(0), WallMs::new(0)),
-            (None, Start::Now | Start::Last) => (now.wall, WallMs::new(0)),
+            (None, Start::Now) => (now.wall, now.wall.saturating_sub(to.behind_ms)),
+            (None, Start::Last) => (now.wall, WallMs::new(0)),
         };
         let is_replay = level.is_some() || matches!(plan.start, Start::Time(_) | Start::Oldest);
         let start = match plan.start {
@@ -146,7 +149,12 @@ impl UpstreamSubscription {
         Decision::Ask(Terms {
             start,
             since,
-            floor,
+            level: floor,
+            // A peer's backlog can have newer values than the station's own last ones.
+            floor: match (level, start) {
+                (None, History::Last) => WallMs::new(0),
+                _ => floor,
+            },
             // Last values without a position have no time from which they continue.
             is_replay: is_replay
                 && (start == History::Since || self.continuity.position_of(&to.station).is_some()),
@@ -179,7 +187,8 @@ impl Upstream {
         self.events.extend(retries);
         let asked = subscription.requests.values().map(|request| &request.mesh);
         let mut meshes = asked.chain(plan.waiting.values());
-        if !plan.served.is_empty() && meshes.all(|mesh| plan.served.contains(mesh)) {
+        let is_served = !plan.served.is_empty() && meshes.all(|mesh| plan.served.contains(mesh));
+        if is_served && !subscription.continuity.is_replaying() {
             (plan.progress, plan.served) = (Progress::Due, BTreeSet::new());
             self.watched.insert(id);
             let tick = &mut subscription.pacing.tick;

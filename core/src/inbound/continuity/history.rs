@@ -1,7 +1,7 @@
 //! Stations that keep a realm, and can therefore replay from a time instead of a position.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
-use crate::time::{Now, WallMs};
+use crate::time::{Instant, Now, WallMs};
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
     /// The latest level of a mesh, or without one that of any mesh.
@@ -15,6 +15,13 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
     pub(crate) fn earliest_level(&self, now: Now) -> Option<WallMs> {
         let carriers = self.carriers();
         carriers.map(|carrier| self.shown(carrier.level, now)).min()
+    }
+
+    /// Records that a carrier brings everything that the subscription is still owed.
+    pub(crate) fn cover_from_start(&mut self, link: L) {
+        if let Some(carrier) = self.carrier_mut(link) {
+            carrier.covers_since = Instant::ORIGIN;
+        }
     }
 
     /// Like `handle_accepted`, for a station that replays everything since the level of its mesh.

@@ -27,6 +27,18 @@ pub(crate) struct Coverage {
     pub(crate) unreported: Unreported,
 }
 
+#[cfg(feature = "alloc")]
+impl Coverage {
+    /// Counts these holes as unreported, the newest first and as far as there is room.
+    pub(crate) fn expect(&mut self, holes: &[(u64, u64)]) {
+        for (first, last) in holes.iter().rev() {
+            if self.unreported.len() < crate::wire::MAX_UNREPORTED {
+                self.unreported.insert(*first, *last);
+            }
+        }
+    }
+}
+
 /// The record of a silent lane: its edges, its highest missing range and its unreported numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdleLane {
@@ -93,6 +105,26 @@ impl IdleLane {
         })
     }
 
+    /// As `Lane::coverage_with_holes`.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn coverage_with_holes(&self) -> [Option<Coverage>; 2] {
+        let [mut newest, lower] = self.coverage();
+        if let Some(covered) = &mut newest {
+            covered.expect(self.missing().as_slice());
+        }
+        [newest, lower]
+    }
+
+    /// The highest missing range of the newest epoch.
+    fn missing(&self) -> super::Missing {
+        let first = from_above(self.edge, self.first);
+        let mut missing = RangeSet::new(first);
+        if self.last > 0 {
+            missing.insert(first, from_above(self.edge, self.last));
+        }
+        missing
+    }
+
     /// The unreported numbers of the newest epoch (0) or the other one (1).
     fn unreported(&self, at: usize) -> Unreported {
         let mut unreported = Unreported::new(0);
@@ -136,6 +168,23 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     pub fn rest(&mut self, now: Now) -> Option<IdleLane> {
         self.rest_at().filter(|at| *at <= now.mono)?;
         self.record(now, now.wall <= self.until)
+    }
+
+    /// Like `rest`, for history. Until `floor` has passed the expiry of its publications, a station
+    /// may send copies that only this lane recognises.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn rest_above(&mut self, now: Now, floor: WallMs) -> Option<IdleLane> {
+        self.rest_at().filter(|at| *at <= now.mono)?;
+        let must_fit = floor <= self.until;
+        let has_holes = |order: &super::Order<T, S>| !order.history().missing.is_empty();
+        let idle = match must_fit && self.orders.iter().any(has_holes) {
+            true => None,
+            false => self.record(now, must_fit),
+        };
+        if idle.is_none() {
+            self.active_until = now.mono.saturating_add(REST_AFTER);
+        }
+        idle
     }
 
     /// Like `rest`, but the lane need not be silent. It forgets what the record cannot hold.
@@ -278,12 +327,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             self.latest = LatestFilter::after(idle.epoch, idle.edge, summary, self.clock);
             return;
         }
-        let first = from_above(idle.edge, idle.first);
-        let mut missing = RangeSet::new(first);
-        if idle.last > 0 {
-            missing.insert(first, from_above(idle.edge, idle.last));
-        }
-        self.restore_epoch(0, idle.epoch, &idle.summary(0), missing);
+        self.restore_epoch(0, idle.epoch, &idle.summary(0), idle.missing());
         if idle.lower != 0 {
             let missing = RangeSet::new(idle.lower_edge.saturating_add(1));
             self.restore_epoch(1, idle.lower, &idle.summary(1), missing);

@@ -1,6 +1,7 @@
 //! Checks that every publication is routed, and reaches every reader once and in order.
 //!
-//! Only a restored backup or a short retention excuses a loss, and the reader must then be told.
+//! A loss needs a notice and a cause: a restored backup, a short retention, the expiry of a
+//! publication, or a checkpoint behind a skipped number.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -8,14 +9,18 @@ use alloc::vec::Vec;
 
 use super::history::{Entry, History, Publication};
 use super::scenario::{ReaderPlan, Scenario, Wants};
+use crate::code::DropReason;
 use crate::notice::Notice;
 use crate::sim::clock::START;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
-use crate::{Duration, Instant, Outcome};
+use crate::wire::MAX_UNREPORTED;
+use crate::{Duration, Instant, Outcome, WallMs};
 
 /// The tolerance for rounding errors, in milliseconds.
 const ROUNDING: i64 = 2;
+/// How long a publication lives, and how long a lane must be silent before it is forgotten.
+const LIFETIME: Duration = Duration::from_secs(600);
 
 /// Checks a finished run. Returns the number of publications that the readers were owed.
 pub(super) fn check(scenario: &Scenario, history: &History, found: &mut Findings) -> u64 {
@@ -61,6 +66,14 @@ fn millis(at: Instant) -> i64 {
     (at.as_micros() / 1000) as i64
 }
 
+fn has_expired(made: &Publication, at: Instant) -> bool {
+    at.saturating_since(made.at) > LIFETIME
+}
+
+fn epoch(made: &Publication) -> Option<u64> {
+    made.place.map(|(epoch, _)| epoch)
+}
+
 struct Reader<'a> {
     scenario: &'a Scenario,
     history: &'a History,
@@ -93,8 +106,12 @@ impl<'a> Reader<'a> {
     }
 
     fn notices(&self) -> impl Iterator<Item = &'a Notice> {
-        self.entries.iter().filter_map(|(_, entry)| match entry {
-            Entry::Notice(notice) => Some(notice),
+        self.timed_notices().map(|(_, notice)| notice)
+    }
+
+    fn timed_notices(&self) -> impl Iterator<Item = (Instant, &'a Notice)> {
+        self.entries.iter().filter_map(|(at, entry)| match entry {
+            Entry::Notice(notice) => Some((*at, notice)),
             _ => None,
         })
     }
@@ -134,8 +151,7 @@ impl<'a> Reader<'a> {
 
     /// Whether publications can really be lost to this reader.
     fn may_lose(&self) -> bool {
-        let may_expire =
-            self.plan.wants == Wants::Nothing && self.history.passed > Duration::from_secs(600);
+        let may_expire = self.plan.wants == Wants::Nothing && self.history.passed > LIFETIME;
         self.scenario.forgets || self.history.was_restored || may_expire
     }
 
@@ -145,6 +161,16 @@ impl<'a> Reader<'a> {
     /// not vouch for each other, and the reader waits two minutes for each.
     fn may_doubt(&self) -> bool {
         self.stations.len() > 1 && (self.plan.wants == Wants::Nothing || !self.scenario.named)
+    }
+
+    /// Whether a gap from this time concerns the start of a live stream. Each station begins it at
+    /// another moment, so a later one cannot vouch for an earlier one that is lost.
+    fn may_doubt_start(&self, from: WallMs) -> bool {
+        matches!(self.plan.wants, Wants::Now | Wants::Last)
+            && self.stations.len() > 1
+            && self
+                .accepted
+                .is_some_and(|at| from.since(START) <= millis(at))
     }
 
     /// Whether the publications of a node can reach the reader by paths of different length.
@@ -183,11 +209,14 @@ impl<'a> Reader<'a> {
     fn is_reported(&self, made: &Publication) -> bool {
         let stored = made.stored.iter().map(|stored| stored.at).max();
         let (first, last) = (millis(made.at), millis(stored.unwrap_or(made.at)));
-        self.notices().any(|notice| match notice {
+        self.timed_notices().any(|(at, notice)| match notice {
             Notice::Gap { from, to, .. } => {
                 from.since(START) - ROUNDING <= last && first <= to.since(START) + ROUNDING
             }
             Notice::Skipped { .. } => self.skips(notice, made),
+            Notice::Dropped { reason, .. } => {
+                *reason == DropReason::OutOfDate && has_expired(made, at)
+            }
             _ => false,
         })
     }
@@ -206,7 +235,9 @@ impl<'a> Reader<'a> {
         let delivered = self.delivered(self.entries.len());
         let may_lose = self.may_lose() || self.may_doubt() && self.plan.wants == Wants::Nothing;
         let missing = self.owed().filter(|(number, made)| {
-            !(delivered.contains(number) || may_lose && self.is_reported(made))
+            !(delivered.contains(number)
+                || may_lose && self.is_reported(made)
+                || self.is_closed(made))
         });
         missing.map(|(number, _)| number).collect()
     }
@@ -225,7 +256,8 @@ impl<'a> Reader<'a> {
                 });
                 continue;
             };
-            if !seen.insert(number) {
+            let is_repeat = !seen.insert(number);
+            if is_repeat && !self.may_repeat(made, *at, late) {
                 found.add("once", || format!("q{index} got #{number} twice"));
             }
             if self.scenario.retention.is_some()
@@ -235,19 +267,73 @@ impl<'a> Reader<'a> {
                     format!("q{index} got #{number} before it was stored")
                 });
             }
-            // Two stations can begin a stream at different publications.
-            let joins_twice = self.stations.len() > 1 && self.plan.wants != Wants::Oldest;
-            if late && !self.may_reorder(made.node) && !joins_twice {
+            if late && !self.may_be_late(made) {
                 found.add("cause", || {
                     format!("q{index} got #{number} late without a failover")
                 });
             }
-            if !late && newest.insert((made.node, made.topic), number) > Some(number) {
+            if !late && !is_repeat && newest.insert((made.node, made.topic), number) > Some(number)
+            {
                 found.add("order", || {
                     format!("q{index} got #{number} after a later one, not marked late")
                 });
             }
         }
+    }
+
+    /// Whether the reader may miss that a second station sends a copy. Only a lane recognises that
+    /// of an expired publication, and it knows few holes and epochs.
+    fn may_repeat(&self, made: &Publication, at: Instant, late: bool) -> bool {
+        let own = self
+            .history
+            .publications
+            .iter()
+            .filter(|of| of.node == made.node);
+        let epochs: BTreeSet<_> = own.filter_map(epoch).collect();
+        let has_forgotten = epochs.len() > 2
+            || self.has_many_holes()
+            || self
+                .notices()
+                .any(|notice| matches!(notice, Notice::Resynced { .. }));
+        // Stations without a mesh name each replay everything.
+        self.stations.len() > 1
+            && has_expired(made, at)
+            && (late && has_forgotten || !self.scenario.named)
+    }
+
+    fn has_many_holes(&self) -> bool {
+        let is_skip = |notice: &&Notice| matches!(notice, Notice::Skipped { .. });
+        self.notices().filter(is_skip).count() >= MAX_UNREPORTED
+    }
+
+    /// Whether two stations can begin the stream at different publications.
+    fn joins_twice(&self) -> bool {
+        let has_one_start = self.plan.wants == Wants::Oldest && self.history.passed <= LIFETIME;
+        self.stations.len() > 1 && !has_one_start
+    }
+
+    fn may_be_late(&self, made: &Publication) -> bool {
+        // After a restart, a station may store a resent copy behind later publications.
+        let is_stored_twice = made.stored.len() > self.scenario.stations.len();
+        // The next epoch can overtake a sequence that is being joined, or be in a checkpoint.
+        let is_next = |other: &Publication| other.node == made.node && epoch(other) > epoch(made);
+        let is_outdated = (self.has_resumed() || self.plan.wants != Wants::Oldest)
+            && self.history.publications.iter().any(is_next);
+        self.may_reorder(made.node) || self.joins_twice() || is_stored_twice || is_outdated
+    }
+
+    fn has_resumed(&self) -> bool {
+        let entries = self.entries.iter();
+        let mut starts = entries.filter(|(_, entry)| matches!(entry, Entry::Start));
+        starts.nth(1).is_some()
+    }
+
+    /// Whether a checkpoint has closed the hole of a skipped publication. History keeps the newest
+    /// ones open.
+    fn is_closed(&self, made: &Publication) -> bool {
+        self.has_resumed()
+            && (self.plan.wants == Wants::Nothing || self.has_many_holes())
+            && self.notices().any(|notice| self.skips(notice, made))
     }
 
     /// Whether every station stored a publication before the time that the reader asked for.
@@ -267,10 +353,23 @@ impl<'a> Reader<'a> {
     fn check_notices(&self, found: &mut Findings) {
         for notice in self.notices() {
             let has_cause = match notice {
-                Notice::Gap { .. } => self.may_lose() || self.may_doubt(),
+                Notice::Gap { from, .. } => {
+                    self.may_lose() || self.may_doubt() || self.may_doubt_start(*from)
+                }
                 Notice::Skipped { of, .. } => {
                     let node = self.history.nodes.get(&of.publisher);
-                    node.is_some_and(|node| self.may_reorder(*node)) || self.may_doubt()
+                    node.is_some_and(|node| self.may_reorder(*node))
+                        || self.may_doubt()
+                        || self.joins_twice()
+                }
+                Notice::Dropped { reason, .. } => {
+                    *reason == DropReason::OutOfDate && self.may_lose()
+                }
+                // A lane is forgotten when it is silent, or when late facts split too many ranges.
+                Notice::Resynced { of } => {
+                    let node = self.history.nodes.get(&of.publisher);
+                    self.history.passed > LIFETIME
+                        || node.is_some_and(|node| self.may_reorder(*node))
                 }
                 Notice::CaughtUp => self.plan.wants != Wants::Nothing,
                 Notice::Interrupted { .. } | Notice::Resumed { .. } | Notice::Restarted { .. } => {
@@ -334,7 +433,9 @@ impl<'a> Reader<'a> {
             if delivered.contains(&number) || !self.matches(made) || !is_history(made) {
                 continue;
             }
-            if self.is_owed(made) && !(self.may_lose() && self.is_reported(made)) {
+            if self.is_owed(made)
+                && !(self.may_lose() && self.is_reported(made) || self.is_closed(made))
+            {
                 found.add("caught_up", || format!("q{index} got it before #{number}"));
             }
             // The last value is that of another publisher, or a later one of this publisher.

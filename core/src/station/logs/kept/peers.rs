@@ -83,9 +83,9 @@ impl KeptLog {
         frame: &Frame<'_>,
         sent_after: Now,
     ) -> Result<FrameResult, LinkError> {
-        let result =
-            self.sources
-                .handle_frame(now.mono, peer, frame, now.earliest_wall(sent_after));
+        let result = self
+            .sources
+            .handle_frame(now, peer, frame, now.earliest_wall(sent_after));
         self.collect_holes();
         result
     }

@@ -16,6 +16,9 @@ use crate::{LinkId, NodeId, WallMs};
 /// The shortest outage of a peer that gives a hole, however short the retention is.
 const MIN_OUTAGE: Duration = Duration::from_secs(120);
 
+/// The `since` of a first request. Unlike 0, it makes the peer report what it has removed.
+const EVERYTHING: WallMs = WallMs::new(1);
+
 /// What the station must do after a frame of a peer's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::station) enum FrameResult {
@@ -99,7 +102,7 @@ impl Sources {
         peer.request = Some(request);
         Some(match peer.source.way {
             Way::Log(position, floor) => (Some(position), floor),
-            Way::Unknown | Way::Feed => (None, WallMs::new(0)),
+            Way::Unknown | Way::Feed => (None, EVERYTHING),
         })
     }
 
@@ -156,7 +159,7 @@ impl Sources {
     /// Handles a frame of a peer's log. The peer sent it no earlier than `sent_after`.
     pub(super) fn handle_frame(
         &mut self,
-        now: Instant,
+        now: Now,
         id: NodeId,
         frame: &Frame<'_>,
         sent_after: WallMs,
@@ -165,7 +168,7 @@ impl Sources {
         let Source { horizon, way } = &mut peer.source;
         match (*frame, peer.absent_since, &mut *way) {
             (Frame::Refused(refused), ..) => {
-                peer.absent_since.get_or_insert(now);
+                peer.absent_since.get_or_insert(now.mono);
                 peer.request = None;
                 if refused.reason != SubscribeRefusal::Draining && self.fall_back(id) {
                     return Ok(FrameResult::FellBack);
@@ -199,6 +202,9 @@ impl Sources {
             (Frame::Checkpoint(checkpoint), None, Way::Log(position, _)) => {
                 (*position, self.is_dirty) = (checkpoint.position, true);
             }
+            // What the peer had removed before it was added here is no hole.
+            (Frame::Skipped(skipped), None, Way::Log(_, floor))
+                if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
             (Frame::Skipped(_), None, _) => self.holes.push((id, *horizon)),
             (Frame::CaughtUp(_) | Frame::Replayed(_), None, _) => {}
             _ => return Err(LinkError::UnexpectedFrame),

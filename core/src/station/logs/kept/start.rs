@@ -113,7 +113,12 @@ impl Start {
             },
         };
         match plan {
-            Plan::Live => (beginning.since, beginning.is_live) = (now, true),
+            Plan::Live => {
+                // A peer's backlog can still replace a last value.
+                let horizon = log.horizon.filter(|_| self.wants.last_values);
+                beginning.since = horizon.map_or(now, |horizon| horizon.min(now));
+                beginning.is_live = true;
+            }
             Plan::Resume(resume) => {
                 let counted =
                     located.filter(|found| found.count > 0 && found.until > resume.offset);
