@@ -1,13 +1,18 @@
 //! `tidings conformance`: runs the vectors, or tests another implementation over a socket.
 
 mod connection;
+mod credit_cases;
 mod facts;
+mod history_cases;
 mod link_cases;
 mod program;
 mod publisher_cases;
+mod reader;
 mod rig;
 mod station_cases;
+mod station_rig;
 mod subscriber_cases;
+mod subscription;
 mod vectors;
 mod wait;
 
@@ -23,7 +28,7 @@ use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::values::parse;
-use wait::Case;
+use wait::{Case, Checked, NotApplicable};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("subject").conflicts_with("dir")))]
@@ -61,9 +66,10 @@ pub(crate) struct ConformanceArgs {
 /// The cases block their threads. The runtime only watches for signals.
 pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
     match (&args.station, args.program.split_first()) {
-        (Some(address), _) => run_cases(&args, station_cases::ALL, || {
-            station_cases::Rig::new(address, args.timeout)
-        }),
+        (Some(address), _) => {
+            let all = [station_cases::ALL, credit_cases::ALL, history_cases::ALL].concat();
+            run_cases(&args, &all, || station_rig::Rig::new(address, args.timeout))
+        }
         // A program needs an argument for the address, so a single word is a folder.
         (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), args.json),
         (None, Some((program, words))) => {
@@ -84,10 +90,7 @@ fn run_cases<R>(
     rig: impl Fn() -> Result<R, Failure> + Sync,
 ) -> Result<Exit, Failure> {
     let cases = select(args, all)?;
-    let run = |(name, case): Case<R>| {
-        let failure = case(&mut rig()?).err();
-        Ok((name, failure.map(|why| format::printable(&why.to_string()))))
-    };
+    let run = |(name, case): Case<R>| Ok((name, Verdict::of(case(&mut rig()?))));
     if !args.parallel {
         return report(args, cases.into_iter().map(run));
     }
@@ -128,25 +131,45 @@ fn select<R>(args: &ConformanceArgs, all: &[Case<R>]) -> Result<Vec<Case<R>>, Fa
     }
 }
 
-/// Prints each case's name and failure as they become known.
+enum Verdict {
+    Passed,
+    Failed(String),
+    NotApplicable(&'static str),
+}
+
+impl Verdict {
+    fn of(result: Checked) -> Self {
+        match result.map_err(|error| error.downcast::<NotApplicable>()) {
+            Ok(()) => Self::Passed,
+            Err(Ok(why)) => Self::NotApplicable(why.0),
+            Err(Err(why)) => Self::Failed(format::printable(&why.to_string())),
+        }
+    }
+}
+
+/// Prints each case's name and verdict as they become known.
 fn report(
     args: &ConformanceArgs,
-    cases: impl Iterator<Item = Result<(&'static str, Option<String>), Failure>>,
+    cases: impl Iterator<Item = Result<(&'static str, Verdict), Failure>>,
 ) -> Result<Exit, Failure> {
     let (mut results, mut failed) = (Vec::new(), 0);
     for case in cases {
-        let (name, failure) = case?;
+        let (name, verdict) = case?;
         if Shutdown::is_requested() {
             return Err(Failure::new(
                 Exit::Lost,
                 format!("interrupted in the case {name}"),
             ));
         }
+        let (text, failure, not_applicable) = match verdict {
+            Verdict::Passed => ("ok".to_owned(), None, None),
+            Verdict::Failed(why) => (format!("FAILED: {why}"), Some(why), None),
+            Verdict::NotApplicable(why) => (format!("does not apply: {why}"), None, Some(why)),
+        };
         failed += usize::from(failure.is_some());
-        match failure {
-            _ if args.json => results.push(json!({ "case": name, "failure": failure })),
-            Some(why) => _ = print(&format!("{name:<16} FAILED: {why}\n"))?,
-            None => _ = print(&format!("{name:<16} ok\n"))?,
+        results.push(json!({ "case": name, "failure": failure, "not_applicable": not_applicable }));
+        if !args.json {
+            print(&format!("{name:<16} {text}\n"))?;
         }
     }
     if args.json {

@@ -1,5 +1,7 @@
 //! The output and exit codes of `tidings conformance`.
 
+mod faulty;
+
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -119,7 +121,7 @@ fn our_subscriber_passes() {
     let (code, report) = test_sub(&flags, "");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 13),
+        (Some(0), 14),
         "{report}"
     );
 }
@@ -167,14 +169,51 @@ fn faulty_subscribers_fail() {
 fn our_station_passes_over_tcp_and_tls() {
     for listen in ["tcp://127.0.0.1:0", "tls://127.0.0.1:0"] {
         let station = Station::start_at(listen, &[]);
-        let output = run(&["conformance", "--station", &station.address]);
-        let report = stdout(&output) + &stderr(&output);
-        assert_eq!(
-            (output.status.code(), report.matches(" ok\n").count()),
-            (Some(0), 11),
-            "{report}"
-        );
+        expect_verdicts(&station, 15, (5, "does not announce history"));
     }
+}
+
+/// The second run finds the entries of the first.
+#[test]
+fn our_station_passes_with_a_kept_realm() {
+    let station = keeping("conformance");
+    for _ in 0..2 {
+        expect_verdicts(&station, 20, (0, ""));
+    }
+}
+
+#[test]
+fn history_does_not_apply_if_another_realm_is_kept() {
+    let station = keeping("demo");
+    expect_verdicts(&station, 16, (4, "does not keep the realm"));
+    let flags = [
+        "--json",
+        "--case=last_values",
+        "--station",
+        &station.address,
+    ];
+    let output = run(&[&["conformance"], &flags[..]].concat());
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let case = &report["cases"][0];
+    assert_eq!(report["failed"], 0);
+    assert!(case["failure"].is_null() && case["not_applicable"].is_string());
+}
+
+fn keeping(realm: &str) -> Station {
+    Station::start(&["--data", folder("kept").to_str().unwrap(), "--keep", realm])
+}
+
+/// Runs all cases. Expects `passed` to pass, and `left_out` not to apply for this `reason`.
+fn expect_verdicts(station: &Station, passed: usize, (left_out, reason): (usize, &str)) {
+    let output = run(&["conformance", "--station", &station.address]);
+    let report = stdout(&output) + &stderr(&output);
+    let count = |text: &str| report.matches(text).count();
+    let not_applicable = format!("does not apply: the station {reason}");
+    assert_eq!(
+        (output.status.code(), count(" ok\n"), count(&not_applicable)),
+        (Some(0), passed, left_out),
+        "{report}"
+    );
 }
 
 #[test]

@@ -5,11 +5,12 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use tidings::WallMs;
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::{SecretKey, Signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::wire::{
-    DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, next_frame,
+    CreditLimits, DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, next_frame,
 };
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
@@ -17,22 +18,31 @@ use tidings_tls::Session;
 use super::wait::{Checked, PAUSE, wait_for};
 use crate::files::keyfile;
 
+/// The highest credit that a frame can carry.
+pub(super) const UNLIMITED: CreditLimits = CreditLimits {
+    items: (1 << 53) - 1,
+    bytes: (1 << 53) - 1,
+};
+
+/// Credit that limits only the number of events.
+pub(super) const fn items(items: u64) -> CreditLimits {
+    CreditLimits { items, ..UNLIMITED }
+}
+
 pub(super) struct Connection {
     transport: Transport<Stream>,
     input: BytesMut,
     output: BytesMut,
     timeout: Duration,
-    /// What the peer sent in its `connect`, if it dialled.
-    pub(super) dialler: Dialler,
+    /// The capability bits that both sides announced.
+    capabilities: u64,
+    /// The nonce in the peer's `connect`, if it dialled.
+    pub(super) dialler_nonce: [u8; 32],
+    /// The time in the peer's `challenge`, if it answered.
+    pub(super) station_time: Option<WallMs>,
     /// Whether `poll` answers a `publish` itself, so that a subscriber may also publish.
     pub(super) routes: bool,
     ended: bool,
-}
-
-#[derive(Default)]
-pub(super) struct Dialler {
-    pub(super) nonce: [u8; 32],
-    pub(super) capabilities: u64,
 }
 
 impl Connection {
@@ -57,7 +67,9 @@ impl Connection {
             input,
             output: BytesMut::new(),
             timeout,
-            dialler: Dialler::default(),
+            capabilities: 0,
+            dialler_nonce: [0; 32],
+            station_time: None,
             routes: role == Role::Station,
             ended: false,
         };
@@ -76,10 +88,7 @@ impl Connection {
             {
                 link.admit(key)?;
                 if let Ok(Frame::Connect(connect)) = Frame::decode(&body, Phase::Connect) {
-                    connection.dialler = Dialler {
-                        nonce: *connect.nonce,
-                        capabilities: connect.capabilities,
-                    };
+                    connection.dialler_nonce = *connect.nonce;
                 }
             }
             let mut frames = Vec::new();
@@ -88,7 +97,14 @@ impl Connection {
             connection.flush()?;
             Ok(link.is_up().then_some(()))
         })?;
+        connection.capabilities = link.capabilities();
+        connection.station_time = link.peer().and_then(|peer| peer.wall);
         Ok(connection)
+    }
+
+    /// Whether both sides announced a capability.
+    pub(super) fn supports(&self, bit: u64) -> bool {
+        self.capabilities & bit != 0
     }
 
     pub(super) fn queue(&mut self, frame: &Frame<'_>) {
@@ -129,7 +145,8 @@ impl Connection {
         self.flush().map(drop)
     }
 
-    /// Waits for the next frame other than `ping` and `progress`. Fails unless `pick` accepts it.
+    /// Waits for the next frame other than `ping`, `progress` and `checkpoint`. Fails unless `pick`
+    /// accepts it.
     pub(super) fn expect<T>(
         &mut self,
         expected: &str,
@@ -144,9 +161,9 @@ impl Connection {
         let Some(body) = self.read_body()? else {
             return Ok(None);
         };
-        match Frame::decode(&body, Phase::Established).map_err(invalid_frame)? {
+        match Frame::decode_with(&body, self.capabilities).map_err(invalid_frame)? {
             Frame::Ping(nonce) => self.queue(&Frame::Pong(nonce)),
-            Frame::Progress(_) => {}
+            Frame::Progress(_) | Frame::Checkpoint(_) => {}
             Frame::Publish(publish) if self.routes => self.queue_routed(publish.id),
             frame => {
                 self.ended |=

@@ -13,6 +13,11 @@ pub(super) fn realm() -> RealmId {
     RealmId::of_name("conformance")
 }
 
+/// The realm of [`Flaw::OtherRealm`].
+pub(super) fn other_realm() -> RealmId {
+    RealmId::of_name("conformance-other")
+}
+
 /// The payload of the genuine publication `seq`.
 pub(super) fn text(seq: u64) -> String {
     format!("fact {seq}")
@@ -65,7 +70,7 @@ impl Facts {
             Flaw::Expired => draft.published_at = draft.published_at.saturating_sub(DAY_MS),
             Flaw::NotYetValid => draft.published_at = draft.published_at.saturating_add(DAY_MS),
             Flaw::OtherTopic => draft.topic = "conformance/other",
-            Flaw::OtherRealm => draft.realm = RealmId::of_name("conformance-other"),
+            Flaw::OtherRealm => draft.realm = other_realm(),
         }
         sign(&draft, &self.key)
     }

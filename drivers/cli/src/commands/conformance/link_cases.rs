@@ -43,12 +43,12 @@ fn invalid_frame(rig: &mut Rig) -> Checked {
 
 /// A repeated nonce lets an attacker replay a recorded handshake.
 fn fresh_nonces(rig: &mut Rig) -> Checked {
-    let first = rig.connect(0)?.dialler.nonce;
-    if rig.connect(0)?.dialler.nonce == first {
+    let first = rig.connect(0)?.dialler_nonce;
+    if rig.connect(0)?.dialler_nonce == first {
         return Err("two links of one run used the same handshake nonce".into());
     }
     rig.restart_program()?;
-    if rig.connect(0)?.dialler.nonce == first {
+    if rig.connect(0)?.dialler_nonce == first {
         return Err("two runs used the same handshake nonce. give each fresh entropy".into());
     }
     Ok(())

@@ -50,7 +50,7 @@ fn publish(rig: &mut Rig) -> Checked {
 fn resend(rig: &mut Rig) -> Checked {
     let mut connection = begin(rig)?;
     let (_, first) = expect_publish(rig, &mut connection)?;
-    if connection.dialler.capabilities & RESEND == 0 {
+    if !connection.supports(RESEND) {
         return Ok(());
     }
     drop(connection);

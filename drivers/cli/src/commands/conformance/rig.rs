@@ -8,12 +8,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidings::RunId;
 use tidings::crypto::SecretKey;
-use tidings::wire::{Event, Frame, Position, Progress, ResumeOutcome, Role, Subscribed, Via};
+use tidings::wire::{Frame, Position, ResumeOutcome, Role};
 use tidings_common::would_block;
 
 use super::connection::Connection;
 use super::facts::{self, Facts};
 use super::program::Program;
+use super::subscription::Subscription;
 use super::wait::{Checked, wait_for};
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
@@ -79,7 +80,13 @@ impl Rig {
 
     /// Accepts the first subscription and delivers fact 1.
     pub(super) fn begin(&mut self) -> Checked<Subscription> {
-        let mut link = self.accept(None)?;
+        let connection = self.connect(0)?;
+        self.begin_on(connection)
+    }
+
+    /// Like [`Self::begin`], on a given connection.
+    pub(super) fn begin_on(&mut self, connection: Connection) -> Checked<Subscription> {
+        let mut link = Self::accept_on(connection, None)?;
         link.confirm(ResumeOutcome::None, position(1, 0));
         self.send(&mut link, [1])?;
         self.expect_facts(&mut link, [1])?;
@@ -141,18 +148,25 @@ impl Rig {
 
     /// Waits for a connection and its request to subscribe from `resume`.
     pub(super) fn accept(&mut self, resume: Option<Position>) -> Checked<Subscription> {
-        let mut connection = self.connect(0)?;
+        Self::accept_on(self.connect(0)?, resume)
+    }
+
+    /// Like [`Self::accept`], on a given connection.
+    pub(super) fn accept_on(
+        mut connection: Connection,
+        resume: Option<Position>,
+    ) -> Checked<Subscription> {
         let wanted = (facts::realm(), TOPIC, resume);
         let expected = format!("a subscription to {TOPIC} with the position {resume:?}");
-        let id = connection.expect(&expected, |frame| match frame {
-            Frame::Subscribe(to) if (to.realm, to.filter, to.resume) == wanted => Some(to.id),
-            _ => None,
+        let (id, pacing) = connection.expect(&expected, |frame| {
+            let (to, pacing) = match frame {
+                Frame::Subscribe(to) => (to, None),
+                Frame::SubscribePaced(to) => (to.subscribe, Some((to.paced, to.limits))),
+                _ => return None,
+            };
+            ((to.realm, to.filter, to.resume) == wanted).then_some((to.id, pacing))
         })?;
-        Ok(Subscription {
-            connection,
-            id,
-            offset: 0,
-        })
+        Ok(Subscription::new(connection, id, pacing))
     }
 
     pub(super) fn send(
@@ -181,7 +195,7 @@ impl Rig {
     pub(super) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
         wait_for(&wanted.to_string(), self.timeout, || {
             let Some(line) = self.program.poll_line()? else {
-                return link.connection.poll(|_| None);
+                return link.poll().map(|()| None);
             };
             let mut fields = wanted.as_object().into_iter().flatten();
             match line["notice"].as_str() {
@@ -197,41 +211,4 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let listener = TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
-}
-
-/// The station's end of the subscription.
-pub(super) struct Subscription {
-    pub(super) connection: Connection,
-    id: u64,
-    /// The offset of the last event.
-    offset: u64,
-}
-
-impl Subscription {
-    pub(super) fn confirm(&mut self, resume: ResumeOutcome, position: Position) {
-        let id = self.id;
-        self.connection.queue(&Frame::Subscribed(Subscribed {
-            id,
-            resume,
-            position,
-        }));
-    }
-
-    pub(super) fn queue_progress(&mut self) {
-        self.connection.queue(&Frame::Progress(Progress {
-            id: self.id,
-            offset: self.offset,
-            behind_ms: 0,
-        }));
-    }
-
-    pub(super) fn queue_event(&mut self, publication: &[u8]) {
-        self.offset += 1;
-        self.connection.queue(&Frame::Event(Event {
-            id: self.id,
-            via: Via::Direct,
-            offset: self.offset,
-            publication,
-        }));
-    }
 }

@@ -1,23 +1,16 @@
 //! Plays scripted nodes to a station, and checks its frames against WIRE.md section 9.
 
-use std::net::TcpStream;
-use std::sync::mpsc;
-use std::time::Duration;
-
 use tidings::RunId;
 use tidings::code::{CloseReason, SubscribeRefusal};
-use tidings::crypto::SecretKey;
 use tidings::wire::capability::RESEND;
 use tidings::wire::cbor::Writer;
-use tidings::wire::{Frame, Position, Publish, ResumeOutcome, Role, Route, Subscribe, Subscribed};
-use tidings_common::StationAddress;
-use tidings_tls::{NodeKey, Tls};
+use tidings::wire::{Frame, Position, ResumeOutcome};
 
 use super::connection::Connection;
-use super::facts::{self, Facts, Flaw};
+use super::facts::{Facts, Flaw};
+use super::station_rig::Rig;
 use super::wait::{Case, Checked};
 use crate::files::keyfile;
-use crate::terminal::exit::{Exit, Failure};
 
 pub(super) const ALL: &[Case<Rig>] = &[
     ("in_order", in_order),
@@ -141,7 +134,7 @@ fn invalid_frame(rig: &mut Rig) -> Checked {
 ///
 /// A forgery shows whether a sequence is held, because a hold comes before the signature check.
 fn resend(rig: &mut Rig) -> Checked {
-    let (publisher, key) = dial(&rig.address, RESEND, rig.timeout)?;
+    let (publisher, key) = rig.dial(RESEND)?;
     let base = rig.facts.topic.clone();
     let _reader = rig.subscribe_to(&format!("{base}/*"), None)?;
     (rig.publisher, rig.facts) = (publisher, Facts::new(key, base.clone()));
@@ -182,146 +175,4 @@ fn queue_bare_frame(connection: &mut Connection, frame_type: &str) {
 fn round_trip(connection: &mut Connection) -> Checked {
     connection.queue_ping(0);
     connection.expect_pong(0)
-}
-
-/// A publisher with a topic of its own, connected to the station.
-pub(super) struct Rig {
-    address: StationAddress,
-    timeout: Duration,
-    facts: Facts,
-    publisher: Connection,
-    /// The id of the last `publish` frame.
-    last_id: u64,
-}
-
-struct Reader {
-    connection: Connection,
-    outcome: ResumeOutcome,
-    position: Position,
-}
-
-impl Rig {
-    pub(super) fn new(text: &str, timeout: Duration) -> Result<Self, Failure> {
-        let address = StationAddress::parse(text)
-            .map_err(|error| Failure::usage(format!("cannot test the station: {error}")))?;
-        let (publisher, key) = dial(&address, 0, timeout).map_err(|error| {
-            let next = "check the address, and that the station accepts any node";
-            Failure::new(
-                Exit::NoStation,
-                format!("cannot connect to {text}: {error}. {next}"),
-            )
-        })?;
-        let topic = format!("conformance/{:.16}/facts", key.node_id().to_string());
-        Ok(Self {
-            address,
-            timeout,
-            facts: Facts::new(key, topic),
-            publisher,
-            last_id: 0,
-        })
-    }
-
-    /// Connects a new node and asks for a subscription.
-    fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
-        let (mut connection, _) = dial(&self.address, 0, self.timeout)?;
-        connection.queue(&Frame::Subscribe(Subscribe {
-            id: 1,
-            realm: facts::realm(),
-            filter,
-            resume,
-        }));
-        Ok(connection)
-    }
-
-    fn subscribe(&self, resume: Option<Position>) -> Checked<Reader> {
-        self.subscribe_to(&self.facts.topic, resume)
-    }
-
-    fn subscribe_to(&self, filter: &str, resume: Option<Position>) -> Checked<Reader> {
-        let mut connection = self.request(filter, resume)?;
-        let answer = connection.expect("subscribed", |frame| match frame {
-            Frame::Subscribed(answer @ Subscribed { id: 1, .. }) => Some(answer),
-            _ => None,
-        })?;
-        Ok(Reader {
-            connection,
-            outcome: answer.resume,
-            position: answer.position,
-        })
-    }
-
-    fn queue(&mut self, publication: &[u8]) {
-        self.last_id += 1;
-        self.publisher.queue(&Frame::Publish(Publish {
-            id: self.last_id,
-            route: Route::All,
-            publication,
-        }));
-    }
-
-    /// Expects one of these outcomes or refusal reasons for the last publication.
-    fn expect_answer(&mut self, codes: &[&str]) -> Checked {
-        self.answer(codes).map(drop)
-    }
-
-    /// Like `expect_answer`, and returns the code that arrived.
-    fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
-        self.publisher
-            .expect(&codes.join(" or "), |frame| match frame {
-                Frame::Published(answer) if answer.id == self.last_id => {
-                    let outcome = answer.outcome.text();
-                    let code = answer.reason.map_or(outcome, |reason| reason.text());
-                    codes.contains(&code).then_some(code)
-                }
-                _ => None,
-            })
-    }
-
-    fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {
-        for seq in numbers {
-            self.queue(&self.facts.genuine(seq)?);
-            self.expect_answer(&["routed"])?;
-        }
-        Ok(())
-    }
-
-    /// Expects these publications unchanged, at rising offsets.
-    fn expect_events(
-        &self,
-        reader: &mut Reader,
-        numbers: impl IntoIterator<Item = u64>,
-    ) -> Checked {
-        for seq in numbers {
-            let (wanted, last) = (self.facts.genuine(seq)?, reader.position.offset);
-            let expected = format!("fact {seq} at an offset above {last}");
-            reader.position.offset = reader.connection.expect(&expected, |frame| match frame {
-                Frame::Event(event) if event.id == 1 && event.publication == wanted => {
-                    (event.offset > last).then_some(event.offset)
-                }
-                _ => None,
-            })?;
-        }
-        Ok(())
-    }
-}
-
-/// Connects with a new key.
-fn dial(
-    address: &StationAddress,
-    capabilities: u64,
-    timeout: Duration,
-) -> Checked<(Connection, SecretKey)> {
-    let (sender, found) = mpsc::channel();
-    address.look_up(move |sockets| drop(sender.send(sockets)));
-    let mut stream = Err(std::io::ErrorKind::AddrNotAvailable.into());
-    for socket in found.recv_timeout(timeout)?? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, timeout));
-    }
-    let seed = keyfile::random_seed()?;
-    let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
-    let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
-    Ok((
-        Connection::open(stream?, session, &key, Role::Node, capabilities, timeout)?,
-        key,
-    ))
 }

@@ -4,15 +4,18 @@ use std::time::Duration;
 
 use serde_json::json;
 use tidings::wire::ResumeOutcome;
+use tidings::wire::capability::CREDIT;
 
 use super::facts::Flaw;
 use super::rig::{Rig, position};
-use super::wait::{Case, Checked, wait_for};
+use super::wait::{Case, Checked, NotApplicable, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;
 /// A subscriber that reads nothing for this long is taken to be blocked on its own output.
 const STALL: Duration = Duration::from_secs(2);
+/// The longest replay in the case `credit`.
+const MAX_REPLAY: u64 = 5_000;
 
 pub(super) const ALL: &[Case<Rig>] = &[
     ("in_order", in_order),
@@ -25,6 +28,7 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("outage", outage),
     ("restart", restart),
     ("slow_reader", slow_reader),
+    ("credit", credit),
 ];
 
 fn in_order(rig: &mut Rig) -> Checked {
@@ -121,4 +125,24 @@ fn slow_reader(rig: &mut Rig) -> Checked {
     (0..pings).try_for_each(|number| connection.expect_pong(number))?;
     rig.send(&mut link, [2])?;
     rig.expect_facts(&mut link, [2])
+}
+
+/// A replay is longer than the first grant, so it arrives whole only if the subscriber grants more.
+fn credit(rig: &mut Rig) -> Checked {
+    let connection = rig.connect(CREDIT)?;
+    if !connection.supports(CREDIT) {
+        return Err(NotApplicable("the program does not announce credit").into());
+    }
+    drop(rig.begin_on(connection)?);
+    let mut link = Rig::accept_on(rig.connect(CREDIT)?, Some(position(1, 1)))?;
+    let Some(limits) = link.limits() else {
+        return Err(NotApplicable("the program resumes without credit").into());
+    };
+    let count = (2 * limits.items + 100).min(MAX_REPLAY);
+    link.confirm(ResumeOutcome::Resumed { count }, position(1, count + 1));
+    link.offset = 1;
+    rig.send(&mut link, 2..=count + 1)?;
+    rig.expect_facts(&mut link, 2..=count + 1)?;
+    rig.send(&mut link, [count + 2])?;
+    rig.expect_facts(&mut link, [count + 2])
 }

@@ -1,12 +1,25 @@
 //! The result of a case, and waiting for what a case expects.
 
 use std::error::Error;
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use crate::terminal::signals::Shutdown;
 
 /// The error says how the subject deviated.
 pub(super) type Checked<T = ()> = Result<T, Box<dyn Error>>;
+
+/// Ends a case without failing it, because the subject lacks an optional feature.
+#[derive(Debug)]
+pub(super) struct NotApplicable(pub(super) &'static str);
+
+impl fmt::Display for NotApplicable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl Error for NotApplicable {}
 
 /// A named test that runs on a rig of type `R`.
 pub(super) type Case<R> = (&'static str, fn(&mut R) -> Checked);

@@ -1,0 +1,187 @@
+//! Scripted nodes that are connected to the station under test.
+
+use std::net::TcpStream;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use tidings::WallMs;
+use tidings::crypto::SecretKey;
+use tidings::wire::capability::{BATCH, CREDIT, HISTORY};
+use tidings::wire::{
+    CreditLimits, Frame, Pace, Position, Publish, Role, Route, Subscribe, SubscribePaced,
+};
+use tidings_common::StationAddress;
+use tidings_tls::{NodeKey, Tls};
+
+use super::connection::Connection;
+use super::facts::{self, Facts};
+use super::reader::Reader;
+use super::wait::{Checked, NotApplicable};
+use crate::files::keyfile;
+use crate::terminal::exit::{Exit, Failure};
+
+/// A capability bit, and what to report about a station without it.
+type Need = (u64, &'static str);
+
+const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
+pub(super) const FOR_HISTORY: &[Need] = &[
+    FOR_CREDIT,
+    (HISTORY, "the station does not announce history"),
+    (BATCH, "the station does not announce batch"),
+];
+
+/// A publisher with a topic of its own, connected to the station.
+pub(super) struct Rig {
+    address: StationAddress,
+    timeout: Duration,
+    pub(super) facts: Facts,
+    pub(super) publisher: Connection,
+    /// The id of the last `publish` frame.
+    pub(super) last_id: u64,
+}
+
+impl Rig {
+    pub(super) fn new(text: &str, timeout: Duration) -> Result<Self, Failure> {
+        let address = StationAddress::parse(text)
+            .map_err(|error| Failure::usage(format!("cannot test the station: {error}")))?;
+        let (publisher, key) = dial(&address, 0, timeout).map_err(|error| {
+            let next = "check the address, and that the station accepts any node";
+            Failure::new(
+                Exit::NoStation,
+                format!("cannot connect to {text}: {error}. {next}"),
+            )
+        })?;
+        let topic = format!("conformance/{:.16}/facts", key.node_id().to_string());
+        Ok(Self {
+            address,
+            timeout,
+            facts: Facts::new(key, topic),
+            publisher,
+            last_id: 0,
+        })
+    }
+
+    /// Connects a new node.
+    pub(super) fn dial(&self, capabilities: u64) -> Checked<(Connection, SecretKey)> {
+        dial(&self.address, capabilities, self.timeout)
+    }
+
+    /// Connects a new node and asks for a subscription.
+    pub(super) fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
+        let (mut connection, _) = self.dial(0)?;
+        connection.queue(&Frame::Subscribe(subscription(filter, resume)));
+        Ok(connection)
+    }
+
+    /// Like [`Self::dial`]. The case does not apply if the station lacks one of the capabilities.
+    pub(super) fn dial_with(&self, needs: &[Need]) -> Checked<Connection> {
+        let (connection, _) = self.dial(needs.iter().map(|(bit, _)| bit).sum())?;
+        match needs.iter().find(|(bit, _)| !connection.supports(*bit)) {
+            Some((_, why)) => Err(NotApplicable(why).into()),
+            None => Ok(connection),
+        }
+    }
+
+    /// A request for the rig's topic, without a position or history.
+    pub(super) fn paced(&self, paced: Pace, limits: CreditLimits) -> SubscribePaced<'_> {
+        SubscribePaced {
+            subscribe: subscription(&self.facts.topic, None),
+            limits,
+            paced,
+            since: WallMs::new(0),
+            history: None,
+        }
+    }
+
+    pub(super) fn subscribe_paced(&self, request: SubscribePaced<'_>) -> Checked<Reader> {
+        let needs = request.history.map_or(&[FOR_CREDIT][..], |_| FOR_HISTORY);
+        let mut connection = self.dial_with(needs)?;
+        connection.queue(&Frame::SubscribePaced(request));
+        Reader::accepted(connection, self.timeout)
+    }
+
+    pub(super) fn subscribe(&self, resume: Option<Position>) -> Checked<Reader> {
+        self.subscribe_to(&self.facts.topic, resume)
+    }
+
+    pub(super) fn subscribe_to(&self, filter: &str, resume: Option<Position>) -> Checked<Reader> {
+        Reader::accepted(self.request(filter, resume)?, self.timeout)
+    }
+
+    pub(super) fn queue(&mut self, publication: &[u8]) {
+        self.last_id += 1;
+        self.publisher.queue(&Frame::Publish(Publish {
+            id: self.last_id,
+            route: Route::All,
+            publication,
+        }));
+    }
+
+    /// Expects one of these outcomes or refusal reasons for the last publication.
+    pub(super) fn expect_answer(&mut self, codes: &[&str]) -> Checked {
+        self.answer(codes).map(drop)
+    }
+
+    /// Like `expect_answer`, and returns the code that arrived.
+    pub(super) fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
+        self.publisher
+            .expect(&codes.join(" or "), |frame| match frame {
+                Frame::Published(answer) if answer.id == self.last_id => {
+                    let outcome = answer.outcome.text();
+                    let code = answer.reason.map_or(outcome, |reason| reason.text());
+                    codes.contains(&code).then_some(code)
+                }
+                _ => None,
+            })
+    }
+
+    pub(super) fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {
+        for seq in numbers {
+            self.queue(&self.facts.genuine(seq)?);
+            self.expect_answer(&["routed"])?;
+        }
+        Ok(())
+    }
+
+    /// Expects these publications unchanged, at rising offsets.
+    pub(super) fn expect_events(
+        &self,
+        reader: &mut Reader,
+        numbers: impl IntoIterator<Item = u64>,
+    ) -> Checked {
+        for seq in numbers {
+            reader.expect_event(seq, &self.facts.genuine(seq)?)?;
+        }
+        Ok(())
+    }
+}
+
+fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<'_> {
+    Subscribe {
+        id: 1,
+        realm: facts::realm(),
+        filter,
+        resume,
+    }
+}
+
+/// Connects with a new key.
+fn dial(
+    address: &StationAddress,
+    capabilities: u64,
+    timeout: Duration,
+) -> Checked<(Connection, SecretKey)> {
+    let (sender, found) = mpsc::channel();
+    address.look_up(move |sockets| drop(sender.send(sockets)));
+    let mut stream = Err(std::io::ErrorKind::AddrNotAvailable.into());
+    for socket in found.recv_timeout(timeout)?? {
+        stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, timeout));
+    }
+    let seed = keyfile::random_seed()?;
+    let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
+    let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
+    Ok((
+        Connection::open(stream?, session, &key, Role::Node, capabilities, timeout)?,
+        key,
+    ))
+}

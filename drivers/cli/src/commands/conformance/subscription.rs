@@ -1,0 +1,135 @@
+//! The scripted station's end of a subscription.
+
+use std::collections::VecDeque;
+
+use tidings::wire::{
+    CreditLimits, Event, Frame, Pace, Position, Progress, ResumeOutcome, Subscribed, Via,
+};
+
+use super::connection::{Connection, UNLIMITED};
+use super::wait::Checked;
+
+pub(super) struct Subscription {
+    pub(super) connection: Connection,
+    id: u64,
+    /// The offset of the last event.
+    pub(super) offset: u64,
+    pacing: Option<Pacing>,
+}
+
+/// The credit of a paced subscription (WIRE.md section 9.10).
+struct Pacing {
+    pace: Pace,
+    limits: CreditLimits,
+    used: CreditLimits,
+    /// The publications that have not been sent yet.
+    backlog: VecDeque<Vec<u8>>,
+    is_caught_up: bool,
+}
+
+impl Subscription {
+    pub(super) fn new(
+        connection: Connection,
+        id: u64,
+        pacing: Option<(Pace, CreditLimits)>,
+    ) -> Self {
+        let pacing = pacing.map(|(pace, limits)| Pacing {
+            pace,
+            limits,
+            used: CreditLimits::default(),
+            backlog: VecDeque::new(),
+            is_caught_up: false,
+        });
+        Self {
+            connection,
+            id,
+            offset: 0,
+            pacing,
+        }
+    }
+
+    /// What the subscriber has granted, if the subscription is paced.
+    pub(super) fn limits(&self) -> Option<CreditLimits> {
+        self.pacing.as_ref().map(|pacing| pacing.limits)
+    }
+
+    pub(super) fn confirm(&mut self, resume: ResumeOutcome, position: Position) {
+        let id = self.id;
+        self.connection.queue(&Frame::Subscribed(Subscribed {
+            id,
+            resume,
+            position,
+        }));
+    }
+
+    /// On a paced subscription, the event waits for [`Self::poll`] and for credit.
+    pub(super) fn queue_event(&mut self, publication: &[u8]) {
+        match &mut self.pacing {
+            Some(pacing) => pacing.backlog.push_back(publication.to_vec()),
+            None => self.write_event(publication),
+        }
+    }
+
+    /// Sends what the credit allows, and reads a frame. Fails on any request other than `credit`.
+    pub(super) fn poll(&mut self) -> Checked {
+        while let Some(publication) = self.pacing.as_mut().and_then(Pacing::release) {
+            self.write_event(&publication);
+        }
+        if self.pacing.as_mut().is_some_and(Pacing::catch_up) {
+            self.queue_progress();
+            self.connection.queue(&Frame::CaughtUp(self.id));
+        }
+        let granted = self.connection.poll(|frame| match frame {
+            Frame::Credit(credit) if credit.id == self.id => Some(credit.limits),
+            _ => None,
+        })?;
+        if let (Some(granted), Some(Pacing { limits, .. })) = (granted, &mut self.pacing) {
+            limits.items = limits.items.max(granted.items);
+            limits.bytes = limits.bytes.max(granted.bytes);
+        }
+        Ok(())
+    }
+
+    pub(super) fn queue_progress(&mut self) {
+        self.connection.queue(&Frame::Progress(Progress {
+            id: self.id,
+            offset: self.offset,
+            behind_ms: 0,
+        }));
+    }
+
+    fn write_event(&mut self, publication: &[u8]) {
+        self.offset += 1;
+        self.connection.queue(&Frame::Event(Event {
+            id: self.id,
+            via: Via::Direct,
+            offset: self.offset,
+            publication,
+        }));
+    }
+}
+
+impl Pacing {
+    /// Takes the next publication, if there is credit for it.
+    fn release(&mut self) -> Option<Vec<u8>> {
+        if self.used.items >= self.limits.items || self.used.bytes >= self.limits.bytes {
+            return None;
+        }
+        let publication = self.backlog.pop_front()?;
+        self.used.items += 1;
+        self.used.bytes += publication.len() as u64;
+        Some(publication)
+    }
+
+    /// Returns whether the backlog is empty for the first time.
+    fn catch_up(&mut self) -> bool {
+        if self.is_caught_up || !self.backlog.is_empty() {
+            return false;
+        }
+        self.is_caught_up = true;
+        if self.pace == Pace::Replay {
+            self.limits = UNLIMITED;
+        }
+        true
+    }
+}
