@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::{Running, run, stderr, stdout, tidings};
+use common::{Running, folder, run, stderr, stdout, tidings};
 
 #[test]
 fn it_balances_on_one_screen_within_20_seconds() {
@@ -28,6 +28,7 @@ fn it_balances_on_one_screen_within_20_seconds() {
         "ordered: resumed, ",
         "as_arrives: interrupted",
         "as_arrives: gap (expired)",
+        "kept: resumed, ",
         "the sealed group changes its key",
         "40 sealed, 40 opened under 2 keys; without keys 40 unopened",
         "40 published, 40 refused: not a member, and unsealed",
@@ -48,7 +49,9 @@ fn it_balances_on_one_screen_within_20_seconds() {
 
 #[test]
 fn its_ledger_is_json_that_adds_up() {
-    let output = run(&["demo", "--json", "--seconds", "6"]);
+    let temporary = folder("demo");
+    let mut demo = tidings(&["demo", "--json", "--seconds", "6"]);
+    let output = demo.env("TMPDIR", &temporary).output().unwrap();
     let ledger: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{ledger:#}");
     assert_eq!(
@@ -75,6 +78,20 @@ fn its_ledger_is_json_that_adds_up() {
     assert_eq!(rows[0]["delivered"], 1461, "{ledger:#}");
     assert!(rows[0]["recovered"].as_u64().unwrap() > 0, "{ledger:#}");
     assert!(rows[2]["in_gaps"].as_u64().unwrap() > 0, "{ledger:#}");
+    // The same restart costs the subscriber of the kept realm nothing.
+    let kept = &ledger["kept"];
+    assert_eq!(kept["delivered"], 1461, "{ledger:#}");
+    assert!(kept["recovered"].as_u64().unwrap() > 0, "{ledger:#}");
+    assert_eq!(std::fs::read_dir(temporary).unwrap().count(), 0);
+}
+
+#[test]
+#[cfg(unix)]
+fn an_unusable_temporary_folder_is_named() {
+    let missing = folder("demo").join("missing");
+    let output = tidings(&["demo"]).env("TMPDIR", missing).output().unwrap();
+    assert!(!output.status.success());
+    assert!(stderr(&output).contains("set TMPDIR"), "{output:?}");
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub(crate) enum Command {
     Config(ConfigCommand),
     /// Run the test vectors, or test another subscriber or station
     Conformance(ConformanceArgs),
-    /// Run three stations, a publisher and three subscribers through a series of outages
+    /// Run stations, publishers and subscribers through a series of outages
     Demo(DemoArgs),
     /// Run an organisation's key distributor, or remove nodes from its groups
     #[command(subcommand)]

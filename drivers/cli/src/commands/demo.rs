@@ -1,8 +1,8 @@
-//! `tidings demo`: three stations, a publisher, three subscribers and a sealed group over loopback.
+//! `tidings demo`: three stations, two publishers, four subscribers and a sealed group on loopback.
 //!
 //! Stations A and B form a mesh, and the publisher reaches B only through A. Station C stands
-//! alone, so that its restart affects one subscriber. The demo injects outages and then accounts
-//! for every published record.
+//! alone. It has the realm `demo` in memory and keeps a second realm on disk, so its restart shows
+//! a gap beside a resumption. The demo injects outages and then accounts for every record.
 
 pub(super) mod args;
 mod data;
@@ -65,17 +65,12 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     let sealed_group = SealedGroup::open(&setup.station(), pace, faults.announcer.clone()).await?;
     let mut sealed_group = tokio::spawn(sealed_group.play(pace));
     let mut faults = tokio::spawn(faults.inject(pace));
-    let node = setup.publisher.clone();
-    let mut publisher = Publisher {
-        node: &node,
-        days: &days,
-        published: 0,
-        pending: Vec::new(),
-    };
-    Shutdown::cancels(play(&mut publisher, &mut setup, &mut view, pace))
-        .await
-        .transpose()?;
+    let mut publisher = Publisher::new(&setup.publisher, setup::REALM, &days);
+    let mut resender = Publisher::new(&setup.resender, faults::KEPT_REALM, &days);
+    let playing = play([&mut publisher, &mut resender], &mut setup, &mut view, pace);
+    Shutdown::cancels(playing).await.transpose()?;
     let published = publisher.published;
+    resender.publish_until(published).await?;
     // Stop early if the user interrupted or the output failed.
     let (restartable, sealed) = if view.failed.is_some() {
         faults.abort();
@@ -100,6 +95,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         .iter()
         .map(|account| account.close(published, &dates))
         .collect();
+    let (kept, in_memory): (Vec<&Row>, Vec<&Row>) = rows.iter().partition(|row| row.is_kept);
     let mut findings: Vec<String> = rows
         .iter()
         .flat_map(|row| row.findings.iter().cloned())
@@ -120,7 +116,8 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
             "forwarded": totals.forwarded,
             "seconds": began.elapsed().as_secs_f64(),
             "sabotage": sabotaged,
-            "subscribers": rows.iter().map(Row::json).collect::<Vec<_>>(),
+            "subscribers": in_memory.into_iter().map(Row::json).collect::<Vec<_>>(),
+            "kept": kept.first().map(|row| row.json()),
             "sealed": sealed.as_ref().map(Report::json),
             "findings": findings,
             "silently_lost": rows.iter().map(|row| row.silently_lost).sum::<u64>(),
@@ -212,7 +209,7 @@ impl View {
 
 /// Publishes at a steady rate and updates the screen, until finished or interrupted.
 async fn play(
-    publisher: &mut Publisher<'_>,
+    [publisher, resender]: [&mut Publisher<'_>; 2],
     setup: &mut Setup,
     view: &mut View,
     pace: Duration,
@@ -226,6 +223,7 @@ async fn play(
         publisher
             .publish_until(due.min(publisher.days.len()))
             .await?;
+        resender.publish_until(publisher.published).await?;
         view.refresh(setup, publisher.published);
     }
     Ok(())
@@ -238,18 +236,29 @@ struct Outcomes {
 
 /// Publishes the days in order.
 struct Publisher<'a> {
-    node: &'a Node,
+    node: Node,
+    realm: RealmId,
     days: &'a [Day],
     published: usize,
     pending: Vec<Pending>,
 }
 
-impl Publisher<'_> {
+impl<'a> Publisher<'a> {
+    fn new(node: &Node, realm: &str, days: &'a [Day]) -> Self {
+        Self {
+            node: node.clone(),
+            realm: RealmId::of_name(realm),
+            days,
+            published: 0,
+            pending: Vec::new(),
+        }
+    }
+
     /// Publishes until `due` days have been sent.
     async fn publish_until(&mut self, due: usize) -> Result<(), Failure> {
         while let Some(day) = self.days[..due].get(self.published) {
-            let mut request = Publish::new(RealmId::of_name(setup::REALM), TOPIC, &day.payload())
-                .map_err(|error| broken(&error))?;
+            let mut request =
+                Publish::new(self.realm, TOPIC, &day.payload()).map_err(|error| broken(&error))?;
             loop {
                 match self.node.try_publish(request) {
                     Ok(pending) => break self.pending.push(pending),

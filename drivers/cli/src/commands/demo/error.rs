@@ -1,4 +1,4 @@
-//! The error for a demo that cannot start.
+//! The errors for a demo that cannot start.
 
 use crate::terminal::exit::{Exit, Failure};
 
@@ -6,5 +6,12 @@ pub(super) fn broken(error: &dyn std::fmt::Display) -> Failure {
     Failure::new(
         Exit::NoStation,
         format!("cannot set the demo up: {error}. are loopback sockets allowed here?"),
+    )
+}
+
+pub(super) fn no_folder(error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(
+        Exit::NoStation,
+        format!("cannot use the demo's temporary folder: {error}. set TMPDIR to a writable folder"),
     )
 }

@@ -1,61 +1,85 @@
 //! The demo's faults: a cut link, a suspended node and a station restart.
 
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings::RealmId;
 use tidings::crypto::SecretKey;
-use tidings_tokio::StationServer;
+use tidings_tokio::{LogStore, Retention, StationServer, StationServerBuilder};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::error::broken;
+use super::error::{broken, no_folder};
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 
+/// The realm that the restartable station keeps on disk.
+pub(super) const KEPT_REALM: &str = "demo-kept";
 /// Longer than two missed probes.
 const SUSPENSION: Duration = Duration::from_millis(4500);
 const DOWN: Duration = Duration::from_millis(700);
 /// The keepalive interval of the slow station, which must detect the suspended node.
 const PROBE: Duration = Duration::from_secs(1);
 
-/// A station that restarts with the same address and key, but no state.
+/// A station that restarts with the same address, key and folder.
 pub(super) struct RestartableStation {
     seed: Zeroizing<[u8; 32]>,
+    folder: PathBuf,
     pub(super) server: StationServer,
 }
 
 impl RestartableStation {
-    pub(super) async fn start() -> Result<Self, Failure> {
+    pub(super) async fn start(folder: &Path) -> Result<Self, Failure> {
         let seed = keyfile::random_seed()?;
-        let server = station(SecretKey::from_seed(*seed), "127.0.0.1:0", Duration::ZERO).await?;
-        Ok(Self { seed, server })
+        let server = keeping_station(SecretKey::from_seed(*seed), "127.0.0.1:0", folder).await?;
+        Ok(Self {
+            seed,
+            folder: folder.to_owned(),
+            server,
+        })
     }
 
     async fn start_again(&mut self, at: SocketAddr) -> Result<(), Failure> {
         let key = SecretKey::from_seed(*self.seed);
-        self.server = station(key, &at.to_string(), Duration::ZERO).await?;
+        self.server = keeping_station(key, &at.to_string(), &self.folder).await?;
         Ok(())
     }
 }
 
-/// Starts a station.
+async fn keeping_station(
+    key: SecretKey,
+    listen: &str,
+    folder: &Path,
+) -> Result<StationServer, Failure> {
+    let store = LogStore::open(folder, RealmId::of_name(KEPT_REALM));
+    let store = store.map_err(|error| no_folder(&error))?;
+    let builder = builder(key, listen)?.keep(store, Retention::default());
+    builder.start().await.map_err(|error| broken(&error))
+}
+
+/// Starts a station that keeps no realm.
 pub(super) async fn station(
     key: SecretKey,
     listen: &str,
     slowed_by: Duration,
 ) -> Result<StationServer, Failure> {
-    let mut builder = StationServer::builder(key)
-        .listen(&format!("tcp://{listen}"))
-        .map_err(|error| broken(&error))?;
+    let mut builder = builder(key, listen)?;
     // The other stations keep the default, so a busy machine does not disconnect the publisher.
     if !slowed_by.is_zero() {
         builder = builder.probe_every(PROBE).delay_writes(slowed_by);
     }
     builder.start().await.map_err(|error| broken(&error))
+}
+
+fn builder(key: SecretKey, listen: &str) -> Result<StationServerBuilder, Failure> {
+    StationServer::builder(key)
+        .listen(&format!("tcp://{listen}"))
+        .map_err(|error| broken(&error))
 }
 
 /// The targets of the faults.
@@ -92,11 +116,11 @@ impl Faults {
             return Ok(self.restartable);
         }
         let address = self.restartable.server.local_addr();
-        self.restartable.server.kill().await;
         self.announce("station C is killed");
+        self.restartable.server.kill().await;
         tokio::time::sleep(DOWN).await;
         self.restartable.start_again(address).await?;
-        self.announce("station C restarts with empty state");
+        self.announce("station C restarts and has only its kept realm");
         Shutdown::cancels(tokio::time::sleep_until(woken)).await;
         Ok(self.restartable)
     }

@@ -21,6 +21,8 @@ pub(crate) struct Received {
 #[derive(Debug)]
 pub(crate) struct Account {
     pub(crate) mode: Mode,
+    /// Whether the subscriber reads the kept realm, where no notice excuses a missing day.
+    pub(crate) is_kept: bool,
     pub(crate) facts: Vec<Received>,
     pub(crate) notices: Vec<Notice>,
     /// The subscription's own count of superseded facts.
@@ -33,6 +35,8 @@ pub(crate) struct Account {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) name: &'static str,
+    pub(crate) mode: &'static str,
+    pub(crate) is_kept: bool,
     pub(crate) published: u64,
     pub(crate) delivered: u64,
     pub(crate) late: u64,
@@ -50,7 +54,7 @@ pub(crate) struct Row {
 }
 
 /// The mode's name on the command line.
-pub(crate) fn name(mode: Mode) -> &'static str {
+fn mode_name(mode: Mode) -> &'static str {
     match mode {
         Mode::AsArrives => "as_arrives",
         Mode::LatestOnly => "latest_only",
@@ -62,10 +66,19 @@ impl Account {
     pub(crate) fn new(mode: Mode) -> Self {
         Self {
             mode,
+            is_kept: false,
             facts: Vec::new(),
             notices: Vec::new(),
             superseded: 0,
             recovers_until: None,
+        }
+    }
+
+    /// The subscriber's name on the screen.
+    pub(crate) fn name(&self) -> &'static str {
+        match self.is_kept {
+            true => "kept",
+            false => mode_name(self.mode),
         }
     }
 
@@ -100,15 +113,15 @@ impl Account {
         match how {
             Sabotage::Drop => {
                 self.facts.remove(at);
-                format!("one received day removed from {}", name(self.mode))
+                format!("one received day removed from {}", self.name())
             }
             Sabotage::Dup => {
                 self.facts.insert(at + 1, next);
-                format!("one received day duplicated in {}", name(self.mode))
+                format!("one received day duplicated in {}", self.name())
             }
             Sabotage::Swap => {
                 self.facts.swap(at, at + 1);
-                format!("two received days swapped in {}", name(self.mode))
+                format!("two received days swapped in {}", self.name())
             }
         }
     }
@@ -116,7 +129,9 @@ impl Account {
     /// Accounts for the first `published` days. `dates` labels them in findings.
     pub(crate) fn close(&self, published: usize, dates: &[&str]) -> Row {
         let mut row = Row {
-            name: name(self.mode),
+            name: self.name(),
+            mode: mode_name(self.mode),
+            is_kept: self.is_kept,
             published: published as u64,
             ..Row::default()
         };
@@ -164,6 +179,14 @@ impl Account {
                     row.name, dates[day]
                 ));
             }
+        }
+        let noticed = row.in_gaps + row.in_notices;
+        if self.is_kept && noticed > 0 {
+            row.findings.push(format!(
+                "{}: {} days are missing from a kept realm",
+                row.name,
+                count(noticed)
+            ));
         }
         if row.altered > 0 {
             row.findings.push(format!(
@@ -229,7 +252,7 @@ impl Row {
     /// The row as `--json` prints it.
     pub(crate) fn json(&self) -> Value {
         json!({
-            "mode": self.name,
+            "mode": self.mode,
             "published": self.published,
             "delivered": self.delivered,
             "late": self.late,
@@ -341,6 +364,19 @@ mod tests {
         // The gap began between the neighbours of both.
         assert_eq!((row.in_gaps, row.in_notices), (2, 0));
         assert!(row.balances());
+    }
+
+    #[test]
+    fn no_notice_excuses_a_missing_day_in_the_kept_realm() {
+        let mut account = account(Mode::Ordered, &[0, 2, 3, 4, 5]);
+        account.notices.push(Notice::Skipped {
+            of: numbering(),
+            first: 2,
+            last: 2,
+        });
+        assert!(account.close(6, &DATES).balances());
+        account.is_kept = true;
+        assert!(!account.close(6, &DATES).balances());
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl Screen {
             "tidings demo: {} days of Seattle weather, over real sockets on this machine\n\
              \x20 station A  {a}  forwards the days to its peer B\n\
              \x20 station B  {b}  the only station of ordered; slowed by {slow_ms} ms\n\
-             \x20 station C  {c}  the only station of as_arrives; has no peers\n\
+             \x20 station C  {c}  one realm in memory, and one kept on disk\n\
              attach while it runs, in another terminal:\n{attach}\n",
             count(days as u64)
         ))
@@ -131,7 +131,7 @@ impl Screen {
     ) -> io::Result<()> {
         let mut text = self.erase();
         text += &format!(
-            "\n  {:<11}  delivered  recovered  superseded  in gaps  noticed  silently lost\n",
+            "  {:<11}  delivered  recovered  superseded  in gaps  noticed  silently lost\n",
             "ledger"
         );
         for row in rows {

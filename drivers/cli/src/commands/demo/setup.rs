@@ -1,19 +1,20 @@
-//! Starts and stops the demo's stations, publisher and subscribers.
+//! Starts and stops the demo's stations, publishers and subscribers.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tidings::code::ObjectFault;
-use tidings::{Item, LinkState, Mode, NodeId, Notice, RealmId, Sources, Subscribe};
-use tidings_tokio::{Node, StationServer, Subscription};
+use tidings::{ClientLimits, Item, LinkState, Mode, NodeId, Notice, RealmId, Sources, Subscribe};
+use tidings_tokio::{Node, NodeBuilder, StationServer, Subscription};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::data::{self, Day};
-use super::error::broken;
-use super::faults::{self, Faults, RestartableStation};
-use super::ledger::{self, Account};
+use super::error::{broken, no_folder};
+use super::faults::{self, Faults, KEPT_REALM, RestartableStation};
+use super::ledger::Account;
 use super::proxy::Proxy;
 use super::screen::Progress;
 use super::suspend::SuspendableRuntime;
@@ -27,6 +28,8 @@ pub(super) const REALM: &str = "demo";
 pub(super) const SLOWED_BY: Duration = Duration::from_millis(40);
 /// The timeout for connecting and for the final deliveries.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
+/// Much longer than station C is down.
+const RESEND_FOR: Duration = Duration::from_secs(60);
 
 /// The running stations and nodes.
 pub(super) struct Setup {
@@ -34,11 +37,15 @@ pub(super) struct Setup {
     /// Where each of the three stations listens.
     addresses: [String; 3],
     pub(super) publisher: Node,
+    /// Publishes the same days to the kept realm at station C.
+    pub(super) resender: Node,
     subscribers: Vec<Subscriber>,
     days: Arc<Vec<Day>>,
     /// Keep the proxy and the suspendable thread alive.
     _proxy: Proxy,
     _suspendable: SuspendableRuntime,
+    /// The folder of station C. Dropping it removes the folder.
+    _folder: TempDir,
 }
 
 /// Counters reported with the ledger.
@@ -58,7 +65,8 @@ impl Setup {
         let a = faults::station(keyfile::throwaway()?, any, Duration::ZERO).await?;
         let b = faults::station(keyfile::throwaway()?, any, SLOWED_BY).await?;
         join_mesh(&a, &b).await?;
-        let c = RestartableStation::start().await?;
+        let folder = TempDir::with_prefix("tidings-demo-").map_err(|error| no_folder(&error))?;
+        let c = RestartableStation::start(folder.path()).await?;
         let proxy = Proxy::start(a.local_addr())
             .await
             .map_err(|error| broken(&error))?;
@@ -66,7 +74,8 @@ impl Setup {
         let (at_b, at_c) = (b.address(), c.server.address());
         let entry_points = [a.address(), at_c.clone()];
         let publisher = node(&entry_points)?;
-        let from = publisher.id();
+        let resender = resending_node(&at_c, days.len())?;
+        let from = (REALM, publisher.id());
         let cuttable = format!("tcp://{}@{}", a.id(), proxy.address());
         let ordered = Subscriber::start(vec![at_b.clone()], from, Mode::Ordered, Arc::clone(days));
         // This node runs entirely on the suspendable thread.
@@ -79,12 +88,14 @@ impl Setup {
             Arc::clone(days),
         );
         let arrives =
-            Subscriber::start(vec![at_c], from, Mode::AsArrives, Arc::clone(days)).await?;
-        let subscribers = vec![ordered, latest.await?, arrives];
-        publisher
-            .connected(entry_points.len(), WITHIN)
-            .await
-            .map_err(|error| broken(&error))?;
+            Subscriber::start(vec![at_c.clone()], from, Mode::AsArrives, Arc::clone(days)).await?;
+        let from = (KEPT_REALM, resender.id());
+        let kept = Subscriber::start(vec![at_c], from, Mode::Ordered, Arc::clone(days)).await?;
+        let subscribers = vec![ordered, latest.await?, arrives, kept];
+        for (node, stations) in [(&publisher, entry_points.len()), (&resender, 1)] {
+            let connected = node.connected(stations, WITHIN).await;
+            connected.map_err(|error| broken(&error))?;
+        }
         let (announcer, events) = mpsc::channel(16);
         let faults = Faults {
             cut: proxy.cutter(),
@@ -98,10 +109,12 @@ impl Setup {
             stations: [a, b],
             addresses,
             publisher,
+            resender,
             subscribers,
             days: Arc::clone(days),
             _proxy: proxy,
             _suspendable: suspendable,
+            _folder: folder,
         };
         Ok((setup, faults, events))
     }
@@ -141,7 +154,8 @@ impl Setup {
             delivered: self
                 .subscribers
                 .iter()
-                .map(|one| (ledger::name(one.mode), one.account().facts.len()))
+                .map(Subscriber::account)
+                .map(|account| (account.name(), account.facts.len()))
                 .collect(),
             notices: self
                 .subscribers
@@ -159,7 +173,7 @@ impl Setup {
         for one in &mut self.subscribers {
             let account = lock(&one.account);
             for notice in account.notices.iter().skip(one.shown) {
-                news.extend(headline(ledger::name(one.mode), notice));
+                news.extend(headline(&account, notice));
             }
             one.shown = account.notices.len();
         }
@@ -224,6 +238,7 @@ impl Setup {
             accounts.push(subscriber.end().await);
         }
         self.publisher.close().await;
+        self.resender.close().await;
         let stations = self.stations.into_iter();
         for station in stations.chain(restartable.map(|restartable| restartable.server)) {
             station.close().await;
@@ -251,18 +266,32 @@ async fn join_mesh(a: &StationServer, b: &StationServer) -> Result<(), Failure> 
 }
 
 fn node(addresses: &[String]) -> Result<Node, Failure> {
+    builder(addresses)?.start().map_err(|error| broken(&error))
+}
+
+/// A publisher that can hold `window` publications, so that an outage never blocks it.
+fn resending_node(address: &str, window: usize) -> Result<Node, Failure> {
+    let mut limits = ClientLimits::default();
+    limits.publish_window = window;
+    let builder = builder(&[address.to_owned()])?.limits(limits);
+    let started = builder.resend_for(RESEND_FOR).start();
+    started.map_err(|error| broken(&error))
+}
+
+fn builder(addresses: &[String]) -> Result<NodeBuilder, Failure> {
     let mut builder = Node::builder(keyfile::throwaway()?).replication_factor(addresses.len());
     for address in addresses {
         builder = builder.station(address).map_err(|error| broken(&error))?;
     }
     // A suspended node must not keep working on other threads.
-    let builder = builder.verify_threads(0);
-    builder.start().map_err(|error| broken(&error))
+    Ok(builder.verify_threads(0))
 }
 
 /// Summarises an outage notice. Returns `None` for other notices.
-fn headline(name: &str, notice: &Notice) -> Option<String> {
+fn headline(account: &Account, notice: &Notice) -> Option<String> {
     let what = match notice {
+        // The other subscriber of station C reports this outage, and the output must fit a screen.
+        Notice::Interrupted { .. } if account.is_kept => return None,
         Notice::Interrupted { reason, .. } => format!("interrupted ({reason})"),
         Notice::Resumed { recovered } => {
             // This count includes duplicates from several stations. The ledger counts deliveries.
@@ -271,7 +300,7 @@ fn headline(name: &str, notice: &Notice) -> Option<String> {
         Notice::Gap { reason, .. } => format!("gap ({reason})"),
         _ => return None,
     };
-    Some(format!("{name}: {what}"))
+    Some(format!("{}: {what}", account.name()))
 }
 
 /// A node with one subscription and its record.
@@ -289,13 +318,13 @@ struct Subscriber {
 impl Subscriber {
     async fn start(
         stations: Vec<String>,
-        publisher: NodeId,
+        (realm, publisher): (&str, NodeId),
         mode: Mode,
         days: Arc<Vec<Day>>,
     ) -> Result<Self, Failure> {
         let node = node(&stations)?;
         let request = Subscribe::new(
-            RealmId::of_name(REALM),
+            RealmId::of_name(realm),
             "demo/**",
             Sources::Nodes(vec![publisher]),
         )
@@ -307,7 +336,9 @@ impl Subscriber {
             .wait_accepted(stations.len(), WITHIN)
             .await
             .map_err(|error| broken(&error))?;
-        let account = Arc::new(Mutex::new(Account::new(mode)));
+        let mut account = Account::new(mode);
+        account.is_kept = realm == KEPT_REALM;
+        let account = Arc::new(Mutex::new(account));
         let stop = Arc::new(Notify::new());
         let (book, stopped) = (Arc::clone(&account), Arc::clone(&stop));
         let reader = tokio::spawn(async move {
