@@ -107,13 +107,18 @@ class Scene(ExitStack):
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)
 
-    def start(self, binary: Path, arguments: str) -> Process:
+    def start(self, binary: Path, arguments: str, piped: bool = False) -> Process:
+        """With `piped`, the standard output goes to `child.stdout` in place of its file."""
         logs = Path(tempfile.mkdtemp(dir=self.folder))
         stdout, stderr = logs / "stdout", logs / "stderr"
         with stdout.open("wb") as out, stderr.open("wb") as err:
             command = [str(binary), *arguments.split()]
             child = subprocess.Popen(
-                command, cwd=self.folder, stdin=subprocess.PIPE, stdout=out, stderr=err
+                command,
+                cwd=self.folder,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE if piped else out,
+                stderr=err,
             )
         process = Process(child, stdout, stderr)
         self.callback(process.kill)
@@ -129,9 +134,9 @@ class Scene(ExitStack):
         process.output()
         return process.wait_for("[0-9a-f]{64}")[0]
 
-    def subscribe(self, binary: Path, arguments: str) -> Process:
+    def subscribe(self, binary: Path, arguments: str, piped: bool = False) -> Process:
         """Starts a subscriber, and waits until a station has accepted the subscription."""
-        subscriber = self.start(binary, f"sub {arguments}")
+        subscriber = self.start(binary, f"sub {arguments}", piped)
         subscriber.wait_for("carried by [1-9]")
         return subscriber
 

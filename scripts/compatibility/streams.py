@@ -1,6 +1,7 @@
 """Mixes released and current processes at full speed, where publishers sign in batches."""
 
 import json
+import threading
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -8,6 +9,10 @@ from pathlib import Path
 
 from releases import CURRENT, FIRST, Release
 from scene import TIMEOUT, Check, Failure, Process, Scene, Station
+
+# These lines exceed the station's ring and a subscriber's queue, so the publisher has to wait.
+SLOW_LINES = 4000
+SLOW_RING = 1000
 
 
 def checks(release: Release) -> Iterator[Check]:
@@ -19,6 +24,8 @@ def checks(release: Release) -> Iterator[Check]:
     else:
         yield "batches from a released publisher", partial(check_batches, old, CURRENT)
         yield "batches from a current publisher", partial(check_batches, CURRENT, old)
+    for name, station, others in [("released", old, CURRENT), ("current", CURRENT, old)]:
+        yield f"slow readers at a {name} station", partial(check_slow_readers, old, station, others)
 
 
 def check_join(released: Path, layout: str) -> None:
@@ -56,6 +63,35 @@ def check_batches(one: Path, other: Path) -> None:
         total = feed(pub, lambda _: has_batches(sink))
         pub.end_input()
         expect_rest(sub, 1, total)
+
+
+def check_slow_readers(released: Path, station: Path, publisher: Path) -> None:
+    """Each version has a slow and a fast subscriber, and all four must print every line."""
+    lines = "".join(f"{number:02000}\n" for number in range(SLOW_LINES))
+    with Scene() as scene:
+        scene.write("lines", lines)
+        at = scene.station(station, f"--ring {SLOW_RING}").flag
+        sub = f"demo/** --from open --count {SLOW_LINES} {at}"
+        fast = [scene.subscribe(binary, sub) for binary in (released, CURRENT)]
+        slow = [scene.subscribe(binary, sub, piped=True) for binary in (released, CURRENT)]
+        readers = [threading.Thread(target=read_slowly, args=[each]) for each in slow]
+        for reader in readers:
+            reader.start()
+        scene.start(publisher, f"pub demo/lines lines {at}").expect()
+        for reader in readers:
+            reader.join(TIMEOUT)
+        for subscriber in fast + slow:
+            subscriber.expect(stdout=lines)
+
+
+def read_slowly(subscriber: Process) -> None:
+    """Copies a piped subscriber's output to its file, at up to 1,500 lines a second."""
+    assert subscriber.child.stdout
+    with subscriber.stdout.open("wb") as file:
+        for number, line in enumerate(subscriber.child.stdout):
+            file.write(line)
+            if number % 15 == 0:
+                time.sleep(0.01)
 
 
 def has_batches(station: Station) -> bool:
