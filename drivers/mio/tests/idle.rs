@@ -6,7 +6,8 @@ mod common;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use common::{dialling, fact, node, number, numbered, open, station, subscribe};
+use common::creditless::CreditlessStation;
+use common::{dialling, fact, node, number, numbered, open, station, subscribe, until};
 use tidings::OnFull;
 use tidings_mio::Node;
 
@@ -25,10 +26,16 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     let streams: Vec<_> = (10..30)
         .map(|part| subscribe(&node(part, &station.address()), open("idle/topic")))
         .collect();
+    let pausing = || open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
     // A node whose link is paused by a full queue.
-    let paused = node(2, &station.address());
-    let full = open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
-    let mut full = subscribe(&paused, full);
+    let mut creditless = CreditlessStation::start();
+    let mut paused = subscribe(&node(6, &creditless.address()), pausing());
+    creditless.send("idle/paused", 0..4);
+    until("the queue is full", || paused.status().unwrap().queued >= 4);
+    creditless.send("idle/paused", 4..50);
+    creditless.ping();
+    // A node that withholds credit.
+    let mut full = subscribe(&node(2, &station.address()), pausing());
     let writer = node(3, &station.address());
     for n in 0..50 {
         let pending = writer.try_publish(numbered("idle/paused", n)).unwrap();
@@ -44,8 +51,11 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     std::thread::sleep(Duration::from_secs(3));
     let spent = ticks() - before;
     assert!(spent < 30, "{spent} ticks of 300 were spent on nothing");
+    assert!(!creditless.has_pong(), "the link is paused");
     for n in 0..50 {
+        assert_eq!(number(&fact(&mut paused)), n);
         assert_eq!(number(&fact(&mut full)), n);
     }
+    until("the link runs again", || creditless.has_pong());
     drop((lonely, closed, streams, silent));
 }

@@ -5,7 +5,8 @@ mod common;
 
 use std::time::Duration;
 
-use common::{fact, key, node, number, numbered, open, station, subscribe, up};
+use common::creditless::CreditlessStation;
+use common::{fact, key, node, number, numbered, open, station, subscribe, until, up};
 use tidings::OnFull;
 use tidings_tokio::Node;
 
@@ -29,10 +30,17 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
         let reader = up(node(part, &station)).await;
         streams.push(subscribe(&reader, open("idle/topic")).await);
     }
+    let pausing = || open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
     // A node whose link is paused by a full queue.
-    let paused = up(node(2, &station)).await;
-    let full = open("idle/paused").on_full(OnFull::Pause).queue_capacity(4);
-    let mut full = subscribe(&paused, full).await;
+    let mut creditless = CreditlessStation::start();
+    let builder = Node::builder(key(6)).station(&creditless.address());
+    let mut paused = subscribe(&up(builder.unwrap()).await, pausing()).await;
+    creditless.send("idle/paused", 0..4);
+    until("the queue is full", || paused.status().unwrap().queued >= 4);
+    creditless.send("idle/paused", 4..50);
+    creditless.ping();
+    // A node that withholds credit.
+    let mut full = subscribe(&up(node(2, &station)).await, pausing()).await;
     let writer = up(node(3, &station)).await;
     for n in 0..50 {
         writer
@@ -53,8 +61,11 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     let spent = ticks() - before;
     assert!(spent < 30, "{spent} ticks of 300 were spent on nothing");
+    assert!(!creditless.has_pong(), "the link is paused");
     for n in 0..50 {
+        assert_eq!(number(&fact(&mut paused).await), n);
         assert_eq!(number(&fact(&mut full).await), n);
     }
+    until("the link runs again", || creditless.has_pong());
     drop((lonely, closed, streams));
 }

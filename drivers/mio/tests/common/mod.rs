@@ -1,6 +1,9 @@
 //! Shared test helpers.
 #![allow(dead_code, unused_imports, reason = "each test takes what it needs")]
 
+#[path = "../../../tokio/tests/common/creditless.rs"]
+pub(crate) mod creditless;
+
 use tidings::{Delivery, Item, Subscribe};
 use tidings_mio::{Node, NodeSettings, StationServer, StationSettings, Subscription};
 

@@ -5,6 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::common::creditless::CreditlessStation;
 use crate::common::{
     TIMEOUT, dialling, fact, node, number, numbered, open, station, subscribe, until,
 };
@@ -13,25 +14,24 @@ use tidings_mio::{Node, StationServer};
 
 #[test]
 fn a_paused_link_resumes_without_a_new_edge() {
-    let station = station();
+    let mut station = CreditlessStation::start();
     let reader = node(2, &station.address());
     let full = open("sockets/paused")
         .on_full(OnFull::Pause)
         .queue_capacity(4);
     let mut facts = subscribe(&reader, full);
-    let writer = node(3, &station.address());
-    let pending: Vec<_> = (0..200)
-        .map(|n| writer.try_publish(numbered("sockets/paused", n)).unwrap())
-        .collect();
+    station.send("sockets/paused", 0..4);
+    until("the queue is full", || facts.status().unwrap().queued >= 4);
+    station.send("sockets/paused", 4..200);
+    station.ping();
     // Let all data reach the socket before the subscriber reads.
     thread::sleep(Duration::from_millis(300));
     assert!(facts.status().unwrap().delivered < 10, "it waits");
+    assert!(!station.has_pong(), "the link is paused");
     for n in 0..200 {
         assert_eq!(number(&fact(&mut facts)), n);
     }
-    for pending in pending {
-        pending.wait();
-    }
+    until("the link runs again", || station.has_pong());
 }
 
 #[test]
