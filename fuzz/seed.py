@@ -9,6 +9,7 @@ import sys
 import seed_backbone
 import seed_extensions
 import seed_mesh
+import seed_paced
 import seed_resend
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -190,6 +191,7 @@ def guarded():
 def client():
     yield from guarded()
     yield from seed_resend.client()
+    yield from seed_paced.client()
     yield from seed_extensions.frames(b"\xe0" + words((SUBSCRIBED, 0)))
     carried = [(SUBSCRIBED, 0)]
     events = [(EVENT, 0, 0, seq) for seq in (0, 2, 1, 1, 5)] + [(EVENT, 0, 4, 1), (EVENT, 0, 8, 3)]
@@ -223,6 +225,7 @@ def station():
     yield from seed_mesh.inputs()
     yield from seed_backbone.inputs()
     yield from seed_resend.station()
+    yield from seed_paced.station()
     yield from seed_extensions.frames(b"\xe0", b"\xf0" + seed_mesh.both(seed_mesh.OPEN))
 
 

@@ -56,9 +56,9 @@ def call() -> Iterator[bytes]:
             yield parties + entry["deadline"].to_bytes(8) + enc(request)
 
 
-def frames(*starts: bytes) -> Iterator[bytes]:
+def frames(*starts: bytes, capabilities: int = 63) -> Iterator[bytes]:
     """Sends each frame that needs a capability to a client or station that has negotiated it."""
     for entry in entries("frames"):
-        if entry.get("capabilities") == 63:
+        if entry.get("capabilities") == capabilities:
             body = bytes.fromhex(entry["hex"])
             yield from (start + bytes([0, len(body), 0, 0]) + body for start in starts)

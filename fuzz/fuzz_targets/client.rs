@@ -3,13 +3,15 @@
 //! - every delivery is authentic, wanted and unique, and every loss is reported;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - resending ends with an outcome for every publication;
+//! - credit never falls and never exceeds the reader's queue;
+//! - only a reader of history gets expired facts, and none from before its start;
 //! - results do not depend on how input is split or when output is drained.
 //!
 //! Guarded scripts add lookups and groups with arbitrary answers. Only admitted publishers are
 //! delivered, only live keys decrypt, and a group's publications are always sealed.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`). Step kinds that stations do not
-//! use become application calls.
+//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `history_steps.rs`). Step kinds
+//! that stations do not use become application calls.
 
 #![no_main]
 
@@ -17,14 +19,15 @@ use libfuzzer_sys::fuzz_target;
 use tidings::sim::{entropy, fake_signer};
 use tidings::{
     Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
-    Refusal, Seed, Sources, Subscribe,
+    Refusal, Seed, Sources, Start, Subscribe, WallMs,
 };
 use tidings_fuzz::asks::{Bounds, ORG};
 use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, Options, Subject, compare};
+use tidings_fuzz::hostile::{DriverStyle, Harness, Subject, compare};
+use tidings_fuzz::options::Options;
 use tidings_fuzz::peer::LINKS;
 use tidings_fuzz::reader::Reader;
-use tidings_fuzz::{keys, steps};
+use tidings_fuzz::{history_steps, keys, steps};
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
@@ -93,8 +96,11 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         cache_ttl_ms: limits.sources.cache_ttl_ms,
         refusal_ttl_ms: limits.sources.refusal_ttl_ms,
     };
+    let (max_bytes, window) = (limits.worst_case_bytes(), limits.queue_capacity as u64);
     let under = Subject::Client(Box::new(client(setup, limits)));
     let mut harness = Harness::new(under, style, setup, asked);
+    harness.max_bytes = (max_bytes, 0);
+    harness.credits.window = Some(window);
     if setup.guarded {
         harness.join(0, None);
         subscribe(&mut harness, 0, 8, 0);
@@ -103,19 +109,24 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     }
     harness.wait(0, 0);
     for at in 0..LINKS {
-        harness.connect(at);
+        harness.connect(at, 0);
     }
     steps::steps(data, |kind, bytes, raw| {
         if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. if setup.guarded => guarded(&mut harness, kind, bytes),
                 0xf0.. => local(&mut harness, bytes),
+                0x60.. if setup.paced && kind % 16 == 15 => slow_down(&mut harness, bytes),
+                0x60.. if setup.paced => _ = history_steps::step(&mut harness, kind, bytes),
                 _ => steps::station(&mut harness, kind, bytes),
             }
         }
         harness.settle();
     });
-    harness.wait(2_000_000, 0);
+    for reader in &mut harness.books.readers {
+        reader.appetite = None;
+    }
+    harness.wait(setup.last_wait_ms(), 0);
     if setup.resending {
         harness.wait(RESEND_FOR.as_millis() as u64, 0);
         let unsettled = harness
@@ -131,7 +142,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
 /// Makes an application call.
 fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
     match a % 4 {
-        0 => subscribe(harness, b, 0, 0),
+        0 => subscribe(harness, b, 0, if harness.setup.paced { c } else { 0 }),
         1 => harness.unsubscribe(usize::from(b % 4)),
         _ => {
             let topic = steps::TOPICS[usize::from(b % 4)];
@@ -143,6 +154,27 @@ fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
             }
         }
     }
+}
+
+/// Lets a reader take only a few more items, or all of them again.
+fn slow_down(harness: &mut Harness<'_>, [a, b, _]: [u8; 3]) {
+    let readers = &mut harness.books.readers;
+    let index = usize::from(b) % readers.len();
+    readers[index].appetite = (a < 128).then_some(a % 16);
+}
+
+/// Chooses the start of a history, and returns it with the earliest floor that it allows.
+fn history(choice: u8, wall: WallMs) -> Option<(Start, WallMs)> {
+    let since = |time: WallMs| (Start::Time(time), time.min(wall));
+    Some(match choice % 8 {
+        1 => (Start::Oldest, WallMs::new(0)),
+        2 => (Start::Last, WallMs::new(0)),
+        3 => (Start::Now, wall),
+        4 => since(wall.saturating_sub(10_000)),
+        5 => since(wall.saturating_sub(1_000_000)),
+        6 => since(wall.saturating_add(1_000_000)),
+        _ => return None,
+    })
 }
 
 /// Makes an application call or answers a question, in a guarded script.
@@ -199,7 +231,8 @@ fn publish(harness: &mut Harness<'_>, a: u8, b: u8, c: u8) {
     harness.say(format_args!("published: {published:?}"));
 }
 
-/// `which` selects filter, mode and publisher list. `guard` selects source and group.
+/// `which` selects filter, mode and publisher list. `guard` selects source and group. `c`
+/// selects commits and history.
 fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
     let (now, setup) = (harness.now(), harness.setup);
     let mut from = (which & 1 == 1).then_some(node(10));
@@ -226,12 +259,20 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
     let filter = filters[usize::from(which >> 1 & 3)];
     let mode = [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives][usize::from(which >> 3) % 3];
     let full = [OnFull::Lag, OnFull::Disconnect, OnFull::Pause][usize::from(which >> 5) % 3];
-    let on_full = if setup.tight { full } else { OnFull::Lag };
+    let on_full = if setup.tight || setup.paced {
+        full
+    } else {
+        OnFull::Lag
+    };
     let mut request = Subscribe::new(realm(), filter, sources)
         .mode(mode)
         .on_full(on_full);
     if c & 1 == 1 {
         request = request.committing();
+    }
+    let history = history(c >> 1, now.wall).filter(|_| setup.paced);
+    if let Some((start, _)) = history {
+        request = request.history(start);
     }
     let named = group.and_then(|group| harness.asks.group(group));
     if let Some(id) = named {
@@ -244,7 +285,8 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
     {
         let mut reader = Reader::new(filter, from, mode);
         reader.source = source;
-        reader.is_exclusive = on_full == OnFull::Pause;
+        reader.is_exclusive = on_full == OnFull::Pause || history.is_some();
+        reader.floor = history.map(|(_, floor)| floor);
         reader.group = group.filter(|_| named.is_some());
         harness.reads(id, reader);
     }

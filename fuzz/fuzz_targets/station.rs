@@ -1,34 +1,41 @@
 //! A station connected to three hostile nodes, or to two hostile peers and a node. It may keep its
-//! publications in an external log that stalls, fails and rolls back. Checks that:
+//! publications in an external log that stalls, fails and rolls back, or in a store that stalls
+//! and fails. Checks that:
 //!
 //! - each `routed` publication reaches every existing subscription once, or a `skipped` counts it;
 //! - a peer's publication is delivered or reported, and never forwarded;
 //! - each event comes from the external log, and only a position in that log resumes;
+//! - no event exceeds the credit, and a paced subscription catches up once it has enough;
+//! - a kept realm answers and sends only what its store has committed, in order and without holes;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
 //! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`,
-//! `backbone_steps.rs`).
+//! `backbone_steps.rs`, `node_steps.rs`, `history_steps.rs`).
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::sim::{START, entropy, fake_signer};
-use tidings::{Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
+use tidings::sim::{MemoryStore, START, entropy, fake_signer};
+use tidings::store::{Contents, Retention};
+use tidings::{Duration, Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
 use tidings_fuzz::backbone::Backbone;
-use tidings_fuzz::backbone_steps;
+use tidings_fuzz::disk::Disk;
 use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, Options, Subject, compare};
+use tidings_fuzz::hostile::{DriverStyle, Harness, Subject, compare};
+use tidings_fuzz::kept::Kept;
 use tidings_fuzz::mesh::{PEERS, Peers};
-use tidings_fuzz::mesh_steps;
+use tidings_fuzz::options::Options;
 use tidings_fuzz::peer::{LINKS, key_of};
-use tidings_fuzz::steps;
+use tidings_fuzz::{backbone_steps, history_steps, mesh_steps, node_steps, steps};
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
-fn station(setup: Options) -> Station {
-    let Options { tight, mesh, .. } = setup;
+/// Longer than the life of a publication, so that the log can hold expired ones.
+const KEEP_FOR: Duration = Duration::from_secs(1100);
+
+fn limits(Options { tight, .. }: Options) -> StationLimits {
     let mut limits = StationLimits::default();
     limits.links = 4;
     limits.subscribed_realms = 2;
@@ -47,11 +54,16 @@ fn station(setup: Options) -> Station {
     limits.peer_ring_items = 4;
     limits.peer_ring_bytes = 2048;
     limits.dead_letters = 2;
+    limits
+}
+
+/// Starts a station that finds `contents` in its store. Each `run` draws other random values.
+fn station(setup: Options, contents: Contents, now: Now, run: u8) -> Subject {
     let mut config = StationConfig::new(fake_signer(6))
         .allow_local(true)
         .batch_signatures(true)
-        .limits(limits);
-    if mesh {
+        .limits(limits(setup));
+    if setup.mesh {
         let peers = (0..PEERS).map(|at| node(key_of(at)));
         config = peers.fold(config.mesh_name("fuzz"), StationConfig::peer);
     }
@@ -60,9 +72,14 @@ fn station(setup: Options) -> Station {
         config = config.batch_signatures(setup.extended);
         config = config.backbone("fuzz", [realm()], 1024);
     }
+    if setup.kept {
+        let mut retention = Retention::default();
+        retention.age = KEEP_FOR;
+        config = config.keep(realm(), retention, contents);
+    }
     let config = config.build().expect("limits of this file");
-    let now = Now::new(Instant::ORIGIN, START);
-    Station::new(config, Seed::new([3; 32]), entropy(4), now)
+    let station = Station::new(config, Seed::new([3; 32]), entropy(4 ^ run), now);
+    Subject::Station(Box::new(station))
 }
 
 fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
@@ -72,19 +89,28 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         answered: false,
         ..setup
     };
-    let under = Subject::Station(Box::new(station(setup)));
+    let (store, limits) = (MemoryStore::new(0), limits(setup));
+    let under = station(setup, store.contents(), Now::new(Instant::ORIGIN, START), 0);
     let mut harness = Harness::new(under, style, setup, Bounds::default());
     harness.anycast = true;
     harness.peers = setup.mesh.then(Peers::default);
     harness.backbone = setup.backbone.then(Backbone::default);
-    harness.books.backbone = setup.backbone;
+    harness.books.peers = if setup.mesh { PEERS } else { 0 };
+    let peers = harness.books.peers;
+    harness.kept = setup.kept.then(|| Kept::new(Disk::new(store), peers));
+    harness.books.has_log = setup.backbone || setup.kept;
+    harness.books.has_copies = setup.backbone || setup.kept && setup.mesh;
+    // Two commits, the tail and the pages may each exceed their share by a publication.
+    let kept_bytes = limits.ring_bytes / 2 + 5 * limits.publication_bytes;
+    harness.max_bytes = (limits.worst_case_bytes(setup.kept.into()), kept_bytes);
     for at in 0..LINKS {
-        harness.connect(at);
+        harness.connect(at, 0);
     }
     steps::steps(data, |kind, bytes, raw| {
         if !steps::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. => own(&mut harness, bytes),
+                0x60.. if setup.paced => paced(&mut harness, kind, bytes),
                 _ if mesh_steps::step(&mut harness, kind, bytes) => {}
                 _ if backbone_steps::step(&mut harness, kind, bytes) => {}
                 // Also send frames that only a station may send.
@@ -96,9 +122,48 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     if let Some(backbone) = &mut harness.backbone {
         backbone.stall = None;
     }
-    harness.wait(2_000_000, 0);
+    if let Some(Kept { disk, .. }) = &mut harness.kept {
+        (disk.is_stalled, disk.store.is_full) = (false, false);
+    }
+    node_steps::grant_everything(&mut harness);
+    harness.wait(setup.last_wait_ms(), 0);
     harness.balance();
     harness
+}
+
+/// Runs a step of a script with credit. It does nothing if its subscription or store is missing.
+fn paced(harness: &mut Harness<'_>, kind: u8, bytes: [u8; 3]) {
+    match kind {
+        _ if kind % 16 == 15 => fault(harness, bytes),
+        0xc0.. => history_steps::step(harness, kind, bytes),
+        _ => node_steps::step(harness, kind, bytes),
+    };
+}
+
+/// Changes how the store behaves, or cuts the power.
+fn fault(harness: &mut Harness<'_>, [a, b, _]: [u8; 3]) -> Option<()> {
+    let now = harness.now();
+    let disk = &mut harness.kept.as_mut()?.disk;
+    match a % 8 {
+        0 | 1 => disk.is_stalled = a % 8 == 0,
+        2 | 3 => disk.store.is_full = a % 8 == 2,
+        4 => disk.store.max_work = 1 + u64::from(b),
+        5 | 6 => _ = disk.serve(harness.under.station()?, now),
+        _ => return restart(harness, b),
+    }
+    Some(())
+}
+
+/// Replaces the station with a new one on the same store, which loses its unanswered request.
+fn restart(harness: &mut Harness<'_>, run: u8) -> Option<()> {
+    (0..LINKS).for_each(|at| harness.cut(at));
+    let (setup, now) = (harness.setup, harness.now());
+    let disk = &mut harness.kept.as_mut()?.disk;
+    disk.pending = None;
+    harness.under = station(setup, disk.store.contents(), now, run);
+    harness.books.has_copies = true;
+    (0..LINKS).for_each(|at| harness.connect(at, 0));
+    Some(())
 }
 
 /// The station publishes a fact of its own.

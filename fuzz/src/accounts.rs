@@ -2,21 +2,23 @@
 //!
 //! A client must deliver each new, authentic and fresh publication to every matching reader.
 //! Otherwise a notice (`Skipped`, `Unopened`, `Dropped`, `Lagged`, `Conflict`) or a counter of
-//! superseded or refused publications must cover it.
+//! superseded, expired or refused publications must cover it. A reader of history is also owed the
+//! expired publications above its floor.
 //!
 //! A station must send each `routed` publication once and in offset order to every subscription
-//! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone, a
-//! `skipped` frame may stand for an unknown number.
+//! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone and in a
+//! kept realm, a `skipped` frame may stand for an unknown number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::code::OutcomeCode;
 use tidings::sim::FAKE_PROFILE;
 use tidings::topic;
-use tidings::wire::{Body, Frame, Publication, Route};
-use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, WallMs};
+use tidings::wire::{Body, Frame, History, Publication, Route, SubscribePaced};
+use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs};
 
 use crate::draft::Sent;
+use crate::expiry::Expiry;
 use crate::keys;
 use crate::peer::LINKS;
 use crate::reader::Reader;
@@ -27,6 +29,12 @@ use crate::trust::Trust;
 struct LinkSubscription {
     filter: String,
     accepted: bool,
+    /// At a client: the exclusive reader that it serves. `None` if it is shared.
+    owner: Option<usize>,
+    /// The history that it asks for, and its `since`.
+    history: Option<(History, WallMs)>,
+    /// At a client: whether a `progress` may have raised its floor.
+    has_progress: bool,
     /// At a station: the publications it must send.
     expected: Vec<PublicationHash>,
     got: BTreeSet<PublicationHash>,
@@ -35,6 +43,52 @@ struct LinkSubscription {
     /// The number of `skipped` frames.
     notices: usize,
 }
+
+impl LinkSubscription {
+    /// Returns the id and the subscription that a frame requests.
+    fn requested(frame: &Frame<'_>) -> Option<(u64, Self)> {
+        let (request, history) = match frame {
+            Frame::Subscribe(request) => (request, None),
+            Frame::SubscribePaced(SubscribePaced {
+                subscribe,
+                history,
+                since,
+                ..
+            }) => (subscribe, history.map(|start| (start, *since))),
+            _ => return None,
+        };
+        let wired = Self {
+            filter: request.filter.to_owned(),
+            history,
+            ..Self::default()
+        };
+        Some((request.id, wired))
+    }
+
+    fn carries(&self, sent: &Sent) -> bool {
+        self.accepted && topic::matches(&self.filter, sent.topic)
+    }
+
+    /// Whether one of its readers keeps the subscription alive.
+    fn is_read(&self, readers: &[Reader]) -> bool {
+        let mut all = readers.iter().enumerate();
+        all.any(|(index, reader)| {
+            reader.is_there() && reader.filter == self.filter && reader.scope(index) == self.owner
+        })
+    }
+
+    /// Whether a client must accept the dates of a publication.
+    fn is_due(&self, sent: &Sent, wall: WallMs) -> bool {
+        let floor = match self.history {
+            Some((History::Since, since)) if !self.has_progress => since.min(wall),
+            _ => wall,
+        };
+        sent.from <= wall && floor <= sent.until
+    }
+}
+
+/// The exclusive reader of an event, and its publisher, topic, epoch and number.
+type Number = (Option<usize>, NodeId, &'static str, Option<u64>, u64);
 
 /// An unanswered publish, and the subscriptions that existed when it arrived.
 #[derive(Debug)]
@@ -47,19 +101,25 @@ struct Asked {
 pub struct Books {
     pub readers: Vec<Reader>,
     pub trust: Trust,
+    pub expiry: Expiry,
     /// Whether output is drained immediately and no table evicts.
     pub at_once: bool,
     pub roomy: bool,
-    /// Whether the station reads an external log, which may hold a publication several times.
-    pub backbone: bool,
+    /// Whether the station reads an external or a kept log, which loses entries without counting.
+    pub has_log: bool,
+    /// Whether that log may hold a live publication several times.
+    pub has_copies: bool,
+    /// The number of a station's links that lead to peers.
+    pub peers: usize,
     /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
     pub forged: BTreeSet<Vec<u8>>,
     genuine: BTreeMap<PublicationHash, Sent>,
     /// Keyed by the encoded object.
     objects: BTreeMap<Vec<u8>, PublicationHash>,
-    /// Every publication accepted so far.
-    known: BTreeSet<PublicationHash>,
+    /// Every publication accepted so far, by the exclusive reader that judges its copies.
+    known: BTreeSet<(Option<usize>, PublicationHash)>,
+    numbers: BTreeSet<Number>,
     /// The greatest wall time passed to the machine.
     pub latest: WallMs,
     wired: [BTreeMap<u64, LinkSubscription>; LINKS],
@@ -75,12 +135,29 @@ impl Books {
     }
 
     /// Records a frame's arrival. A paused machine reads it later.
-    pub fn record_arrival(&mut self, frame: &Frame<'_>, now: Now, at_once: bool) {
-        if let Frame::Event(event) = frame
-            && let Some(sent) = self.sent(event.publication)
-        {
-            self.trust.arrives(&sent, now, at_once);
+    pub fn record_arrival(&mut self, at: usize, frame: &Frame<'_>, now: Now, at_once: bool) {
+        match frame {
+            Frame::Event(event) => {
+                if let Some(sent) = self.sent(event.publication) {
+                    self.trust.arrives(&sent, now, at_once);
+                    let readers = (at_once && self.at_once).then_some(self.readers.len());
+                    self.expiry.arrives(&sent, now, readers);
+                }
+            }
+            // A later `publish` of the same publication may be a copy.
+            Frame::Publish(publish) if !at_once => {
+                let sent = self.sent(publish.publication);
+                self.known.extend(sent.map(|sent| (None, sent.hash)));
+            }
+            Frame::Unsubscribe(id) => {
+                self.wired[at].remove(id);
+            }
+            _ => {}
         }
+    }
+
+    pub fn is_genuine(&self, object: &[u8]) -> bool {
+        self.objects.contains_key(object)
     }
 
     /// Whether this node's key signed any publication.
@@ -101,9 +178,17 @@ impl Books {
             .collect()
     }
 
-    fn is_read(&self, filter: &str) -> bool {
-        let mut readers = self.readers.iter();
-        readers.any(|reader| reader.filter == filter && reader.is_there())
+    /// Records the readers that have gained a station through the acceptance of a subscription.
+    pub fn record_owners(&mut self, at: usize, id: u64, owners: Vec<usize>) {
+        let Some(wired) = self.wired[at].get_mut(&id) else {
+            return;
+        };
+        for index in &owners {
+            let reader = &self.readers[*index];
+            assert_eq!(reader.filter, wired.filter, "another filter was accepted");
+            assert!(owners.len() == 1 || !reader.is_exclusive, "it is shared");
+            wired.owner = reader.scope(*index);
+        }
     }
 
     /// Records an unsubscribe. An upstream subscription without readers ends immediately, even
@@ -111,7 +196,8 @@ impl Books {
     pub fn leaves(&mut self, index: usize) {
         self.readers[index].left = true;
         let filter = self.readers[index].filter;
-        if !self.is_read(filter) {
+        let mut readers = self.readers.iter();
+        if !readers.any(|reader| reader.filter == filter && reader.is_there()) {
             for wired in &mut self.wired {
                 wired.retain(|_, wired| wired.filter != filter);
             }
@@ -133,39 +219,31 @@ impl Books {
                     self.refused.insert((at, refused.id));
                 }
             }
+            Frame::Progress(progress) => {
+                if let Some(wired) = self.wired[at].get_mut(&progress.id) {
+                    wired.has_progress = true;
+                }
+            }
             Frame::Event(event) => {
                 if let Some(sent) = self.sent(event.publication) {
-                    let wired = self.wired[at].get(&event.id);
-                    let held = wired.is_some_and(|wired| {
-                        wired.accepted
-                            && topic::matches(&wired.filter, sent.topic)
-                            && self.is_read(&wired.filter)
-                    });
-                    let due = held && (sent.from..=sent.until).contains(&now.wall);
-                    let filter = wired.filter(|_| due).map(|wired| wired.filter.clone());
-                    self.record_event(sent, filter.as_deref(), now.mono.as_micros());
+                    self.record_event(at, event.id, sent, now);
                 }
             }
             // To a station.
-            Frame::Unsubscribe(id) => {
-                self.wired[at].remove(id);
-            }
-            Frame::Subscribe(subscribe) => {
-                let filter = subscribe.filter.to_owned();
-                let fresh = LinkSubscription {
-                    filter,
-                    ..LinkSubscription::default()
-                };
-                self.wired[at].entry(subscribe.id).or_insert(fresh);
+            Frame::Subscribe(_) | Frame::SubscribePaced(_) if at >= self.peers => {
+                if let Some((id, fresh)) = LinkSubscription::requested(frame) {
+                    self.wired[at].entry(id).or_insert(fresh);
+                }
             }
             Frame::Publish(publish) if publish.route == Route::All => {
                 if let Some(sent) = self.sent(publish.publication)
-                    && self.known.insert(sent.hash)
+                    && self.known.insert((None, sent.hash))
                 {
                     let all = self.wired.iter().enumerate();
                     let holders = all.flat_map(|(at, wired)| {
                         let holds = |wired: &LinkSubscription| {
-                            wired.accepted && topic::matches(&wired.filter, sent.topic)
+                            let mut history = wired.history.iter();
+                            wired.carries(&sent) && history.all(|(_, since)| *since <= sent.until)
                         };
                         wired
                             .iter()
@@ -183,25 +261,27 @@ impl Books {
         }
     }
 
-    /// Records an event at a client. `filter` is that of its subscription, if the event is due.
-    fn record_event(&mut self, sent: Sent, filter: Option<&str>, at: u64) {
+    /// Records an event at a client. An exclusive reader gets only the events of its own
+    /// subscription, and all other readers get those of any shared one.
+    fn record_event(&mut self, at: usize, id: u64, sent: Sent, now: Now) {
+        let wired = self.wired[at].get(&id);
+        let scope = wired.and_then(|wired| wired.owner);
+        let is_due = wired.is_some_and(|wired| {
+            wired.carries(&sent) && wired.is_read(&self.readers) && wired.is_due(&sent, now.wall)
+        });
         // Anycast targets one subscription and has weaker guarantees.
-        let is_owed = self.known.insert(sent.hash) && !sent.one && !topic::is_system(sent.topic);
-        let Some(filter) = filter.filter(|_| is_owed) else {
+        let is_new = self.known.insert((scope, sent.hash));
+        // A reader of history recognises the copy of an expired publication by its number alone.
+        let number = (scope, sent.publisher, sent.topic, sent.epoch, sent.seq);
+        let is_new = (self.numbers.insert(number) || now.wall <= sent.until) && is_new;
+        if !is_new || !is_due || sent.one || topic::is_system(sent.topic) {
             return;
-        };
-        // An exclusive subscription serves only its own reader. Equal filters look alike on the
-        // wire, so nothing is owed if the event's filter could name several subscriptions.
-        let owners = self.readers.iter().filter(|reader| reader.filter == filter);
-        let is_shared = owners.clone().all(|reader| !reader.is_exclusive);
-        let has_one_owner = owners.count() == 1;
-        for reader in &mut self.readers {
-            let is_served = match reader.is_exclusive {
-                true => has_one_owner && reader.filter == filter,
-                false => is_shared,
-            };
-            if is_served && reader.wants(&sent) {
-                reader.expected.push((sent, at));
+        }
+        for (index, reader) in self.readers.iter_mut().enumerate() {
+            // A `latest_only` lane does not count an overtaken publication that it may not deliver.
+            let is_moot = reader.mode == Mode::LatestOnly && sent.has_ttl && now.wall > sent.until;
+            if reader.scope(index) == scope && reader.wants(&sent) && !is_moot {
+                reader.expected.push((sent, now.mono.as_micros()));
             }
         }
     }
@@ -210,15 +290,13 @@ impl Books {
     pub fn wrote(&mut self, at: usize, frame: &Frame<'_>) {
         match frame {
             // A client.
-            Frame::Subscribe(subscribe) if self.refused.remove(&(at, subscribe.id)) => {}
-            Frame::Subscribe(subscribe) => {
-                let filter = subscribe.filter.to_owned();
-                let wired = LinkSubscription {
-                    filter,
-                    ..LinkSubscription::default()
-                };
-                let before = self.wired[at].insert(subscribe.id, wired);
-                assert!(before.is_none(), "an id is used once on a link");
+            Frame::Subscribe(_) | Frame::SubscribePaced(_) if at >= self.peers => {
+                if let Some((id, wired)) = LinkSubscription::requested(frame)
+                    && !self.refused.remove(&(at, id))
+                {
+                    let before = self.wired[at].insert(id, wired);
+                    assert!(before.is_none(), "an id is used once on a link");
+                }
             }
             Frame::Unsubscribe(id) => {
                 // The station may have withdrawn the subscription at the same time.
@@ -259,17 +337,20 @@ impl Books {
                     topic::matches(&wired.filter, sent.topic),
                     "not what was subscribed"
                 );
-                if !sent.one {
+                let is_last =
+                    event.offset == 0 && matches!(wired.history, Some((History::Last, _)));
+                if !sent.one && !is_last {
                     assert!(wired.offset < event.offset, "offsets only grow");
                     wired.offset = event.offset;
                 }
                 // A copy in the log has a later offset, and the subscriber drops it.
-                let may_repeat = self.backbone && !sent.one;
+                let was_forgotten = self.has_log && self.latest > sent.until;
+                let may_repeat = (self.has_copies || was_forgotten) && !sent.one;
                 assert!(wired.got.insert(sent.hash) || may_repeat, "written twice");
             }
             Frame::Skipped(skipped) => {
                 if let Some(wired) = self.wired[at].get_mut(&skipped.id) {
-                    let is_unknown = self.backbone && skipped.count == 0;
+                    let is_unknown = self.has_log && skipped.count == 0;
                     let count = if is_unknown { u64::MAX } else { skipped.count };
                     wired.skipped = wired.skipped.saturating_add(count);
                     wired.notices += 1;
@@ -321,11 +402,15 @@ impl Books {
         self.wired[at].clear();
         self.refused.retain(|(link, _)| *link != at);
         self.asked.retain(|(link, _), _| *link != at);
+        for asked in self.asked.values_mut() {
+            asked.holders.retain(|(link, _)| *link != at);
+        }
     }
 
     pub fn item(&mut self, index: usize, item: &Item, now: Now) {
         let reader = &mut self.readers[index];
         assert!(!reader.ended, "nothing comes after the end");
+        reader.appetite = reader.appetite.map(|count| count - 1);
         match item {
             Item::Fact(fact) => {
                 let hash = fact.hash();
@@ -340,6 +425,7 @@ impl Books {
                 );
                 assert!(topic::matches(reader.filter, fact.topic()), "not wanted");
                 let sent = &self.genuine[&hash];
+                self.expiry.handed(index, reader, sent, fact);
                 self.trust.handed(reader, sent, fact, now, self.at_once);
             }
             Item::Notice(notice) => match &**notice {
@@ -369,6 +455,11 @@ impl Books {
                     let was_over = sent.iter().any(|sent| self.latest > sent.until);
                     assert!(*told <= sent.len() || was_over, "told twice");
                 }
+                Notice::CaughtUp => {
+                    let is_owed = reader.floor.is_some() && !reader.is_caught_up;
+                    assert!(is_owed, "`CaughtUp` was not owed");
+                    reader.is_caught_up = true;
+                }
                 Notice::Ended { .. } => reader.ended = true,
                 _ => {}
             },
@@ -376,13 +467,14 @@ impl Books {
         }
     }
 
-    /// `status` holds the reader's superseded and refused counts, or `None` if it has ended.
-    /// `clear` counts publications refused for being unsealed.
-    pub fn balance_reader(&self, index: usize, status: Option<[u64; 2]>, clear: u64) {
+    /// `status` is `None` if the reader has ended. `clear` counts publications refused for being
+    /// unsealed.
+    pub fn balance_reader(&self, index: usize, status: Option<SubscriptionStatus>, clear: u64) {
         let reader = &self.readers[index];
-        let Some([superseded, refused]) = status.filter(|_| !reader.ended) else {
+        let Some(status) = status.filter(|_| !reader.ended) else {
             return;
         };
+        let (superseded, refused) = (status.superseded, status.source_refused);
         let mut unopened = reader.unopened.clone();
         let mut silent: [Vec<&Sent>; 3] = Default::default();
         // An unsealed publication has the name of one sealed in period 0, but more excuses.
@@ -404,7 +496,7 @@ impl Books {
             };
             silent[why].push(sent);
         }
-        let (mut missing, mut told) = (0, reader.counted + superseded);
+        let (mut missing, mut told) = (0, reader.counted + superseded + status.expired);
         for (why, more) in [0, refused, clear].into_iter().enumerate() {
             missing += silent[why].len() as u64;
             told += more;

@@ -16,6 +16,8 @@ pub struct Sent {
     pub epoch: Option<u64>,
     pub seq: u64,
     pub one: bool,
+    /// Whether it states its time to live.
+    pub has_ttl: bool,
     /// Its payload is this number.
     pub payload: u8,
     pub seal: Option<Seal>,
@@ -160,6 +162,7 @@ impl PublicationSpec {
             epoch,
             seq: self.seq,
             one: self.one,
+            has_ttl: draft.ttl_ms.is_some(),
             payload,
             seal: self.seal,
             from: draft.published_at.saturating_sub(300_000),

@@ -10,8 +10,9 @@ use std::fmt::Write;
 use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::sim::START;
-use tidings::wire::capability::{BATCH, CALLS, CHECKED_POSITIONS, RECORDS, RESEND};
-use tidings::wire::{Frame, FrameSplit, MAX_MAX_FRAME, Phase, Role, next_frame};
+use tidings::wire::{
+    Frame, FrameSplit, MAX_MAX_FRAME, NUMBER_LIMIT, Phase, Position, Role, next_frame,
+};
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
     PublicationHash, Question, Station, StationRef, SubscriptionId, Turn, WallMs,
@@ -20,9 +21,12 @@ use tidings::{
 use crate::accounts::Books;
 use crate::asks::{Asks, Bounds};
 use crate::backbone::Backbone;
+use crate::credit::Credits;
 use crate::cuts;
 use crate::draft::PublicationSpec;
-use crate::mesh::{PEERS, Peers};
+use crate::kept::Kept;
+use crate::mesh::{FEED_ID, PEERS, Peers};
+use crate::options::Options;
 use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
 use crate::reader::Reader;
 
@@ -72,25 +76,6 @@ pub struct DriverStyle<'a> {
     pub lazy: bool,
 }
 
-/// Options from the first input byte, shared by both runs.
-#[derive(Clone, Copy, Debug)]
-pub struct Options {
-    /// Uses limits small enough to be reached.
-    pub tight: bool,
-    /// Enables publisher lookups and sealed groups.
-    pub guarded: bool,
-    /// Answers all open questions at each wait.
-    pub answered: bool,
-    /// Gives a station peers.
-    pub mesh: bool,
-    /// Gives a station an external log.
-    pub backbone: bool,
-    /// Negotiates batch signatures, records, calls and checked positions.
-    pub extended: bool,
-    /// Makes a client resend, and the nodes of a station announce that they do.
-    pub resending: bool,
-}
-
 #[derive(Debug)]
 pub struct Harness<'a> {
     pub under: Subject,
@@ -103,6 +88,13 @@ pub struct Harness<'a> {
     pub peers: Option<Peers>,
     /// Present for a station with an external log.
     pub backbone: Option<Backbone>,
+    /// Present for a station that keeps the realm.
+    pub kept: Option<Kept>,
+    pub credits: Credits,
+    /// The positions in a station's acceptances, without consecutive ones of the same run.
+    pub positions: Vec<Position>,
+    /// The most bytes that the machine may report in all, and for its kept realm.
+    pub max_bytes: (usize, usize),
     style: DriverStyle<'a>,
     mono_us: u64,
     wall_ms: i64,
@@ -124,9 +116,9 @@ pub struct Harness<'a> {
 
 /// Runs an input twice and compares the results.
 ///
-/// With tight limits, the trace must not depend on how bytes are split. Otherwise each stream must
-/// be the same for an eager and a lazy driver. The first byte selects the options and the number of
-/// chunk lengths that follow.
+/// With tight limits or with credit, the trace must not depend on how bytes are split. Otherwise
+/// each stream must be the same for an eager and a lazy driver. The first byte selects the options
+/// and the number of chunk lengths that follow.
 pub fn compare(
     data: &[u8],
     harness: impl for<'a> Fn(DriverStyle<'a>, &[u8], Options) -> Harness<'a>,
@@ -136,16 +128,8 @@ pub fn compare(
     };
     let (cuts, steps) = rest.split_at(usize::from(first % 8).min(rest.len()));
     let eager = DriverStyle::default();
-    let setup = Options {
-        tight: first & 8 == 0,
-        guarded: matches!(first >> 4, 1 | 4),
-        answered: first >> 4 == 4,
-        mesh: matches!(first, 0x80..=0x87 | 0xf0..=0xf7),
-        backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7 | 0xd4..=0xd7),
-        extended: matches!(first, 0xb0..=0xb7 | 0xd0..=0xd7 | 0xe0..=0xe7 | 0xf0..=0xf7),
-        resending: matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
-    };
-    if setup.tight {
+    let setup = Options::new(first);
+    if setup.tight || setup.paced {
         let whole = harness(eager, steps, setup);
         let cut = harness(DriverStyle { cuts, ..eager }, steps, setup);
         assert_eq!(whole.trace(), cut.trace(), "the cut of the bytes shows");
@@ -164,11 +148,15 @@ impl<'a> Harness<'a> {
         Self {
             under,
             books,
-            anycast: setup.tight,
+            anycast: setup.tight || setup.paced,
             setup,
             asks: Asks::new(asked),
             peers: None,
             backbone: None,
+            kept: None,
+            credits: Credits::default(),
+            positions: Vec::new(),
+            max_bytes: (0, 0),
             style,
             mono_us: 0,
             wall_ms: START.as_millis() as i64,
@@ -239,8 +227,14 @@ impl<'a> Harness<'a> {
         }
     }
 
-    /// Opens a link if the machine wants one.
-    pub fn connect(&mut self, at: usize) {
+    /// The next request id that the peer on a link may use.
+    pub fn next_id(&self, at: usize) -> u64 {
+        let last = self.links[at].as_ref().map_or(0, |wire| wire.last_id);
+        (last + 1).clamp(FEED_ID + 1, NUMBER_LIMIT - 1)
+    }
+
+    /// Opens a link if the machine wants one. See [`Options::capabilities`] for `flips`.
+    pub fn connect(&mut self, at: usize, flips: u8) {
         self.drain();
         if self.links[at].is_some() {
             return;
@@ -267,14 +261,7 @@ impl<'a> Harness<'a> {
         } else {
             Role::Node
         };
-        let bits = match self.setup.extended {
-            true => BATCH | RECORDS | CALLS | CHECKED_POSITIONS,
-            false => 0,
-        };
-        let bits = match self.setup.resending && !is_station {
-            true => bits | RESEND,
-            false => bits,
-        };
+        let bits = self.setup.capabilities(is_station, flips);
         let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for _ in 0..6 {
@@ -296,7 +283,10 @@ impl<'a> Harness<'a> {
             return false;
         };
         let mut fault = None;
-        for piece in cuts::pieces(bytes, cuts) {
+        // Any input lets a client renew its credit, so both runs begin with an incomplete frame.
+        let (head, tail) = bytes.split_at(bytes.len().min(self.setup.paced.into()));
+        let head = Some(head).filter(|head| !head.is_empty());
+        for piece in head.into_iter().chain(cuts::pieces(tail, cuts)) {
             wire.io.input().extend_from_slice(piece);
             match wire.io.handle_read(self.under.machine(), now) {
                 Ok(intake) => wire.intake = intake,
@@ -309,6 +299,13 @@ impl<'a> Harness<'a> {
         }
         wire.clean &= fault.is_none() && wire.io.input().is_empty();
         let taken = wire.clean;
+        wire.read_fed(bytes, |frame| {
+            self.books.record_arrival(at, frame, now, taken);
+            self.credits.arrived(at, frame);
+            if let Some(kept) = &mut self.kept {
+                kept.arrived(at, frame, |object| self.books.is_genuine(object));
+            }
+        });
         if let Some(error) = fault {
             self.ending = true;
             self.say(format_args!("{at} ends for {error:?}"));
@@ -325,17 +322,12 @@ impl<'a> Harness<'a> {
     pub fn frame(&mut self, at: usize, frame: &Frame<'_>) {
         let mut framed = Vec::new();
         frame.encode_framed(&mut framed);
-        let now = self.now();
         if let (Frame::Unsubscribe(id), Some(wire)) = (frame, &self.links[at]) {
             self.left.insert((wire.connection, *id));
         }
-        let taken = self.feed(at, &framed);
-        self.books.record_arrival(frame, now, taken);
+        self.feed_frame(at, frame, &framed);
         if let Some(peers) = &mut self.peers {
             peers.record_arrival(frame);
-        }
-        if taken {
-            self.books.record_input(at, frame, now);
         }
         if matches!(frame, Frame::Goodbye(_)) {
             // Later frames are not read.
@@ -345,6 +337,31 @@ impl<'a> Harness<'a> {
                 .for_each(|wire| wire.clean = false);
         }
         self.settle();
+    }
+
+    /// Feeds one frame, and records it if the machine reads it at once.
+    fn feed_frame(&mut self, at: usize, frame: &Frame<'_>, framed: &[u8]) {
+        let before = matches!(frame, Frame::Subscribed(_)).then(|| self.carriers());
+        let bits = self.links[at].as_ref().map(|wire| wire.peer.capabilities());
+        let decoded = Frame::decode_with(&framed[4..], bits.unwrap_or(0));
+        // The machine skips a frame whose capability the link lacks.
+        if !self.feed(at, framed) || matches!(decoded, Ok(Frame::Unknown(_))) {
+            return;
+        }
+        self.books.record_input(at, frame, self.now());
+        // Equal filters look alike on the wire, but an acceptance shows in its readers' status.
+        if let (Frame::Subscribed(answer), Some(before)) = (frame, before) {
+            let after = self.carriers();
+            let gained = (0..after.len()).filter(|index| after[*index] > before[*index]);
+            self.books.record_owners(at, answer.id, gained.collect());
+        }
+    }
+
+    /// The number of stations that serve each reader.
+    fn carriers(&mut self) -> Vec<usize> {
+        let count = |id: &_| Some(self.under.client()?.subscription(*id)?.carriers);
+        let counts = self.readers.iter().map(count);
+        counts.map(Option::unwrap_or_default).collect()
     }
 
     /// Builds an authentic or forged publication.
@@ -365,6 +382,7 @@ impl<'a> Harness<'a> {
         self.drain();
         self.answer_honestly();
         self.wall_ms += wall_step;
+        self.books.expiry.was_set_back |= wall_step < 0;
         let until = self.mono_us + ms * 1000;
         let mut wakes = 0;
         loop {
@@ -406,6 +424,10 @@ impl<'a> Harness<'a> {
     fn down(&mut self, at: usize, link: LinkId) {
         let now = self.now();
         self.books.ended(at);
+        self.credits.ended(at);
+        if let Some(kept) = &mut self.kept {
+            kept.ended(at);
+        }
         let event = LinkEvent::Down {
             link,
             reason: CloseReason::Io,
@@ -452,6 +474,9 @@ impl<'a> Harness<'a> {
             if let (Some(backbone), Some(station)) = (&mut self.backbone, self.under.station()) {
                 moved |= backbone.drive(station, now);
             }
+            if let (Some(kept), Some(station)) = (&mut self.kept, self.under.station()) {
+                moved |= kept.disk.drive(station, now);
+            }
             for at in 0..LINKS {
                 moved |= self.read_on(at);
             }
@@ -459,21 +484,40 @@ impl<'a> Harness<'a> {
                 break;
             }
         }
-        let awaits_log = self.backbone.iter().any(|log| log.stall.is_some());
+        self.check_idle();
+    }
+
+    /// Checks the pauses and the memory of a machine that has nothing left to drain.
+    fn check_idle(&mut self) {
+        let memory = self.under.memory();
+        let readers = &self.books.readers;
+        let awaits_store = self.kept.iter().any(|kept| kept.disk.is_stalled);
+        let may_pause = self.backbone.iter().any(|log| log.stall.is_some())
+            || awaits_store
+            || readers.iter().any(|reader| reader.appetite.is_some())
+            // Parked publications can fill the publish window.
+            || memory.line("parked_bytes").is_some_and(|line| line.used > 0);
         for wire in self.links.iter().flatten() {
             assert!(
-                wire.intake != Intake::Paused || awaits_log,
+                wire.intake != Intake::Paused || may_pause,
                 "paused, and nothing is left to drain"
             );
         }
         let later = |wire: &PeerLink| wire.intake == Intake::Later;
-        if self.links.iter().flatten().any(later) {
+        // The answer of a store ends its wait with `Ready`.
+        if self.links.iter().flatten().any(later) && !awaits_store {
             let due = self.under.machine().poll_timeout();
             assert!(due.is_some(), "later, and no deadline tells when");
         }
-        for line in self.under.memory().lines {
+        for line in &memory.lines {
             assert!(line.used <= line.capacity, "{line:?}");
         }
+        let kept = memory.line("kept_realms").map_or(0, |line| line.bytes);
+        assert!(
+            memory.bytes() <= self.max_bytes.0,
+            "over budget: {memory:?}"
+        );
+        assert!(kept <= self.max_bytes.1, "the kept realm uses {kept} bytes");
     }
 
     fn act(&mut self, action: Action) {
@@ -559,7 +603,15 @@ impl<'a> Harness<'a> {
         let (connection, is_station) = (wire.connection, self.under.client().is_some());
         let (books, streams) = (&mut self.books, &mut self.streams);
         wire.read_written(now, at, |frame, replies| {
+            self.credits.wrote(at, frame);
+            if let Some(kept) = &mut self.kept {
+                kept.wrote(at, frame);
+            }
             books.wrote(at, frame);
+            if let Frame::Subscribed(answer) = frame {
+                self.positions.push(answer.position);
+                self.positions.dedup_by_key(|position| position.run);
+            }
             if let Some(peers) = &mut self.peers {
                 peers.wrote(at, frame);
             }
@@ -594,13 +646,10 @@ impl<'a> Harness<'a> {
             if replies.is_empty() {
                 break;
             }
-            let now = self.now();
             let mut rest = &replies[..];
             while let Ok(FrameSplit::Frame { body, taken }) = next_frame(rest, MAX_MAX_FRAME) {
                 let frame = Frame::decode(body, Phase::Established).expect("our own frame");
-                if self.feed(at, &rest[..taken]) {
-                    self.books.record_input(at, &frame, now);
-                }
+                self.feed_frame(at, &frame, &rest[..taken]);
                 rest = &rest[taken..];
             }
             self.drain();
@@ -614,7 +663,9 @@ impl<'a> Harness<'a> {
         let mut moved = false;
         for index in 0..self.readers.len() {
             let id = self.readers[index];
-            while let Some(item) = self.under.client().and_then(|client| client.poll_item(id)) {
+            while self.books.readers[index].appetite != Some(0)
+                && let Some(item) = self.under.client().and_then(|client| client.poll_item(id))
+            {
                 moved = true;
                 self.item(index, &item);
             }
@@ -640,9 +691,11 @@ impl<'a> Harness<'a> {
             let id = self.readers[index];
             let client = self.under.client();
             let status = client.and_then(|client| client.subscription(id));
-            let status = status.map(|status| [status.superseded, status.source_refused]);
             self.books.balance_reader(index, status, clear);
         }
         self.books.balance_routes();
+        self.credits.balance();
+        let parked = self.under.memory().line("parked_bytes").copied();
+        assert!(parked.is_none_or(|line| line.used == 0), "parked for ever");
     }
 }

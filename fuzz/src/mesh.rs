@@ -6,6 +6,8 @@ use tidings::wire::{Frame, Position};
 
 /// The number of links that lead to peers.
 pub const PEERS: usize = 2;
+/// The id of a feed. Greater ids name the logs of kept realms.
+pub const FEED_ID: u64 = 1;
 
 /// What a peer knows of its link. Steps are relative to it, so that most frames are valid.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,13 +51,13 @@ impl Peers {
         };
         match frame {
             Frame::FeedOpen(_) => state.version = 0,
-            Frame::Subscribed(answer) => {
+            Frame::Subscribed(answer) if answer.id == FEED_ID => {
                 state.read = Some(Position {
                     offset: 0,
                     ..answer.position
                 });
             }
-            Frame::Event(event) => {
+            Frame::Event(event) if event.id == FEED_ID => {
                 let read = state.read.as_mut().expect("an event follows `subscribed`");
                 assert!(read.offset < event.offset, "feed offsets only grow");
                 assert!(!self.from_peers.contains(event.publication), "a second hop");

@@ -117,7 +117,9 @@ fn event(harness: &mut Harness<'_>, at: usize, offset: u64, [b, c]: [u8; 2]) {
             publication,
         }),
     );
-    if is_new && !spec.forged && !spec.one && harness.is_clean(at) && harness.is_clean(PEERS) {
+    // In a kept realm, the station ignores the feed or delivers after the commit.
+    let is_due = is_new && !spec.forged && !spec.one && harness.kept.is_none();
+    if is_due && harness.is_clean(at) && harness.is_clean(PEERS) {
         let after = harness.books.frames_per_subscriber(spec.topic);
         assert!(before.is_disjoint(&after), "{spec:?} was lost silently");
     }

@@ -8,7 +8,7 @@ use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::capability::MESH;
 use tidings::wire::{
     Event, Frame, FrameSplit, MAX_MAX_FRAME, Position, Published, Refused, ResumeOutcome, Role,
-    Skipped, Subscribed, next_frame,
+    Skipped, SubscribePaced, Subscribed, next_frame,
 };
 use tidings::{Binding, Intake, LinkId, Now};
 
@@ -28,6 +28,10 @@ pub struct PeerLink {
     pub peer: Box<Link>,
     /// An incomplete frame from the machine.
     written: Vec<u8>,
+    /// An incomplete frame to the machine.
+    fed: Vec<u8>,
+    /// The greatest request id that the peer has used.
+    pub last_id: u64,
     pub intake: Intake,
     /// Frames that the honest peer sends at the next wait.
     pub replies: Vec<u8>,
@@ -64,6 +68,8 @@ impl PeerLink {
             connection,
             peer: Box::new(peer.expect("settings of this file")),
             written: Vec::new(),
+            fed: Vec::new(),
+            last_id: 0,
             intake: Intake::Open,
             replies: Vec::new(),
             clean: true,
@@ -82,6 +88,23 @@ impl PeerLink {
         }
         self.written.extend_from_slice(&bytes);
         bytes
+    }
+
+    /// Passes on each valid frame that these bytes from the peer complete, even a raw one.
+    pub fn read_fed(&mut self, bytes: &[u8], mut shown: impl FnMut(&Frame<'_>)) {
+        self.fed.extend_from_slice(bytes);
+        while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&self.fed, MAX_MAX_FRAME) {
+            if let Ok(frame) = Frame::decode_with(body, self.peer.capabilities()) {
+                self.last_id = self.last_id.max(match frame {
+                    Frame::Publish(publish) => publish.id,
+                    Frame::Subscribe(request) => request.id,
+                    Frame::SubscribePaced(request) => request.subscribe.id,
+                    _ => 0,
+                });
+                shown(&frame);
+            }
+            self.fed.drain(..taken);
+        }
     }
 
     /// Advances the handshake and passes on every later frame.
@@ -138,18 +161,22 @@ pub fn key_of(at: usize) -> u64 {
 pub fn honest(frame: &Frame<'_>, is_station: bool, replies: &mut Vec<u8>) {
     let reply = match frame {
         Frame::Ping(nonce) => Frame::Pong(nonce),
-        Frame::Subscribe(subscribe) if is_station => Frame::Subscribed(Subscribed {
-            id: subscribe.id,
-            resume: subscribe.resume.map_or(ResumeOutcome::None, |position| {
-                ResumeOutcome::Expired {
-                    oldest: position.offset,
-                }
-            }),
-            position: Position {
-                run: tidings::RunId::new([9; 8]),
-                offset: 0,
-            },
-        }),
+        Frame::Subscribe(subscribe) | Frame::SubscribePaced(SubscribePaced { subscribe, .. })
+            if is_station =>
+        {
+            Frame::Subscribed(Subscribed {
+                id: subscribe.id,
+                resume: subscribe.resume.map_or(ResumeOutcome::None, |position| {
+                    ResumeOutcome::Expired {
+                        oldest: position.offset,
+                    }
+                }),
+                position: Position {
+                    run: tidings::RunId::new([9; 8]),
+                    offset: 0,
+                },
+            })
+        }
         Frame::Publish(publish) if is_station => Frame::Published(Published {
             id: publish.id,
             limit: None,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidings::{Mode, NodeId, PublicationHash, topic};
+use tidings::{Mode, NodeId, PublicationHash, WallMs, topic};
 
 use crate::draft::{Name, Sent};
 
@@ -19,6 +19,10 @@ pub struct Reader {
     pub mode: Mode,
     /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.
     pub is_exclusive: bool,
+    /// If it asks for history, the time before which it wants nothing.
+    pub floor: Option<WallMs>,
+    /// How many more items the application takes. `None` means all.
+    pub appetite: Option<u8>,
     /// Each publication with its first arrival time in µs.
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
@@ -27,6 +31,7 @@ pub struct Reader {
     pub unopened: BTreeMap<Name, usize>,
     /// Publications that notices count without naming them.
     pub counted: u64,
+    pub is_caught_up: bool,
     pub ended: bool,
     /// The application unsubscribed. Queued items may still follow.
     pub left: bool,
@@ -41,14 +46,22 @@ impl Reader {
             group: None,
             mode,
             is_exclusive: false,
+            floor: None,
+            appetite: None,
             expected: Vec::new(),
             seen: BTreeSet::new(),
             skipped: Vec::new(),
             unopened: BTreeMap::new(),
             counted: 0,
+            is_caught_up: false,
             ended: false,
             left: false,
         }
+    }
+
+    /// Returns the reader's own index if it is exclusive.
+    pub fn scope(&self, index: usize) -> Option<usize> {
+        self.is_exclusive.then_some(index)
     }
 
     pub fn is_there(&self) -> bool {

@@ -6,7 +6,7 @@ use tidings::wire::{
     Event, Frame, Goodbye, Position, Progress, Publish, Published, Refused, ResumeOutcome, Route,
     Skipped, Subscribe, Subscribed, Via,
 };
-use tidings::{NodeId, RunId};
+use tidings::{NodeId, RunId, WallMs};
 
 use crate::draft::{How, PublicationSpec, Seal, realm};
 use crate::hostile::Harness;
@@ -20,6 +20,8 @@ pub const FILTERS: [&str; 6] = ["a/b", "a/*", "**", "a/b/**", "d", "bad//filter"
 
 /// The granularity of publication times in scripts with groups.
 const SIGNED_EVERY_MS: i64 = 600_000;
+/// Ages of publications in ms. They expire after 900 s, or after 301 s with a time to live.
+const AGES: [u64; 8] = [0, 0, 0, 0, 299_000, 600_000, 1_200_000, 86_400_000];
 /// Waits in ms.
 const WAITS: [u64; 8] = [1, 20, 250, 1_000, 10_000, 31_000, 130_000, 1_000_000];
 
@@ -62,7 +64,7 @@ pub fn common(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8
         }
         3 if a < 16 => harness.cut(at),
         3 if a < 24 => harness.close(at),
-        3 => harness.connect(at),
+        3 => harness.connect(at, b),
         4 => harness.frame(at, &Frame::Ping(&[c; 16])),
         5 if b < 8 => harness.frame(
             at,
@@ -189,10 +191,7 @@ fn publish(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) {
 
 pub fn spec(harness: &Harness<'_>, key: u64, b: u8, c: u8) -> PublicationSpec {
     let (topics, at) = if harness.setup.guarded {
-        // Round the time, so that repeated steps produce duplicates.
-        let since = harness.now().wall.since(START);
-        let step = since.rem_euclid(SIGNED_EVERY_MS).unsigned_abs();
-        (GUARDED, harness.now().wall.saturating_sub(step))
+        (GUARDED, signed_at(harness, 0))
     } else {
         (TOPICS, START)
     };
@@ -207,6 +206,18 @@ pub fn spec(harness: &Harness<'_>, key: u64, b: u8, c: u8) -> PublicationSpec {
         at,
         seal: None,
     }
+}
+
+/// Chooses a publication time. It is rounded, so that repeated steps produce duplicates.
+pub fn signed_at(harness: &Harness<'_>, choice: u8) -> WallMs {
+    let wall = harness.now().wall;
+    let step = wall.since(START).rem_euclid(SIGNED_EVERY_MS).unsigned_abs();
+    wall.saturating_sub(step + AGES[usize::from(choice % 8)])
+}
+
+/// Chooses how many publications a step sends.
+pub fn burst(choice: u8) -> usize {
+    [1, 2, 5, 12][usize::from(choice % 4)]
 }
 
 /// Chooses the group, key period and defect.
@@ -234,7 +245,7 @@ fn seal(harness: &Harness<'_>, which: u8, other: bool) -> Seal {
     }
 }
 
-fn position(c: u8) -> Position {
+pub fn position(c: u8) -> Position {
     Position {
         run: RunId::new([c & 3; 8]),
         offset: u64::from(c >> 2),

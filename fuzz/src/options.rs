@@ -1,0 +1,73 @@
+//! Decodes the first byte of a script for a client or station.
+
+use tidings::wire::capability::{
+    BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, RECORDS, RESEND,
+};
+
+/// Options from the first input byte, shared by both runs.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Uses limits small enough to be reached.
+    pub tight: bool,
+    /// Enables publisher lookups and sealed groups.
+    pub guarded: bool,
+    /// Answers all open questions at each wait.
+    pub answered: bool,
+    /// Gives a station peers.
+    pub mesh: bool,
+    /// Gives a station an external log.
+    pub backbone: bool,
+    /// Negotiates batch signatures, records, calls and checked positions.
+    pub extended: bool,
+    /// Makes a client resend, and the nodes of a station announce that they do.
+    pub resending: bool,
+    /// Negotiates credit and history, and enables the steps for them.
+    pub paced: bool,
+    /// Makes a station keep the realm.
+    pub kept: bool,
+}
+
+impl Options {
+    pub fn new(first: u8) -> Self {
+        let paced = matches!(first, 0x60..=0x7f | 0x90..=0x97);
+        Self {
+            tight: first & 8 == 0,
+            guarded: matches!(first >> 4, 1 | 4),
+            answered: first >> 4 == 4,
+            mesh: matches!(first, 0x80..=0x87 | 0x90..=0x97 | 0xf0..=0xf7),
+            backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7 | 0xd4..=0xd7),
+            extended: matches!(first, 0xb0..=0xb7 | 0xd0..=0xd7 | 0xe0..=0xe7 | 0xf0..=0xf7),
+            resending: paced || matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
+            paced,
+            kept: paced && first >= 0x70,
+        }
+    }
+
+    /// How long a run continues after its script. A paced one has many more timers to fire, so it
+    /// only outlasts the deadlines of links, holds and lanes.
+    pub fn last_wait_ms(self) -> u64 {
+        if self.paced { 130_000 } else { 2_000_000 }
+    }
+
+    /// The bits that a peer announces. In a paced script, each bit of `flips` inverts one of them.
+    pub fn capabilities(self, is_station: bool, flips: u8) -> u64 {
+        let bit = |is_set, bits| if is_set { bits } else { 0 };
+        let mut bits = bit(self.extended, BATCH | RECORDS | CALLS | CHECKED_POSITIONS)
+            | bit(self.resending, RESEND);
+        if self.paced {
+            let choices = [
+                CREDIT,
+                HISTORY,
+                BATCH,
+                RESEND,
+                FLOW_CONTROL,
+                CHECKED_POSITIONS,
+            ];
+            bits |= CREDIT | HISTORY | BATCH | FLOW_CONTROL;
+            for (index, choice) in choices.into_iter().enumerate() {
+                bits ^= bit(flips >> index & 1 == 1, choice);
+            }
+        }
+        bits & !bit(is_station, RESEND)
+    }
+}
