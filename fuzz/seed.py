@@ -20,6 +20,7 @@ PHASES = ["open", "opener", "challenge", "connect", "hello"]  # in the order of 
 # What a target found: each is an ordinary test as well.
 FOUND = {
     "cbor": ["89bbffff98018600020089"],  # a map of more than 2^63 entries whose first key is no key
+    "station": ["6230c169c006008c7704807c4f04996c4d00596c6705776cf700416ca30042"],  # a copy of an evicted entry, after a gap
 }
 
 

@@ -188,6 +188,11 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
             .is_some_and(|entry| seq <= entry.evicted_up_to)
     }
 
+    /// The highest number that was evicted early, or 0.
+    pub(crate) fn evicted_up_to(&self, tag: u32) -> u64 {
+        self.get(tag).map_or(0, |entry| entry.evicted_up_to)
+    }
+
     /// The tag of a sequence, or [`NONE`]. It adds no entry.
     pub(crate) fn find(&self, key: &K) -> u32 {
         self.slots.find(key).map_or(NONE, |at| self.tag_at(at))

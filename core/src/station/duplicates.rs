@@ -7,6 +7,8 @@
 //!   sequence. Fast streams therefore never fill it.
 //! - A full table also evicts entries in a contiguous range of numbers.
 
+use core::num::NonZeroU64;
+
 use super::types::{SequenceKey, sequence_key};
 use crate::PublicationHash;
 use crate::collections::interner::{self, Interner};
@@ -39,6 +41,8 @@ const FROM_PEER: u64 = u64::MAX / NUMBER_LIMIT - 1;
 struct AdmittedRange {
     first: u64,
     last: u64,
+    /// The start of the earliest former range of which entries were evicted.
+    evicted_from: Option<NonZeroU64>,
 }
 
 impl AdmittedRange {
@@ -55,12 +59,20 @@ impl AdmittedRange {
         self.contains(seq) || self.is_far_behind(seq)
     }
 
-    fn add(&mut self, seq: u64) {
+    /// Whether an evicted entry can have had this number.
+    fn has_covered(&self, seq: u64) -> bool {
+        self.covers(seq) || self.evicted_from.is_some_and(|from| from.get() <= seq)
+    }
+
+    fn add(&mut self, seq: u64, evicted_up_to: u64) {
         if self.last != 0 && seq == self.last + 1 {
             self.last = seq;
         } else if seq + 1 == self.first {
             self.first = seq;
         } else if seq > self.last {
+            let has_evicted = self.first <= evicted_up_to;
+            let evicted_from = NonZeroU64::new(self.first).filter(|_| has_evicted);
+            self.evicted_from = self.evicted_from.or(evicted_from);
             (self.first, self.last) = (seq, seq);
         }
     }
@@ -140,7 +152,7 @@ impl Duplicates {
         });
         if self.ranges.may_be_copy(sequence, publication.seq)
             && let Some(range) = self.ranges.value_mut(sequence)
-            && range.covers(publication.seq)
+            && range.has_covered(publication.seq)
         {
             return Ok(Lookup::Evicted);
         }
@@ -177,8 +189,9 @@ impl Duplicates {
         }
         let evict = evictor(&mut self.ranges, AdmittedRange::covers);
         self.entries.commit_evicting(now, entry, evict)?;
+        let evicted_up_to = self.ranges.evicted_up_to(entry.tag);
         if let Some(range) = self.ranges.value_mut(entry.tag) {
-            range.add(publication.seq);
+            range.add(publication.seq, evicted_up_to);
         }
         Ok(())
     }
@@ -256,8 +269,20 @@ mod tests {
             (60, 60..=60),
             (55, 60..=60),
         ] {
-            range.add(seq);
+            range.add(seq, 0);
             assert!((1..70).filter(|seq| range.contains(*seq)).eq(expected));
+        }
+    }
+
+    #[test]
+    fn evicted_numbers_stay_covered_after_a_gap() {
+        for (evicted_up_to, is_covered) in [(0, false), (12, true)] {
+            let mut range = AdmittedRange::default();
+            (10..=20).for_each(|seq| range.add(seq, 0));
+            range.add(25, evicted_up_to);
+            range.add(30, evicted_up_to);
+            assert_eq!(range.has_covered(12), is_covered);
+            assert!(!range.has_covered(9));
         }
     }
 }
