@@ -281,7 +281,7 @@ pub enum Intake {
     /// Keep reading.
     Open,
     /// A budget is exhausted. Stop reading this link and keep its buffer. Pass the buffer in again
-    /// after the deadline that `poll_timeout` now returns.
+    /// after the deadline that `poll_timeout` now returns, or when a `Ready` names the link.
     Later,
     /// A queue is full. Stop reading this link and keep its buffer. Pass the buffer in again after
     /// draining a subscription or link named by an earlier `Ready`.

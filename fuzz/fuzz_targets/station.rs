@@ -16,8 +16,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::sim::{MemoryStore, START, entropy, fake_signer};
-use tidings::store::{Contents, Retention};
+use tidings::sim::{START, entropy, fake_signer};
+use tidings::store::{Contents, MemoryStore, Retention};
 use tidings::{Duration, Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;
 use tidings_fuzz::backbone::Backbone;

@@ -1,7 +1,7 @@
 //! The store of a station that keeps the realm, and a copy of all that it has committed.
 
-use tidings::sim::{FAKE_PROFILE, MemoryStore};
-use tidings::store::{Entry, Event, Request};
+use tidings::sim::FAKE_PROFILE;
+use tidings::store::{Entry, Event, MemoryStore, Request};
 use tidings::wire::Publication;
 use tidings::{Now, Station, WallMs};
 

@@ -3,6 +3,7 @@
 
 mod backbone;
 mod deadlines;
+mod kept;
 mod mesh;
 mod regressions;
 mod rig;
