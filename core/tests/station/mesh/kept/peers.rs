@@ -78,11 +78,11 @@ fn a_replay_fails_over_to_another_station_of_the_mesh() {
 fn a_full_disk_at_a_peer_only_delays_its_copy() {
     let mut mesh = keeping(2, &Store::default());
     let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
-    store(&mut mesh, 1).is_full = true;
+    store(&mut mesh, 1).log.is_full = true;
     mesh.publish(publisher, 5);
     mesh.run(MINUTE);
     mesh.publish(publisher, 5);
-    store(&mut mesh, 1).is_full = false;
+    store(&mut mesh, 1).log.is_full = false;
     mesh.run(2000);
     assert_eq!(mesh.words(reader), numbers(1..=10));
 }
