@@ -7,7 +7,7 @@
 //! [`Station::poll_backbone`], and passes the results to [`Station::handle_backbone`]. It also
 //! *follows* each log, which means that it passes on every new entry in order.
 //!
-//! The station verifies all that it reads. It detects outages, missing entries and reused numbers
+//! The station verifies all that it delivers. It detects outages, missing entries and reused numbers
 //! itself, so the driver only has to retry.
 
 use alloc::string::String;
@@ -43,8 +43,8 @@ pub enum Request {
         /// The entry.
         bytes: Bytes,
     },
-    /// Read earlier entries, and answer with [`Event::Read`]. Retry until the log responds. A realm
-    /// has at most one unanswered read.
+    /// Read earlier entries, and answer with [`Event::Read`]. Retry until the log responds, or
+    /// until it is clear that the read cannot succeed. A realm has at most one unanswered read.
     Read {
         /// The realm of the log.
         realm: RealmId,
@@ -102,11 +102,34 @@ pub enum Event {
         /// the driver should pause before it reports a failure.
         stored: bool,
     },
+    /// The result of [`Request::Append`] if the log has no room. The driver should pause first.
+    ///
+    /// The station then refuses publications and serves subscribers, until an append succeeds.
+    Full {
+        /// The realm of the log.
+        realm: RealmId,
+    },
+    /// The longest entry that a log accepts has changed. The station splits its waiting entries,
+    /// and refuses a publication that cannot fit. An unanswered append still needs its answer.
+    Limit {
+        /// The realm of the log.
+        realm: RealmId,
+        /// The length in bytes.
+        max_entry: usize,
+    },
+    /// Bytes of a log are still on their way, so the station waits longer for its entries.
+    Transferring {
+        /// The realm of the log.
+        realm: RealmId,
+    },
     /// The result of [`Request::Read`].
     Read {
         /// The realm of the log.
         realm: RealmId,
         /// The entries in order: about 1 MiB of them, but at least two if the log has two.
+        ///
+        /// A read that has failed has none. Its subscribers get a gap, and continue with the
+        /// entries that the station still has.
         entries: Vec<Entry>,
     },
     /// The result of [`Request::Forward`].

@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use self::memory::MemoryStore;
+use crate::wire::Publication;
 use crate::{Duration, NodeId, RealmId, RunId, WallMs};
 #[cfg(doc)]
 use crate::{Station, StationConfig};
@@ -65,6 +66,22 @@ pub struct Rank {
     pub epoch: u64,
     /// The sequence number.
     pub seq: u64,
+}
+
+impl Rank {
+    /// `None` for a publication without an epoch.
+    pub(crate) fn of(publication: &Publication<'_>) -> Option<Self> {
+        Some(Self {
+            publisher: publication.publisher,
+            epoch: publication.epoch?,
+            seq: publication.seq,
+        })
+    }
+
+    /// Whether `other` is no later publication of the same publisher.
+    pub(crate) fn outranks(&self, other: &Self) -> bool {
+        self.publisher == other.publisher && (self.epoch, self.seq) >= (other.epoch, other.seq)
+    }
 }
 
 /// The entries that a store has: those above `removed`, up to `last`.

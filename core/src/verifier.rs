@@ -74,6 +74,11 @@ impl Verifier {
         }
     }
 
+    /// Like [`verify`](Self::verify), for a publication that is not parsed yet.
+    pub(crate) fn verify_object(&mut self, object: &[u8]) -> Result<(), ObjectFault> {
+        self.verify(&Publication::parse(object, self.profile)?)
+    }
+
     /// Like [`verify`](Self::verify), for a caller that has the publication's hash.
     pub(crate) fn verify_hashed(
         &mut self,

@@ -71,6 +71,8 @@ pub struct StationConfig {
     pub(crate) peers: Vec<NodeId>,
     mesh_name: Option<String>,
     backbone: Option<BackboneConfig>,
+    /// The realms of the backbone that have history, and its age.
+    history: BTreeMap<RealmId, Duration>,
     kept: BTreeMap<RealmId, Stored>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
@@ -94,6 +96,7 @@ impl StationConfig {
             peers: Vec::new(),
             mesh_name: None,
             backbone: None,
+            history: BTreeMap::new(),
             kept: BTreeMap::new(),
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
@@ -177,6 +180,17 @@ impl StationConfig {
         let realms = realms.into_iter().collect();
         self.backbone = Some(BackboneConfig { realms, max_entry });
         self.mesh_name(name)
+    }
+
+    /// Serves history in a realm of the [`backbone`](Self::backbone), whose log keeps its entries
+    /// for `age`.
+    ///
+    /// The station then reads the whole log once, to find the last value of each topic. Those use
+    /// up to an eighth of `limits.ring_bytes` more.
+    #[must_use]
+    pub fn keep_on_backbone(mut self, realm: RealmId, age: Duration) -> Self {
+        self.history.insert(realm, age);
+        self
     }
 
     /// Keeps a realm in a [store](crate::store) that has these `contents`. The driver must serve
@@ -276,12 +290,16 @@ impl StationConfig {
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
-            | bit(!self.kept.is_empty(), capability::HISTORY)
+            | bit(
+                self.kept.len() + self.history.len() > 0,
+                capability::HISTORY,
+            )
     }
 
     pub(super) fn log_choice(&self) -> LogChoice {
         LogChoice {
             external: self.backbone_realms(),
+            history: self.history.clone(),
             kept: self.kept.clone(),
             max_entry: self
                 .backbone
@@ -415,6 +433,10 @@ impl StationConfig {
         }
         if !self.kept.is_empty() && self.backbone.is_some() {
             return refuse("keep", "empty on a backbone");
+        }
+        let served = self.backbone_realms();
+        if !self.history.keys().all(|realm| served.contains(realm)) {
+            return refuse("keep", "a realm of the backbone");
         }
         self.kept.values().try_for_each(Stored::check)?;
         self.batch_signatures |= !self.kept.is_empty();

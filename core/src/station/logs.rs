@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 pub(super) use self::effect::Effect;
 use self::external::ExternalLog;
-pub(super) use self::external::{Decoder, ENTRY_OVERHEAD};
+pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, INVALID_ENTRY};
 pub(super) use self::interface::{Log, NewEntry, Slot};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
@@ -24,13 +24,15 @@ use crate::RealmId;
 use crate::backbone::Request;
 use crate::limits::{MemoryReport, StationLimits};
 use crate::rng::Entropy;
-use crate::time::{Instant, Now, soonest};
+use crate::time::{Duration, Instant, Now, soonest};
 
 /// Which realm has which log.
 #[derive(Debug)]
 pub(super) struct LogChoice {
     /// The realms with an external log.
     pub(super) external: BTreeSet<RealmId>,
+    /// Those of them that have history, and its age.
+    pub(super) history: BTreeMap<RealmId, Duration>,
     /// The realms on the station's own disk.
     pub(super) kept: BTreeMap<RealmId, Stored>,
     /// The longest entry that an external log accepts, in bytes.
@@ -60,7 +62,10 @@ impl Logs {
     ) -> Self {
         let open = |&realm: &RealmId| {
             let budget = choice.budget / choice.external.len();
-            let log = ExternalLog::new(now.mono, realm, choice.max_entry, budget, entropy);
+            let mut log = ExternalLog::new(now.mono, realm, choice.max_entry, budget, entropy);
+            if let Some(age) = choice.history.get(&realm) {
+                log.keep(*age);
+            }
             (realm, log)
         };
         let external = choice.external.iter().map(open).collect();
@@ -105,7 +110,7 @@ impl Logs {
     }
 
     pub(super) fn are_available(&self) -> bool {
-        self.external.values().all(Log::is_available)
+        self.external.values().all(ExternalLog::is_writable)
             && self.kept.values().all(KeptLog::is_writable)
     }
 

@@ -126,11 +126,11 @@ impl MemoryStore {
 
     fn append(&mut self, entry: Entry, rank: Option<Rank>) {
         let outranks = |row: &Row| {
-            row.rank.zip(rank).is_some_and(|(old, new)| {
-                (old.epoch, old.seq) >= (new.epoch, new.seq)
-                    && old.publisher == new.publisher
-                    && row.entry.topic == entry.topic
-            })
+            row.entry.topic == entry.topic
+                && row
+                    .rank
+                    .zip(rank)
+                    .is_some_and(|(old, new)| old.outranks(&new))
         };
         let was_last = !entry.topic.is_empty() && !self.rows.iter().any(outranks);
         (self.extent.last, self.extent.last_at) = (entry.number, entry.stored_at);

@@ -34,13 +34,21 @@ impl Station {
             profile: self.config.signer.0.profile(),
             batch_signatures: self.config.batch_signatures,
             wall: now.wall,
-            verifier: &mut self.verifier,
             faults: &mut self.faults,
         };
         match event {
             Event::Following { realm } => self.logs.external(&realm)?.handle_following(now.mono),
             Event::Appended { realm, stored } => {
                 self.logs.external(&realm)?.handle_appended(stored)
+            }
+            Event::Full { realm } => {
+                return Some(self.logs.external(&realm)?.handle_full(now.mono));
+            }
+            Event::Limit { realm, max_entry } => {
+                return Some(self.logs.external(&realm)?.handle_limit(max_entry));
+            }
+            Event::Transferring { realm } => {
+                self.logs.external(&realm)?.handle_transferring(now.mono)
             }
             Event::Next { realm, entry } => {
                 let matching =

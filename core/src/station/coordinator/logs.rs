@@ -124,6 +124,11 @@ impl Station {
                     self.counts.admitted += 1;
                     self.answer_if_live(link, id, subscribers);
                 }
+                Effect::TooLarge((link, id), limit) if self.is_live(link) => {
+                    let rejection = Rejection::at_limit(PublishRefusal::TooLarge, limit);
+                    self.refuse_publish(now, link, id, rejection);
+                }
+                Effect::TooLarge(..) => {}
                 Effect::Copy((link, id)) => self.answer_if_live(link, id, 1),
                 Effect::Forget(object) => {
                     if let Ok(lost) = Publication::parse(&object, self.config.signer.0.profile()) {

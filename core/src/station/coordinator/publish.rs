@@ -342,8 +342,12 @@ impl Station {
             .logs
             .get(&publication.realm)
             .ok_or(PublishRefusal::NotAllowed)?;
-        if let Some(reason) = log.refusal(publication) {
-            return Err(self.hold(input, reason.into()));
+        match log.refusal(publication) {
+            Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
+                return Err(rejection);
+            }
+            Some(passing) => return Err(self.hold(input, passing)),
+            None => {}
         }
         let freshness = Freshness::at(now.wall);
         // Copies meet in a shared log, or at the station that takes a relayed anycast. Subscribers
@@ -362,7 +366,13 @@ impl Station {
             publication.check_dates(freshness.back_to(input.floor))
         };
         let lookup = match is_untracked {
-            true => verify(None).map(|()| None),
+            true => {
+                let hash = publication
+                    .batch
+                    .is_some()
+                    .then(|| ahead.hash(publication.tbs));
+                verify(hash.as_ref()).map(|()| None)
+            }
             false => self
                 .duplicates
                 .check(now, publication, ahead, |hash| verify(Some(hash)))

@@ -65,7 +65,7 @@ impl Station {
             return Err(NotAllowed.into());
         }
         if paced.is_some_and(|paced| paced.history.is_some()) {
-            if !support.history || !self.logs.kept.contains_key(&request.realm) {
+            if !support.history || !log.has_history() {
                 return Err(NotKept.into());
             }
             // The log holds batch signatures, and their publishers can no longer be asked.

@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use super::Station;
 use crate::LinkId;
 use crate::action::Transmit;
-use crate::station::logs::Output;
+use crate::code::DiagnosticCode;
+use crate::station::logs::{INVALID_ENTRY, Output};
 use crate::station::types::{CursorId, Queue};
 use crate::time::Now;
 
@@ -31,7 +32,8 @@ impl Station {
                 return body;
             }
             let turns = &mut state.turns;
-            let mut out = Output::new(self.now, state.max_object, out, &mut self.counts.output);
+            let (counts, verifier) = (&mut self.counts.output, &mut self.verifier);
+            let mut out = Output::new(self.now, state.max_object, out, counts, verifier);
             while let Some(id) = turns.first().filter(|_| !out.is_full()) {
                 let cursor = self.subscriptions.get_mut(id);
                 let Some((log, cursor)) =
@@ -61,6 +63,11 @@ impl Station {
                 } else if !keeps_turn {
                     turns.rotate();
                 }
+            }
+            for fault in out.faults {
+                self.faults.add(fault);
+                self.reports
+                    .record(self.now, DiagnosticCode::DeliveryGap, INVALID_ENTRY);
             }
             out.shared
         })

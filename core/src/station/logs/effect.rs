@@ -14,6 +14,8 @@ pub(in crate::station) enum Effect {
         origin: Origin,
         subscribers: u64,
     },
+    /// Refuse a `publish` whose publication exceeds this many bytes.
+    TooLarge(Origin, usize),
     /// Answer a `publish` whose publication is a copy of a stored one.
     Copy(Origin),
     /// Forget a publication that was not stored, so that its publisher can send it again.

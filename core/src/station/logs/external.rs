@@ -5,9 +5,11 @@
 mod appends;
 mod cache;
 mod entry;
+mod last_values;
 mod reader;
 mod readers;
 mod resume;
+mod search;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,21 +17,26 @@ use alloc::vec::Vec;
 use self::appends::Appends;
 use self::cache::{Cache, Place};
 pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
-use self::entry::{OFFSETS, Recent, VerifiedEntry};
-use self::reader::Stop;
+use self::entry::{OFFSETS, ParsedEntry, Recent};
+use self::last_values::LastValues;
+use self::reader::{Stop, View};
 use self::readers::Readers;
+use self::search::Answered;
 use super::effect::Effect;
 use super::interface::{Log, NewEntry, Slot, Written};
 use super::output::Output;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
 use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::code::PublishRefusal;
 use crate::rng::Entropy;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Recording, TopicId, new_run};
+use crate::station::types::{
+    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId, new_run,
+};
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{NUMBER_LIMIT, Position};
+use crate::wire::{NUMBER_LIMIT, Position, Publication};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
 /// cluster enough time to elect a leader.
@@ -37,6 +44,10 @@ const OUTAGE: Duration = Duration::from_secs(15);
 /// A station appends an empty entry to a log that has been silent for this long. That reveals an
 /// outage, and keeps the positions of idle subscribers from ageing out of the log.
 const HEARTBEAT: Duration = Duration::from_secs(5);
+/// The wait before a station tries a full log again.
+const RETRY_FULL: Duration = Duration::from_secs(1);
+/// The reason in the report of anything in a log that is not a valid publication.
+pub(in crate::station) const INVALID_ENTRY: &str = "backbone_entry_invalid";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Follower {
@@ -62,9 +73,14 @@ pub(in crate::station) struct ExternalLog {
     cache: Cache,
     recent: Recent,
     readers: Readers,
+    /// `None` if the log has no history.
+    last_values: Option<LastValues>,
     follower: Follower,
     read: Read,
+    /// The subscribers and the last values take turns to read.
+    filled_last: bool,
     is_available: bool,
+    has_room: bool,
     budget: usize,
     /// Differs between stations, so that one heartbeat usually serves them all.
     heartbeat: Duration,
@@ -90,9 +106,12 @@ impl ExternalLog {
             cache: Cache::new(budget),
             recent: Recent::default(),
             readers: Readers::new(new_run(entropy)),
+            last_values: None,
             follower: Follower::NotStarted,
             read: Read::Idle,
+            filled_last: false,
             is_available: true,
+            has_room: true,
             budget,
             heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
             deadline: now,
@@ -100,6 +119,15 @@ impl ExternalLog {
             outages: 0,
             resets: 0,
         }
+    }
+
+    /// Serves the history of a log that keeps its entries for `age`.
+    pub(super) fn keep(&mut self, age: Duration) {
+        self.last_values = Some(LastValues::new(age, self.budget));
+    }
+
+    pub(super) fn is_writable(&self) -> bool {
+        self.is_available && self.has_room
     }
 
     /// Prepares for an append, which the log must answer in time.
@@ -116,7 +144,7 @@ impl ExternalLog {
             return None;
         }
         if matches!(self.read, Read::Idle)
-            && let Some(from) = self.readers.poll_read()
+            && let Some(from) = self.next_read()
         {
             self.read = Read::From(from);
             return Some(Request::Read { realm, from });
@@ -125,8 +153,48 @@ impl ExternalLog {
         Some(Request::Append { realm, bytes })
     }
 
+    fn next_read(&mut self) -> Option<u64> {
+        let fill = self.last_values.as_ref();
+        let fill = fill.and_then(|values| values.next_read(&self.cache));
+        let is_readers_turn = fill.is_none() || self.filled_last;
+        let wanted = is_readers_turn.then(|| self.readers.poll_read()).flatten();
+        self.filled_last = wanted.is_none();
+        wanted.or(fill)
+    }
+
     pub(in crate::station) fn handle_appended(&mut self, stored: bool) {
         self.appends.handle_appended(stored);
+    }
+
+    /// Gives up the waiting entries. Nobody can append, so the station already has the whole log.
+    pub(in crate::station) fn handle_full(&mut self, now: Instant) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        self.appends.handle_appended(false);
+        self.abandon(&mut effects);
+        self.deadline = now.saturating_add(RETRY_FULL);
+        if let Some(end) = self.cache.end() {
+            self.readers
+                .handle_synced(now, (u64::MAX, end), &self.cache, &mut effects);
+        }
+        self.is_available = true;
+        if core::mem::take(&mut self.has_room) {
+            effects.push(Effect::Report(DeliveryInterrupted, "backbone_full"));
+        }
+        effects
+    }
+
+    pub(in crate::station) fn handle_limit(&mut self, max_entry: usize) -> Vec<Effect> {
+        let refused = self.appends.limit(max_entry).into_iter();
+        let limit = self.appends.max_object();
+        refused
+            .map(|origin| Effect::TooLarge(origin, limit))
+            .collect()
+    }
+
+    pub(in crate::station) fn handle_transferring(&mut self, now: Instant) {
+        if self.appends.bytes() > 0 {
+            self.deadline = now.saturating_add(OUTAGE);
+        }
     }
 
     pub(in crate::station) fn handle_following(&mut self, now: Instant) {
@@ -147,23 +215,29 @@ impl ExternalLog {
     ) -> Vec<Effect> {
         let mut effects = Vec::new();
         if entry.sequence >= NUMBER_LIMIT / OFFSETS
-            || !self.check_continuity(entry, entropy, &mut effects)
+            || !self.check_continuity(now, entry, entropy, &mut effects)
         {
             return effects;
         }
         let own = self.appends.confirm(&entry.bytes);
-        let verified = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
+        let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
-        self.announce(&verified, origins, subscribers, &mut effects);
-        self.cache.push(verified);
+        self.announce(&parsed, origins, subscribers, &mut effects);
+        // The head may hold what a node published right after its `subscribe`.
+        let live = Place::new(&parsed, 0);
+        self.cache.push(parsed);
+        if let Some(values) = &mut self.last_values {
+            values.follow(&self.cache);
+        }
         if let Some(own) = own {
             self.deadline = now.saturating_add(OUTAGE);
             self.readers
-                .handle_synced(now, own.number, &self.cache, &mut effects);
+                .handle_synced(now, (own.number, live), &self.cache, &mut effects);
             if self.readers.is_syncing(own.number) {
                 self.appends.begin();
             }
-            if !core::mem::replace(&mut self.is_available, true) {
+            if !self.is_writable() {
+                (self.is_available, self.has_room) = (true, true);
                 effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
             }
         }
@@ -176,6 +250,7 @@ impl ExternalLog {
     /// Starts afresh unless `entry` continues the cached log. Returns whether the entry is new.
     fn check_continuity(
         &mut self,
+        now: Instant,
         entry: &Entry,
         entropy: &mut Entropy,
         effects: &mut Vec<Effect>,
@@ -194,7 +269,12 @@ impl ExternalLog {
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
             self.recent = Recent::default();
+            self.last_values.iter_mut().for_each(LastValues::clear);
             self.appends.resend(|_| true);
+            // Other stations, and this one after a restart, learn of the rollback from the log.
+            if floor.is_some() {
+                self.timed_appends(now).mark(head.stored_at);
+            }
             if let Read::From(_) = self.read {
                 self.read = Read::Outdated;
             }
@@ -207,17 +287,22 @@ impl ExternalLog {
     /// Wakes the subscribers of a new entry, and answers its publishers.
     fn announce(
         &mut self,
-        entry: &VerifiedEntry,
+        entry: &ParsedEntry,
         origins: &[Option<Origin>],
         subscribers: impl Fn(&str) -> Vec<CursorId>,
         effects: &mut Vec<Effect>,
     ) {
         if entry.damaged {
             self.report_invalid(effects);
-            if let Some(end) = self.cache.end() {
-                self.readers
-                    .wake_all(effects, |reader| reader.add_unread(end, u64::MAX, 0));
-            }
+        }
+        if let Some(until) = entry.lost_until {
+            self.appends.handle_marked(until);
+        }
+        if let Some(end) = self.cache.end()
+            && (entry.damaged || entry.lost_until.is_some())
+        {
+            self.readers
+                .wake_all(effects, |reader| reader.add_unread(end, u64::MAX, 0));
         }
         let mut place = Place::new(entry, 0);
         let mut origins = origins.iter();
@@ -243,7 +328,7 @@ impl ExternalLog {
 
     fn report_invalid(&mut self, effects: &mut Vec<Effect>) {
         self.invalid_entries += 1;
-        effects.push(Effect::Report(DeliveryGap, "backbone_entry_invalid"));
+        effects.push(Effect::Report(DeliveryGap, INVALID_ENTRY));
     }
 
     pub(in crate::station) fn handle_read(
@@ -266,9 +351,17 @@ impl ExternalLog {
             for _ in page.iter().filter(|entry| entry.damaged) {
                 self.report_invalid(&mut effects);
             }
+            if let Some(values) = &mut self.last_values {
+                values.handle_page(from, &page, &self.cache);
+                if values.next_read(&self.cache).is_none() {
+                    self.readers.handle_filled(&mut effects);
+                }
+            }
+            let has_failed = page.is_empty();
             self.cache.add_page(page.into_iter());
+            let read = Answered { from, has_failed };
             self.readers
-                .handle_read(now, from, &self.cache, &mut effects);
+                .handle_read(now, read, &self.cache, &mut effects);
         }
         effects
     }
@@ -283,24 +376,49 @@ impl ExternalLog {
         }
         if self.appends.bytes() > 0 {
             effects.push(Effect::Withdraw(self.realm));
-            let links: BTreeSet<_> = self.appends.abandon().collect();
-            effects.extend(links.into_iter().map(Effect::Undecided));
+            self.abandon(effects);
             if core::mem::take(&mut self.is_available) {
                 self.outages += 1;
                 effects.push(Effect::Report(DeliveryInterrupted, "backbone_unavailable"));
             }
         }
-        self.timed_appends(now).begin();
+        self.timed_appends(now).begin_again();
+    }
+
+    fn abandon(&mut self, effects: &mut Vec<Effect>) {
+        let links: BTreeSet<_> = self.appends.abandon().collect();
+        effects.extend(links.into_iter().map(Effect::Undecided));
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.appends.bytes() + self.cache.memory() + self.recent.memory() + self.readers.memory()
+        self.last_values.as_ref().map_or(0, LastValues::memory)
+            + self.appends.bytes()
+            + self.cache.memory()
+            + self.recent.memory()
+            + self.readers.memory()
     }
 }
 
 impl Log for ExternalLog {
     fn is_available(&self) -> bool {
         self.is_available
+    }
+
+    fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
+        let limit = self.appends.max_object();
+        if !self.is_available {
+            Some(PublishRefusal::Draining.into())
+        } else if publication.one {
+            None
+        } else if publication.bytes.len() > limit {
+            Some(Rejection::at_limit(PublishRefusal::TooLarge, limit))
+        } else {
+            (!self.has_room).then(|| PublishRefusal::NotStored.into())
+        }
+    }
+
+    fn has_history(&self) -> bool {
+        self.last_values.is_some()
     }
 
     fn is_full(&self) -> bool {
@@ -363,7 +481,13 @@ impl Log for ExternalLog {
         _: &dyn RealmIndex,
         out: &mut Output<'_>,
     ) -> Written {
-        let stop = self.readers.write(id, cursor, &self.cache, out);
+        let log = View {
+            cache: &self.cache,
+            last_values: self.last_values.as_ref(),
+        };
+        let faults = out.faults.len();
+        let stop = self.readers.write(id, cursor, log, out);
+        self.invalid_entries += (out.faults.len() - faults) as u64;
         Written {
             has_more: stop == Some(Stop::OutputFull),
             is_caught_up: stop == Some(Stop::CaughtUp),

@@ -7,7 +7,9 @@ use crate::RealmId;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Recording, TopicId};
+use crate::station::types::{
+    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId,
+};
 use crate::time::Now;
 use crate::wire::{Position, Publication, Via};
 
@@ -17,8 +19,13 @@ pub(in crate::station) trait Log {
     fn is_available(&self) -> bool;
 
     /// Why the log refuses a publication at present, if it does.
-    fn refusal(&self, _: &Publication<'_>) -> Option<PublishRefusal> {
-        (!self.is_available()).then_some(PublishRefusal::Draining)
+    fn refusal(&self, _: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
+        (!self.is_available()).then(|| PublishRefusal::Draining.into())
+    }
+
+    /// Whether a subscription may ask for history.
+    fn has_history(&self) -> bool {
+        false
     }
 
     /// Whether a publication must wait until earlier ones are stored.

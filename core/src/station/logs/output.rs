@@ -6,10 +6,11 @@ use bytes::Bytes;
 
 use crate::NodeId;
 use crate::action::COPIED_BODY;
-use crate::code::SkipReason;
+use crate::code::{ObjectFault, SkipReason};
 use crate::credit::Credit;
 use crate::station::cursor::Cursor;
 use crate::time::{Duration, Now};
+use crate::verifier::Verifier;
 use crate::wire::{
     Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Position, Progress, Skipped, Via,
     event_head,
@@ -19,6 +20,8 @@ use crate::wire::{
 const MAX_BYTES: usize = 16 * 1024;
 /// The longest event that is copied instead of shared.
 const MAX_COPIED: usize = EventStart::MOST + EVENT_REST + COPIED_BODY;
+/// A replay sends a `progress` after this many bytes, so that the subscriber's floor rises.
+pub(super) const PROGRESS_BYTES: usize = 512 * 1024;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct OutputCounts {
@@ -53,6 +56,10 @@ pub(in crate::station) struct Output<'a> {
     /// No frame may be written after this is set.
     pub(in crate::station) shared: Option<Bytes>,
     pub(super) counts: &'a mut OutputCounts,
+    /// For a log that verifies a publication when it first sends it.
+    pub(super) verifier: &'a mut Verifier,
+    /// Why such publications were invalid.
+    pub(in crate::station) faults: Vec<ObjectFault>,
     before: usize,
     end: usize,
 }
@@ -65,6 +72,7 @@ impl<'a> Output<'a> {
         max_object: usize,
         bytes: &'a mut Vec<u8>,
         counts: &'a mut OutputCounts,
+        verifier: &'a mut Verifier,
     ) -> Self {
         let before = bytes.len();
         let room = bytes.capacity() - before;
@@ -76,6 +84,8 @@ impl<'a> Output<'a> {
             bytes,
             shared: None,
             counts,
+            verifier,
+            faults: Vec::new(),
             before,
             end: before + room.min(MAX_BYTES),
         }

@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::entry::{self, LENGTH_BYTES, MAX_PUBLICATIONS};
+use super::entry::{self, ENTRY_OVERHEAD, LENGTH_BYTES, MAX_PUBLICATIONS};
 use crate::station::types::Origin;
-use crate::{LinkId, RunId};
+use crate::{LinkId, RunId, WallMs};
 
 /// An entry exceeds this length only if it has a single publication.
 const TARGET_BYTES: usize = 256 * 1024;
@@ -27,7 +27,10 @@ pub(super) struct Unconfirmed {
 #[derive(Debug)]
 pub(super) struct Appends {
     writer: RunId,
+    /// The longest entry that the log accepts.
     max_entry: usize,
+    /// The time for a marker that has not been read back.
+    unmarked: Option<WallMs>,
     /// The entry that is being filled. It is empty if none has begun.
     open: Vec<u8>,
     open_number: u64,
@@ -41,7 +44,8 @@ impl Appends {
     pub(super) fn new(writer: RunId, max_entry: usize) -> Self {
         Self {
             writer,
-            max_entry: max_entry.min(TARGET_BYTES),
+            max_entry,
+            unmarked: None,
             open: Vec::new(),
             open_number: 0,
             open_origins: Vec::new(),
@@ -62,13 +66,63 @@ impl Appends {
 
     pub(super) fn push(&mut self, origin: Option<Origin>, object: &[u8]) {
         if self.open_origins.len() == MAX_PUBLICATIONS
-            || self.open.len() + LENGTH_BYTES + object.len() > self.max_entry
+            || self.open.len() + LENGTH_BYTES + object.len() > self.max_entry.min(TARGET_BYTES)
         {
             self.close();
         }
         self.begin();
         entry::push(&mut self.open, object);
         self.open_origins.push(origin);
+    }
+
+    /// Appends a marker in an entry of its own, and repeats that until one is read back.
+    pub(super) fn mark(&mut self, until: WallMs) {
+        let until = self.unmarked.map_or(until, |earlier| earlier.max(until));
+        self.unmarked = Some(until);
+        self.close();
+        self.push(None, &entry::marker(until));
+        self.close();
+    }
+
+    pub(super) fn handle_marked(&mut self, until: WallMs) {
+        self.unmarked.take_if(|unmarked| *unmarked <= until);
+    }
+
+    /// Like `begin`, after `abandon`.
+    pub(super) fn begin_again(&mut self) {
+        match self.unmarked {
+            Some(until) => self.mark(until),
+            None => drop(self.begin()),
+        }
+    }
+
+    pub(super) fn max_object(&self) -> usize {
+        self.max_entry.saturating_sub(ENTRY_OVERHEAD)
+    }
+
+    /// Changes the limit, and returns the origins of the publications that no longer fit.
+    pub(super) fn limit(&mut self, max_entry: usize) -> Vec<Origin> {
+        self.max_entry = max_entry;
+        self.close();
+        let first = self
+            .closed
+            .iter()
+            .position(|entry| entry.bytes.len() > max_entry);
+        let mut refused = Vec::new();
+        // The later entries are rebuilt too, so that they stay behind.
+        for old in self.closed.split_off(first.unwrap_or(self.closed.len())) {
+            self.closed_bytes -= old.bytes.len();
+            self.begin();
+            let objects = entry::split(&old.bytes).unwrap_or_default();
+            for (object, origin) in objects.into_iter().zip(old.origins) {
+                match object.len() <= self.max_object() {
+                    true => self.push(origin, object),
+                    false => refused.extend(origin),
+                }
+            }
+            self.close();
+        }
+        refused
     }
 
     fn close(&mut self) {

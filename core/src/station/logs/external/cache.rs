@@ -6,7 +6,7 @@
 
 use alloc::collections::VecDeque;
 
-use super::entry::{Item, OFFSETS, VerifiedEntry};
+use super::entry::{Item, OFFSETS, ParsedEntry};
 use crate::{RunId, WallMs, topic};
 
 const MAX_PAGES: usize = 64;
@@ -23,7 +23,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    pub(super) fn new(entry: &VerifiedEntry, index: usize) -> Self {
+    pub(super) fn new(entry: &ParsedEntry, index: usize) -> Self {
         Self {
             sequence: entry.sequence,
             index,
@@ -51,6 +51,8 @@ pub(super) enum Step<'a> {
     Item(&'a Item),
     /// Something that was stored after this time is missing or invalid.
     Loss(WallMs),
+    /// A station has noticed that the log lost entries which were stored up to this time.
+    Rollback(WallMs),
     /// The place is at the end of the log.
     End,
     /// The place's entry must be read from the log.
@@ -61,18 +63,18 @@ pub(super) enum Step<'a> {
 
 #[derive(Debug, Default)]
 struct Segment {
-    entries: VecDeque<VerifiedEntry>,
+    entries: VecDeque<ParsedEntry>,
     memory: usize,
 }
 
 impl Segment {
-    fn push(&mut self, entry: VerifiedEntry) {
+    fn push(&mut self, entry: ParsedEntry) {
         self.memory += entry.memory;
         self.entries.push_back(entry);
     }
 
     /// An entry and its successor.
-    fn find(&self, sequence: u64) -> Option<(&VerifiedEntry, Option<&VerifiedEntry>)> {
+    fn find(&self, sequence: u64) -> Option<(&ParsedEntry, Option<&ParsedEntry>)> {
         let found = self
             .entries
             .binary_search_by_key(&sequence, |entry| entry.sequence);
@@ -128,7 +130,24 @@ impl Cache {
         Some(Place::new(firsts.min_by_key(|entry| entry.sequence)?, 0))
     }
 
-    pub(super) fn push(&mut self, entry: VerifiedEntry) {
+    /// In each segment, the last entry that was stored before a time, and the first that was not.
+    pub(super) fn around(&self, time: WallMs) -> impl Iterator<Item = [Option<&ParsedEntry>; 2]> {
+        self.pages.iter().chain([&self.tail]).map(move |segment| {
+            let index = segment
+                .entries
+                .partition_point(|entry| entry.stored_at < time);
+            [index.checked_sub(1), Some(index)].map(|index| segment.entries.get(index?))
+        })
+    }
+
+    /// The entries of the tail from a number on, or none if the tail begins later.
+    pub(super) fn tail_from(&self, sequence: u64) -> impl Iterator<Item = &ParsedEntry> {
+        let entries = &self.tail.entries;
+        let index = entries.binary_search_by_key(&sequence, |entry| entry.sequence);
+        entries.range(index.unwrap_or(entries.len())..)
+    }
+
+    pub(super) fn push(&mut self, entry: ParsedEntry) {
         while self.tail.memory + entry.memory > self.budget
             && let Some(oldest) = self.tail.entries.pop_front()
         {
@@ -137,7 +156,7 @@ impl Cache {
         self.tail.push(entry);
     }
 
-    pub(super) fn add_page(&mut self, entries: impl Iterator<Item = VerifiedEntry>) {
+    pub(super) fn add_page(&mut self, entries: impl Iterator<Item = ParsedEntry>) {
         let mut page = Segment::default();
         entries.for_each(|entry| page.push(entry));
         self.pages.truncate(MAX_PAGES - 1);
@@ -148,7 +167,7 @@ impl Cache {
     }
 
     /// An entry and its successor. Only the head is returned without one.
-    fn find(&self, sequence: u64) -> Option<(&VerifiedEntry, Option<&VerifiedEntry>)> {
+    fn find(&self, sequence: u64) -> Option<(&ParsedEntry, Option<&ParsedEntry>)> {
         let mut in_pages = self.pages.iter().filter_map(|page| page.find(sequence));
         self.tail
             .find(sequence)
@@ -159,6 +178,12 @@ impl Cache {
     pub(super) fn confirms(&self, place: &Place) -> Option<bool> {
         self.find(place.sequence)
             .map(|(entry, _)| holds(entry, place))
+    }
+
+    /// When the entry of a place was stored. 0 if it is not cached.
+    pub(super) fn stored_at(&self, place: &Place) -> WallMs {
+        self.find(place.sequence)
+            .map_or(WallMs::new(0), |(entry, _)| entry.stored_at)
     }
 
     /// Moves `place` past the next loss, or past the next publication that matches `filter`.
@@ -182,6 +207,9 @@ impl Cache {
             if next.damaged || next.sequence != entry.sequence + 1 {
                 return Step::Loss(entry.stored_at);
             }
+            if let Some(until) = next.lost_until {
+                return Step::Rollback(until);
+            }
         }
     }
 
@@ -194,6 +222,6 @@ impl Cache {
     }
 }
 
-fn holds(entry: &VerifiedEntry, place: &Place) -> bool {
+fn holds(entry: &ParsedEntry, place: &Place) -> bool {
     place.index <= entry.items.len() && place.check.is_none_or(|check| check == entry.check)
 }

@@ -1,12 +1,16 @@
-//! The layout of a log entry, and its verified form.
+//! The layout of a log entry, and its parsed form.
 //!
 //! ```text
 //! "TIDINGS" ‖ 01 ‖ writer (8) ‖ number (8) ‖ { length (4) ‖ publication }
 //! ```
+//!
+//! A *marker* takes the place of a publication. It says that the log has lost entries which were
+//! stored up to a time: `"ROLLBACK" ‖ Unix ms (8)`.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
@@ -15,11 +19,13 @@ use crate::backbone::Entry;
 use crate::code::ObjectFault;
 use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
+use crate::store::Rank;
 use crate::verifier::Verifier;
 use crate::wire::Publication;
 use crate::{RealmId, RunId, WallMs};
 
 const MAGIC: &[u8; 8] = b"TIDINGS\x01";
+const MARKER: &[u8; 8] = b"ROLLBACK";
 const HEADER_BYTES: usize = 24;
 pub(super) const LENGTH_BYTES: usize = 4;
 /// The bytes that an entry adds to a single publication.
@@ -40,7 +46,16 @@ pub(super) fn push(entry: &mut Vec<u8>, object: &[u8]) {
     entry.extend_from_slice(object);
 }
 
-fn split(entry: &[u8]) -> Option<Vec<&[u8]>> {
+pub(super) fn marker(until: WallMs) -> Vec<u8> {
+    [*MARKER, until.as_millis().to_be_bytes()].concat()
+}
+
+fn parse_marker(object: &[u8]) -> Option<WallMs> {
+    let millis = object.strip_prefix(MARKER)?.try_into().ok()?;
+    Some(WallMs::new(u64::from_be_bytes(millis)))
+}
+
+pub(super) fn split(entry: &[u8]) -> Option<Vec<&[u8]>> {
     let mut rest = entry.get(HEADER_BYTES..)?;
     let mut objects = Vec::new();
     while !rest.is_empty() && objects.len() < MAX_PUBLICATIONS {
@@ -60,7 +75,7 @@ pub(super) fn check(entry: &Entry) -> RunId {
     RunId::new(core::array::from_fn(|index| digest[index]))
 }
 
-/// A verified publication.
+/// A well-formed publication. It is verified when a subscriber first wants it.
 #[derive(Debug)]
 pub(super) struct Item {
     pub(super) object: Bytes,
@@ -70,25 +85,48 @@ pub(super) struct Item {
     pub(super) digest: u128,
     /// Whether the same object is known to stand earlier in the log.
     pub(super) is_copy: bool,
+    pub(super) rank: Option<Rank>,
+    is_verified: AtomicBool,
+}
+
+impl Item {
+    pub(super) fn verify(&self, verifier: &mut Verifier) -> Result<(), ObjectFault> {
+        if !self.is_verified.load(Relaxed) {
+            verifier.verify_object(&self.object)?;
+            self.is_verified.store(true, Relaxed);
+        }
+        Ok(())
+    }
+
+    /// A copy that does not keep the whole entry in memory.
+    pub(super) fn detached(&self) -> Self {
+        Self {
+            object: Bytes::copy_from_slice(&self.object),
+            topic: Arc::clone(&self.topic),
+            is_verified: self.is_verified.load(Relaxed).into(),
+            ..*self
+        }
+    }
 }
 
 #[derive(Debug)]
-pub(super) struct VerifiedEntry {
+pub(super) struct ParsedEntry {
     pub(super) sequence: u64,
     pub(super) check: RunId,
     pub(super) stored_at: WallMs,
     pub(super) items: Vec<Item>,
-    /// Whether the entry held anything but valid publications.
+    /// Whether the entry held anything but well-formed publications and a marker.
     pub(super) damaged: bool,
+    /// The time in its marker.
+    pub(super) lost_until: Option<WallMs>,
     pub(super) memory: usize,
 }
 
-/// Verifies entries.
+/// Parses entries.
 pub(in crate::station) struct Decoder<'a> {
     pub(in crate::station) profile: Profile,
     pub(in crate::station) batch_signatures: bool,
     pub(in crate::station) wall: WallMs,
-    pub(in crate::station) verifier: &'a mut Verifier,
     pub(in crate::station) faults: &'a mut FaultCounts,
 }
 
@@ -100,19 +138,21 @@ impl Decoder<'_> {
         entry: &Entry,
         is_own: bool,
         recent: &mut Recent,
-    ) -> VerifiedEntry {
+    ) -> ParsedEntry {
         // An entry with another layout counts as one malformed publication.
         let objects = split(&entry.bytes).unwrap_or_else(|| alloc::vec![&[][..]]);
         let mut items: Vec<Item> = Vec::with_capacity(objects.len());
         let mut memory =
-            size_of::<VerifiedEntry>() + entry.bytes.len() + objects.len() * size_of::<Item>();
-        for object in &objects {
-            let digest = Sha256::digest(object);
-            let digest = u128::from_be_bytes(core::array::from_fn(|index| digest[index]));
-            let verified = self.verify(realm, object, is_own || recent.contains(digest));
-            let Ok(publication) = verified.inspect_err(|fault| self.faults.add(*fault)) else {
+            size_of::<ParsedEntry>() + entry.bytes.len() + objects.len() * size_of::<Item>();
+        let lost_until = objects.first().and_then(|first| parse_marker(first));
+        let objects = &objects[usize::from(lost_until.is_some())..];
+        for object in objects {
+            let parsed = self.parse(realm, object);
+            let Ok(publication) = parsed.inspect_err(|fault| self.faults.add(*fault)) else {
                 continue;
             };
+            let digest = Sha256::digest(object);
+            let digest = u128::from_be_bytes(core::array::from_fn(|index| digest[index]));
             let topic = match items.last() {
                 Some(last) if *last.topic == *publication.topic => Arc::clone(&last.topic),
                 _ => {
@@ -126,31 +166,26 @@ impl Decoder<'_> {
                 expires_at: publication.expires_at(),
                 digest,
                 is_copy: !recent.insert(digest),
+                rank: Rank::of(&publication),
+                is_verified: is_own.into(),
             });
         }
-        VerifiedEntry {
+        ParsedEntry {
             sequence: entry.sequence,
             check: check(entry),
             stored_at: entry.stored_at.min(self.wall),
             damaged: items.len() < objects.len(),
+            lost_until,
             items,
             memory,
         }
     }
 
-    fn verify<'a>(
-        &mut self,
-        realm: RealmId,
-        object: &'a [u8],
-        is_known: bool,
-    ) -> Result<Publication<'a>, ObjectFault> {
+    fn parse<'a>(&self, realm: RealmId, object: &'a [u8]) -> Result<Publication<'a>, ObjectFault> {
         let publication = Publication::parse(object, self.profile)?;
         let wrong_form = publication.batch.is_some() && !self.batch_signatures;
         if publication.realm != realm || publication.one || wrong_form {
             return Err(ObjectFault::Malformed);
-        }
-        if !is_known {
-            self.verifier.verify(&publication)?;
         }
         Ok(publication)
     }
@@ -164,10 +199,6 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    fn contains(&self, digest: u128) -> bool {
-        self.newer.contains(&digest) || self.older.contains(&digest)
-    }
-
     /// Returns whether the digest is new.
     pub(super) fn insert(&mut self, digest: u128) -> bool {
         if self.newer.len() == RECENT {

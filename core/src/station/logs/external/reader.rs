@@ -1,14 +1,25 @@
 //! The place of one accepted subscription in the log, and the frames that it sends.
 
+use alloc::sync::Arc;
+
 use super::cache::{Cache, Place, Step};
 use super::entry::{Item, Recent};
+use super::last_values::LastValues;
 use super::resume::Replay;
-use crate::RunId;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::losses::{Losses, OpenLoss, age};
-use crate::station::logs::output::Output;
+use crate::station::logs::output::{Output, PROGRESS_BYTES};
 use crate::wire::{Freshness, Position, Via};
+use crate::{RunId, WallMs, topic};
+
+/// The parts of a log that its readers see.
+#[derive(Clone, Copy)]
+pub(super) struct View<'a> {
+    pub(super) cache: &'a Cache,
+    /// `None` if the log has no history.
+    pub(super) last_values: Option<&'a LastValues>,
+}
 
 /// Why a reader has stopped writing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +29,8 @@ pub(super) enum Stop {
     CaughtUp,
     /// The entry with this number must be read first.
     Needs(u64),
+    /// The station has not found all last values yet.
+    Filling,
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +45,14 @@ pub(super) struct Reader {
     replayed: Option<Recent>,
     /// The end of a replay after which the subscriber is still behind.
     progress_at: Option<u64>,
+    /// The offset after which `replayed` is due.
+    replay_end: Option<u64>,
+    /// While the reader sends last values, the last topic that it has passed.
+    last_topic: Option<Arc<str>>,
+    /// The bytes of history that were sent since the last `progress`.
+    unconfirmed: usize,
+    /// A rollback concerns the subscriber only if it lost entries from this time on.
+    began: WallMs,
     losses: Losses,
     /// The matching publications since the subscription was accepted.
     pub(super) published: u64,
@@ -45,6 +66,7 @@ impl Reader {
             place: Some(from),
             last_wanted: u64::MAX,
             announced: from.check,
+            began: from.stored_at,
             ..Self::default()
         }
     }
@@ -56,6 +78,26 @@ impl Reader {
             progress_at: (!replay.is_complete).then_some(replay.until),
             ..Self::new(replay.from)
         }
+    }
+
+    /// The subscriber is not owed what was stored before this time, or has a gap for it.
+    pub(super) fn beginning_at(self, began: WallMs) -> Self {
+        Self { began, ..self }
+    }
+
+    pub(super) fn after_loss(self, loss: Option<OpenLoss>) -> Self {
+        let losses = Losses(loss);
+        Self { losses, ..self }
+    }
+
+    /// Makes this a reader of the history up to `end`.
+    pub(super) fn read_history(&mut self, end: Place, wants_last_values: bool) {
+        self.replay_end = Some(end.offset());
+        self.last_topic = wants_last_values.then(|| "".into());
+    }
+
+    pub(super) fn is_filling(&self) -> bool {
+        self.last_topic.is_some()
     }
 
     /// Records new output with `count` publications between a place and an offset.
@@ -78,8 +120,10 @@ impl Reader {
         }
     }
 
-    pub(super) fn write(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
-        let stop = self.write_events(to, cache, out);
+    pub(super) fn write(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) -> Stop {
+        let cache = log.cache;
+        let stop = self.write_last_values(to, log, out);
+        let stop = stop.unwrap_or_else(|| self.write_events(to, cache, out));
         // A loss may continue on the next page.
         if stop == Stop::CaughtUp || to.progress_due {
             self.losses.write(to, out);
@@ -92,15 +136,62 @@ impl Reader {
         stop
     }
 
+    /// Returns `None` once the stream may follow.
+    fn write_last_values(
+        &mut self,
+        to: &mut Cursor,
+        log: View<'_>,
+        out: &mut Output<'_>,
+    ) -> Option<Stop> {
+        let (after, values) = self.last_topic.clone().zip(log.last_values)?;
+        if values.next_read(log.cache).is_some() {
+            return Some(Stop::Filling);
+        }
+        let (start, oldest) = (self.place?.offset(), values.oldest(out.now.wall));
+        for value in values.after(&after) {
+            // The stream has the last values that have changed meanwhile.
+            if value.place.offset() <= start
+                && value.place.stored_at >= oldest
+                && topic::matches(to.filter(), &value.item.topic)
+            {
+                if out.is_full() || !out.credit.is_left() {
+                    return Some(Stop::OutputFull);
+                }
+                if self.may_send(to, value.place, &value.item, out) {
+                    out.event(to, Via::Mesh, 0, &value.item.object);
+                }
+                self.last_topic = Some(Arc::clone(&value.item.topic));
+            }
+        }
+        if values.is_incomplete(out.now.wall) {
+            self.losses.add(to, OpenLoss::unknown(oldest), out);
+        }
+        (self.last_topic, self.replay_end) = (None, log.cache.end().map(|end| end.offset()));
+        None
+    }
+
+    /// Sends the `progress` that ends a count or a replay, or that is due after many bytes.
+    /// `offset` is how far the reader has come.
+    fn write_milestones(
+        &mut self,
+        to: &mut Cursor,
+        place: Place,
+        offset: u64,
+        out: &mut Output<'_>,
+    ) {
+        let is_counted = self.progress_at.take_if(|end| offset >= *end).is_some();
+        let is_replayed = self.replay_end.take_if(|end| offset >= *end).is_some();
+        if is_counted || is_replayed || self.unconfirmed >= PROGRESS_BYTES {
+            self.write_progress(to, place, out);
+        }
+        if is_replayed {
+            out.replayed(to);
+        }
+    }
+
     fn write_events(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
         while let Some(mut place) = self.place.filter(|place| place.offset() < self.last_wanted) {
-            if self
-                .progress_at
-                .take_if(|end| place.offset() >= *end)
-                .is_some()
-            {
-                self.write_progress(to, place, out);
-            }
+            self.write_milestones(to, place, place.offset(), out);
             if out.is_full() {
                 return Stop::OutputFull;
             }
@@ -112,6 +203,12 @@ impl Reader {
             match step {
                 Step::Item(item) => self.write_item(to, place, item, out),
                 Step::Loss(since) => self.losses.add(to, OpenLoss::unknown(since), out),
+                Step::Rollback(until) if self.began <= until => {
+                    let loss = OpenLoss::unknown(self.began);
+                    self.began = until.saturating_add(1);
+                    self.losses.add(to, loss, out);
+                }
+                Step::Rollback(_) => {}
                 Step::Uncached => return Stop::Needs(place.sequence),
                 Step::Changed => {
                     self.losses.add(to, OpenLoss::unknown(place.stored_at), out);
@@ -119,6 +216,9 @@ impl Reader {
                 }
                 Step::End => break,
             }
+        }
+        if let Some(end) = self.replay_end.and(cache.end()) {
+            self.write_milestones(to, end, u64::MAX, out);
         }
         (self.place, self.last_wanted, self.replayed, self.lag) = (None, 0, None, 0);
         Stop::CaughtUp
@@ -130,21 +230,46 @@ impl Reader {
             return;
         }
         self.lag = self.lag.saturating_sub(1);
-        let loss = |reason| OpenLoss::one(place.stored_at, reason);
-        if Freshness::at(out.now.wall).is_expired(item.expires_at) {
-            self.losses.add(to, loss(SkipReason::Expired), out);
-        } else if item.object.len() > out.max_object {
-            self.losses.add(to, loss(SkipReason::TooLarge), out);
-        } else {
-            self.losses.write(to, out);
+        if Freshness::at(to.floor().unwrap_or(out.now.wall)).is_expired(item.expires_at) {
+            // History passes over what had expired at its start.
+            if to.floor().is_none() {
+                let loss = OpenLoss::one(place.stored_at, SkipReason::Expired);
+                self.losses.add(to, loss, out);
+            }
+        } else if self.may_send(to, place, item, out) {
             let index = place.index - 1;
             self.write_checkpoint(to, Place { index, ..place }, out);
+            self.unconfirmed += to.floor().map_or(0, |_| item.object.len());
             out.event(to, Via::Mesh, place.offset(), &item.object);
         }
     }
 
+    /// Verifies a publication, and records its loss unless its event may follow.
+    fn may_send(
+        &mut self,
+        to: &mut Cursor,
+        place: Place,
+        item: &Item,
+        out: &mut Output<'_>,
+    ) -> bool {
+        let loss = match item.verify(out.verifier) {
+            Ok(()) if item.object.len() <= out.max_object => {
+                self.losses.write(to, out);
+                return true;
+            }
+            Ok(()) => OpenLoss::one(place.stored_at, SkipReason::TooLarge),
+            Err(fault) => {
+                out.faults.push(fault);
+                OpenLoss::unknown(place.stored_at)
+            }
+        };
+        self.losses.add(to, loss, out);
+        false
+    }
+
     fn write_progress(&mut self, to: &mut Cursor, place: Place, out: &mut Output<'_>) {
         self.losses.write(to, out);
+        self.unconfirmed = 0;
         self.write_checkpoint(to, place, out);
         out.progress(to, place.offset(), age(out.now.wall, place.stored_at));
     }

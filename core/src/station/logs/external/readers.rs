@@ -5,8 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::cache::{Cache, Place};
-use super::reader::{Reader, Stop};
+use super::reader::{Reader, Stop, View};
 use super::resume::{Resume, Verdict};
+use super::search::{Answered, Search};
 use crate::RunId;
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
@@ -14,7 +15,7 @@ use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};
 use crate::time::{Instant, WallMs};
-use crate::wire::{Position, ResumeOutcome};
+use crate::wire::{History, Position, ResumeOutcome};
 
 /// Each resume scans the cache, so a crowd of them must not start in one call.
 const RESUMES_PER_ENTRY: usize = 32;
@@ -26,6 +27,8 @@ enum State {
     Syncing(u64, Option<Position>),
     /// The place is where reading starts if the resume fails.
     Resuming(Resume, Place),
+    /// Looks for the start of its history. The place is where that history ends.
+    Searching(Search, Place),
     Reading(Reader),
 }
 
@@ -36,6 +39,7 @@ struct Subscription {
     checked: bool,
     /// The time from which a paced subscription wants what is left after a failed resume.
     since: Option<WallMs>,
+    history: Option<History>,
     state: State,
 }
 
@@ -91,6 +95,7 @@ impl Readers {
             filter: Arc::clone(&to.key.1),
             checked: to.support.checked_positions,
             since: to.pacing.map(|pacing| pacing.since),
+            history: to.pacing.and_then(|pacing| pacing.history),
             state: State::Syncing(sync, resume),
         };
         self.table.insert(cursor, subscription);
@@ -104,17 +109,15 @@ impl Readers {
         self.blocked.remove(&cursor);
     }
 
-    /// Starts the subscriptions that waited for the station's entry `number`, which is the head.
+    /// Starts the subscriptions that waited for the station's entry `number`. Their live
+    /// streams begin at `live`, in the head.
     pub(super) fn handle_synced(
         &mut self,
         now: Instant,
-        number: u64,
+        (number, live): (u64, Place),
         cache: &Cache,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(end) = cache.end() else { return };
-        // The head may hold what the node published right after its `subscribe`.
-        let live = Place { index: 0, ..end };
         let mut resumes = 0;
         let starts = |(sync, cursor): &(u64, CursorId)| {
             let state = self.table.get(cursor).map(|found| &found.state);
@@ -126,6 +129,8 @@ impl Readers {
         for (_, cursor) in starting {
             let Some(&mut Subscription {
                 checked,
+                since,
+                history,
                 ref mut state,
                 ..
             }) = self.table.get_mut(&cursor)
@@ -133,18 +138,23 @@ impl Readers {
                 continue;
             };
             let State::Syncing(_, Some(position)) = *state else {
-                self.accept(
-                    cursor,
-                    Reader::new(live),
-                    live,
-                    ResumeOutcome::None,
-                    effects,
-                );
+                if let (Some(History::Since), Some(since)) = (history, since) {
+                    *state = State::Searching(Search::new(since, live), live);
+                    self.search(cursor, cache, None, effects);
+                } else {
+                    self.accept(
+                        cursor,
+                        Reader::new(live),
+                        [live; 2],
+                        ResumeOutcome::None,
+                        effects,
+                    );
+                }
                 continue;
             };
             let from = Place::at_offset(position.offset, checked.then_some(position.run));
             if (checked || position.run == self.run)
-                && (self.floor..=end.sequence).contains(&from.sequence)
+                && (self.floor..=live.sequence).contains(&from.sequence)
             {
                 *state = State::Resuming(Resume::new(now, from), live);
                 self.resume(now, cursor, cache, None, effects);
@@ -178,10 +188,39 @@ impl Readers {
                     let outcome = ResumeOutcome::Resumed {
                         count: replay.count,
                     };
-                    self.accept(cursor, Reader::replaying(&replay), end, outcome, effects);
+                    self.accept(
+                        cursor,
+                        Reader::replaying(&replay),
+                        [end, live],
+                        outcome,
+                        effects,
+                    );
                 }
                 Verdict::Expired(from) => self.expire(cursor, from, live, cache, effects),
                 Verdict::Needs(sequence) => {
+                    self.blocked.insert(cursor, sequence);
+                }
+            }
+        }
+    }
+
+    fn search(
+        &mut self,
+        cursor: CursorId,
+        cache: &Cache,
+        read: Option<Answered>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(subscription) = self.table.get_mut(&cursor)
+            && let State::Searching(ref mut search, live) = subscription.state
+        {
+            match search.advance(cache, read) {
+                Ok((start, loss)) => {
+                    let since = subscription.since.unwrap_or_default();
+                    let reader = Reader::new(start).beginning_at(since).after_loss(loss);
+                    self.accept(cursor, reader, [start, live], ResumeOutcome::None, effects);
+                }
+                Err(sequence) => {
                     self.blocked.insert(cursor, sequence);
                 }
             }
@@ -202,24 +241,29 @@ impl Readers {
         let start = start.unwrap_or(live);
         let oldest = start.offset() + 1;
         let outcome = ResumeOutcome::Expired { oldest };
-        self.accept(cursor, Reader::new(start), start, outcome, effects);
+        let reader = Reader::new(start).beginning_at(live.stored_at.saturating_add(1));
+        self.accept(cursor, reader, [start, live], outcome, effects);
     }
 
+    /// Answers with the position of `answered`. A history ends at `live`.
     fn accept(
         &mut self,
         cursor: CursorId,
-        reader: Reader,
-        live: Place,
+        mut reader: Reader,
+        [answered, live]: [Place; 2],
         resume: ResumeOutcome,
         effects: &mut Vec<Effect>,
     ) {
         if let Some(subscription) = self.table.get_mut(&cursor) {
+            if let Some(history) = subscription.history {
+                reader.read_history(live, history == History::Last);
+            }
             let position = Position {
-                run: live
+                run: answered
                     .check
                     .filter(|_| subscription.checked)
                     .unwrap_or(self.run),
-                offset: live.offset(),
+                offset: answered.offset(),
             };
             effects.push(Effect::Attached(cursor, Attached { position, resume }));
             subscription.state = State::Reading(reader);
@@ -237,17 +281,20 @@ impl Readers {
         Some(*sequence)
     }
 
-    /// Retries the blocked subscriptions after a read from the number `read`.
+    /// Retries the blocked subscriptions after a read.
     pub(super) fn handle_read(
         &mut self,
         now: Instant,
-        read: u64,
+        read: Answered,
         cache: &Cache,
         effects: &mut Vec<Effect>,
     ) {
         for cursor in core::mem::take(&mut self.blocked).into_keys() {
-            self.wake(cursor, effects, |reader| reader.skip_if_gone(cache, read));
-            self.resume(now, cursor, cache, Some(read), effects);
+            self.wake(cursor, effects, |reader| {
+                reader.skip_if_gone(cache, read.from)
+            });
+            self.resume(now, cursor, cache, Some(read.from), effects);
+            self.search(cursor, cache, Some(read), effects);
         }
     }
 
@@ -268,12 +315,21 @@ impl Readers {
         }
     }
 
+    /// Wakes the readers that wait for the last values.
+    pub(super) fn handle_filled(&self, effects: &mut Vec<Effect>) {
+        for (cursor, subscription) in &self.table {
+            if matches!(&subscription.state, State::Reading(reader) if reader.is_filling()) {
+                effects.push(Effect::Wake(*cursor));
+            }
+        }
+    }
+
     /// Writes the frames of one subscription. Returns `None` before its acceptance.
     pub(super) fn write(
         &mut self,
         id: CursorId,
         cursor: &mut Cursor,
-        cache: &Cache,
+        log: View<'_>,
         out: &mut Output<'_>,
     ) -> Option<Stop> {
         let Some(State::Reading(reader)) = self.table.get_mut(&id).map(|found| &mut found.state)
@@ -281,7 +337,7 @@ impl Readers {
             cursor.progress_due = false;
             return None;
         };
-        let stop = reader.write(cursor, cache, out);
+        let stop = reader.write(cursor, log, out);
         if let Stop::Needs(sequence) = stop {
             self.blocked.insert(id, sequence);
         }
@@ -308,7 +364,7 @@ impl Readers {
 
     pub(super) fn memory(&self) -> usize {
         let states = self.table.values().map(|each| match &each.state {
-            State::Syncing(..) => 0,
+            State::Syncing(..) | State::Searching(..) => 0,
             State::Resuming(resume, _) => resume.memory(),
             State::Reading(reader) => reader.memory(),
         });

@@ -62,7 +62,7 @@ impl Resume {
         let from = self.replay.from;
         if self.counted.is_none() {
             match cache.confirms(&from) {
-                Some(true) => {}
+                Some(true) => self.replay.from.stored_at = cache.stored_at(&from),
                 None if read != Some(from.sequence) => return Verdict::Needs(from.sequence),
                 _ => return Verdict::Expired(from),
             }
@@ -74,7 +74,7 @@ impl Resume {
                     self.replay.count += 1;
                     self.replay.until = place.offset();
                 }
-                Step::Item(_) | Step::Loss(_) => {}
+                Step::Item(_) | Step::Loss(_) | Step::Rollback(_) => {}
                 Step::Uncached if now < self.deadline && read != Some(place.sequence) => {
                     return Verdict::Needs(place.sequence);
                 }

@@ -78,11 +78,7 @@ impl Appends {
             Some((last, ..)) if *last.topic == *publication.topic => Arc::clone(&last.topic),
             _ => publication.topic.into(),
         };
-        let rank = publication.epoch.map(|epoch| Rank {
-            publisher: publication.publisher,
-            epoch,
-            seq: publication.seq,
-        });
+        let rank = Rank::of(publication);
         // The holes follow the publications of their batch.
         let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
         let bytes = format::publication(horizon, publication, new.via);

@@ -10,7 +10,9 @@ use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{Log, NewEntry, Slot, Written};
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Recording, TopicId};
+use crate::station::types::{
+    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId,
+};
 use crate::time::Now;
 use crate::wire::{Position, Publication};
 
@@ -34,8 +36,12 @@ impl Log for KeptLog {
         true
     }
 
-    fn refusal(&self, publication: &Publication<'_>) -> Option<PublishRefusal> {
-        (!self.is_writable() && !publication.one).then_some(PublishRefusal::NotStored)
+    fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
+        (!self.is_writable() && !publication.one).then(|| PublishRefusal::NotStored.into())
+    }
+
+    fn has_history(&self) -> bool {
+        true
     }
 
     fn is_full(&self) -> bool {

@@ -10,14 +10,11 @@ use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::Written;
 use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
-use crate::station::logs::output::Output;
+use crate::station::logs::output::{Output, PROGRESS_BYTES};
 use crate::store::{Entry, Extent, Page, Read};
 use crate::time::Duration;
 use crate::wire::{Freshness, Position, Via};
 use crate::{RunId, WallMs, topic};
-
-/// A replay sends a `progress` after this many bytes, so that the subscriber's floor rises.
-const PROGRESS_BYTES: usize = 512 * 1024;
 
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]

@@ -1,0 +1,87 @@
+//! Finds the first entry that was stored at or after a time, by bisection.
+
+use super::cache::{Cache, Place};
+use crate::WallMs;
+use crate::code::SkipReason;
+use crate::station::logs::losses::OpenLoss;
+
+/// A read that the log has answered.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Answered {
+    pub(super) from: u64,
+    pub(super) has_failed: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Search {
+    since: WallMs,
+    /// The end of the latest entry that is known to be too early.
+    before: Option<Place>,
+    /// The start of the earliest entry that is known not to be.
+    after: Place,
+    /// The log has no entry from this number up to `after`.
+    upper: u64,
+}
+
+impl Search {
+    /// Nothing at or after `live` is too early.
+    pub(super) fn new(since: WallMs, live: Place) -> Self {
+        Self {
+            since,
+            before: None,
+            after: live,
+            upper: live.sequence,
+        }
+    }
+
+    /// Returns where to start, and what is lost before that. The error is a number to read first.
+    pub(super) fn advance(
+        &mut self,
+        cache: &Cache,
+        read: Option<Answered>,
+    ) -> Result<(Place, Option<OpenLoss>), u64> {
+        let read = read.filter(|read| read.from == self.next_read());
+        let lower = self.lower();
+        for [before, after] in cache.around(self.since) {
+            let range = self.lower()..self.after.sequence;
+            if let Some(entry) = before.filter(|entry| range.contains(&entry.sequence)) {
+                self.before = Some(Place::new(entry, entry.items.len()));
+            }
+            if let Some(entry) = after.filter(|entry| range.contains(&entry.sequence)) {
+                (self.after, self.upper) = (Place::new(entry, 0), self.upper.min(entry.sequence));
+            }
+        }
+        match read {
+            Some(read) if read.has_failed => {
+                return Ok((self.after, Some(OpenLoss::unknown(self.since))));
+            }
+            // The page has begun at or after the time.
+            Some(read) if self.lower() == lower => self.upper = self.upper.min(read.from),
+            _ => {}
+        }
+        if self.lower() < self.upper {
+            return Err(self.next_read());
+        }
+        let is_cut =
+            self.before.is_none() && self.after.sequence > 1 && self.since > WallMs::new(0);
+        let removed = is_cut.then_some(OpenLoss {
+            until: Some(self.after.stored_at),
+            reason: SkipReason::Expired,
+            ..OpenLoss::unknown(self.since)
+        });
+        Ok((self.before.unwrap_or(self.after), removed))
+    }
+
+    /// The lowest number that may be the first one. Logs begin with 1.
+    fn lower(&self) -> u64 {
+        self.before.map_or(1, |before| before.sequence + 1)
+    }
+
+    /// The first read finds the start of the log.
+    fn next_read(&self) -> u64 {
+        match self.before {
+            Some(_) => self.lower().midpoint(self.upper),
+            None => 1,
+        }
+    }
+}
