@@ -1,7 +1,9 @@
 //! Stations on an external log.
 
 mod clients;
+mod cluster;
 mod frames;
+mod history;
 
 use tidings::{StationConfig, StationLimits};
 

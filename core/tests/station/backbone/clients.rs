@@ -1,81 +1,11 @@
 //! What real clients receive from three stations.
 
-use tidings::sim::{ExternalLog, LogDriver, Net};
-use tidings::{ClientConfig, Item, Notice, Outcome, Subscribe, SubscriptionId};
+use tidings::sim::ExternalLog;
+use tidings::{Notice, Outcome};
 
-use super::config;
-use crate::common::pubsub::{facts, notices, publish};
-use crate::common::{ms, open, realm, signer, words};
-
-const PUBLISHER: usize = 0;
-
-struct BackboneCluster {
-    net: Net,
-    log: ExternalLog,
-    /// The driver of each running station.
-    drivers: [Option<LogDriver>; 3],
-    published: u64,
-}
-
-impl BackboneCluster {
-    fn new(seed: u8, publish_at: &[usize]) -> Self {
-        let mut net = Net::new(seed);
-        let drivers = [100, 101, 102].map(|key| {
-            net.station(config(key));
-            Some(LogDriver::default())
-        });
-        net.client(ClientConfig::new(signer(1)), publish_at);
-        Self {
-            net,
-            log: ExternalLog::new(realm(), seed),
-            drivers,
-            published: 0,
-        }
-    }
-
-    fn run(&mut self, millis: u64) {
-        for _ in 0..millis / 10 {
-            for (index, driver) in self.drivers.iter_mut().enumerate() {
-                if let Some(driver) = driver {
-                    let now = self.net.now();
-                    driver.step(&mut self.log, self.net.at_station(index), now);
-                }
-            }
-            self.net.run_for(ms(10));
-        }
-    }
-
-    fn reader(&mut self, stations: &[usize], request: Subscribe) -> (usize, SubscriptionId) {
-        let client = self.net.client(ClientConfig::new(signer(2)), stations);
-        let now = self.net.now();
-        let stream = self.net.at(client).subscribe(now, request).unwrap();
-        self.run(2000);
-        (client, stream)
-    }
-
-    fn publish(&mut self, count: u64) {
-        for _ in 0..count {
-            self.published += 1;
-            publish(&mut self.net, PUBLISHER, self.published).unwrap();
-            let pause = 10 * self.log.rng.below(3);
-            self.run(pause);
-        }
-    }
-
-    fn items(&mut self, (client, stream): (usize, SubscriptionId)) -> Vec<Item> {
-        self.run(2000);
-        self.net.items(client, stream)
-    }
-
-    /// Reads 30 publications at station 0, and returns a request that resumes after them.
-    fn read_and_commit(&mut self) -> ((usize, SubscriptionId), Subscribe) {
-        let reader = self.reader(&[0], open().committing());
-        self.publish(30);
-        assert_eq!(self.items(reader).len(), 30);
-        let positions = self.net.at(reader.0).checkpoint(reader.1).unwrap();
-        (reader, open().resume_from(&positions).unwrap())
-    }
-}
+use super::cluster::{BackboneCluster, PUBLISHER};
+use crate::common::pubsub::{facts, notices};
+use crate::common::{open, words};
 
 #[test]
 fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
@@ -197,4 +127,22 @@ fn no_station_overtakes_the_delayed_appends_of_the_others() {
         let items = cluster.items(reader);
         assert!(facts(&items).into_iter().eq(1..=30), "{:?}", words(&items));
     }
+}
+
+#[test]
+fn a_station_that_missed_a_rollback_learns_of_it_from_the_log() {
+    let mut cluster = BackboneCluster::new(1, &[0]);
+    let late_driver = cluster.drivers[2].take();
+    let (_, resume) = cluster.read_and_commit();
+    let committed = cluster.log.last;
+    cluster.publish(30);
+    cluster.log.roll_back(committed);
+    for driver in cluster.drivers.iter_mut().flatten() {
+        driver.next = None;
+    }
+    cluster.run(10_000);
+    cluster.drivers[2] = late_driver;
+    let (resumed, new) = (cluster.reader(&[2], resume), cluster.reader(&[2], open()));
+    assert_eq!(words(&cluster.items(resumed)), ["resumed", "gap"]);
+    assert_eq!(words(&cluster.items(new)), [""; 0]);
 }

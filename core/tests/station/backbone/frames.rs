@@ -1,6 +1,6 @@
 //! What nodes without capabilities receive from one station.
 
-use tidings::backbone::Event;
+use tidings::backbone::{Event, Request};
 use tidings::code::PublishRefusal;
 use tidings::sim::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Subscribed};
@@ -8,7 +8,7 @@ use tidings::{Intake, Publish, RealmId, Refusal, StationConfig};
 
 use super::{MAX_ENTRY, config};
 use crate::common::{Fact, NOTHING, TOPIC, at, closed, realm, signer, station};
-use crate::scripted_nodes::ScriptedNodes;
+use crate::scripted_nodes::{ScriptedNodes, on};
 
 const PUBLISHER: u64 = 1;
 const READER: u64 = 2;
@@ -67,6 +67,22 @@ impl BackboneStation {
         self.send(PUBLISHER, fact);
         self.drive(2);
         assert_eq!(self.nodes.read(PUBLISHER), ["routed 1"]);
+    }
+
+    fn handle(&mut self, event: Event) {
+        self.nodes
+            .station
+            .handle_backbone(at(self.nodes.now_ms), event);
+    }
+
+    /// Takes the next append away from the driver, and returns its length.
+    fn take_append(&mut self) -> usize {
+        let mut requests = std::iter::from_fn(|| self.nodes.station.poll_backbone());
+        let length = requests.find_map(|request| match request {
+            Request::Append { bytes, .. } => Some(bytes.len()),
+            _ => None,
+        });
+        length.expect("an append")
     }
 
     fn read(&mut self, node: u64) -> Vec<String> {
@@ -357,4 +373,73 @@ fn the_station_publishes_through_the_log() {
         Err(Refusal::NoStation)
     );
     assert_eq!(backbone.read(READER), ["event 3073"]);
+}
+
+#[test]
+fn a_publication_that_no_subscriber_wants_is_not_verified() {
+    let (mut backbone, _) = BackboneStation::with_reader();
+    let mut forged = on("other").sign(&signer(PUBLISHER));
+    *forged.last_mut().unwrap() ^= 1;
+    let valid = Fact::numbered(1).sign(&signer(PUBLISHER));
+    backbone.log.append(at(0), entry(&[&forged, &valid]).into());
+    assert_eq!(backbone.read(READER), ["event 3074"]);
+    assert_eq!(backbone.nodes.counter("backbone_invalid_entries"), 0);
+}
+
+#[test]
+fn a_full_log_refuses_publications_and_serves_subscribers() {
+    let (mut backbone, start) = BackboneStation::with_reader();
+    backbone.store(Fact::numbered(1));
+    backbone.send(PUBLISHER, Fact::numbered(2));
+    backbone.take_append();
+    backbone.handle(Event::Full { realm: realm() });
+    assert_eq!(backbone.nodes.read(PUBLISHER), ["goodbye draining "]);
+    assert!(!backbone.nodes.station.status().accepting);
+    assert_eq!(backbone.nodes.publish(3, Fact::default()), "draining None");
+
+    backbone.nodes.send_subscribe(4, TOPIC, Some(start));
+    backbone.take_append();
+    backbone.handle(Event::Full { realm: realm() });
+    assert_eq!(backbone.nodes.read(4).last().unwrap(), "event 3073");
+
+    backbone.nodes.wait(1000);
+    backbone.drive(2);
+    backbone.send(3, Fact::default());
+    assert_eq!(backbone.read(3), ["routed 2"]);
+    assert_eq!(backbone.nodes.counter("backbone_outages"), 0);
+}
+
+#[test]
+fn a_lower_limit_splits_the_waiting_entries_and_refuses_what_cannot_fit() {
+    let (mut backbone, _) = BackboneStation::with_reader();
+    let (realm, long) = (realm(), "x".repeat(250));
+    for fact in [Fact::numbered(1), on(&long), Fact::numbered(2)] {
+        backbone.send(PUBLISHER, fact);
+    }
+    let limit = Fact::numbered(1).sign(&signer(PUBLISHER)).len();
+    let max_entry = limit + 28;
+    assert!(backbone.take_append() > max_entry);
+    backbone.handle(Event::Limit { realm, max_entry });
+    backbone.handle(Event::Appended {
+        realm,
+        stored: false,
+    });
+    let too_large = format!("too_large Some({limit})");
+    assert_eq!(
+        backbone.read(PUBLISHER),
+        [&too_large, "routed 1", "routed 1"]
+    );
+    assert_eq!(backbone.read(READER), events(3..5));
+    assert_eq!(backbone.nodes.publish(PUBLISHER, on(&long)), too_large);
+}
+
+#[test]
+fn a_slow_transfer_is_no_outage() {
+    let (mut backbone, _) = BackboneStation::with_reader();
+    backbone.send(PUBLISHER, Fact::numbered(1));
+    for _ in 0..2 {
+        backbone.nodes.wait(10_000);
+        backbone.handle(Event::Transferring { realm: realm() });
+    }
+    assert_eq!(backbone.read(PUBLISHER), ["routed 1"]);
 }
