@@ -39,6 +39,8 @@ struct Counts {
     refused: u64,
     lookups: u64,
     not_admitted: u64,
+    holes: u64,
+    rewritten: u64,
 }
 
 #[derive(Debug)]
@@ -297,6 +299,26 @@ impl Records {
         self.storage.handle_written(now, stored)
     }
 
+    /// The records that wait for no write.
+    pub(super) fn stored(&self) -> impl Iterator<Item = &Record> {
+        let records = self.table.iter();
+        records.filter(|record| !self.storage.is_pending(&record.slot()))
+    }
+
+    /// Stores those of the `lost` records again that are still held. Returns their number.
+    pub(super) fn handle_lost(&mut self, lost: &[Record], holes: u64) -> usize {
+        let mut rewritten = 0;
+        for record in lost {
+            if self.table.find_copy(record.as_bytes()).is_some() {
+                self.storage.mark_changed(record.slot());
+                rewritten += 1;
+            }
+        }
+        self.counts.holes = self.counts.holes.saturating_add(holes);
+        self.counts.rewritten += rewritten as u64;
+        rewritten
+    }
+
     pub(super) fn remove_link(&mut self, link: LinkId) {
         self.rates.remove(&link);
         self.sharing.remove_link(link);
@@ -325,12 +347,14 @@ impl Records {
         self.table.is_nearly_full()
     }
 
-    pub(super) fn counters(&self) -> [(&'static str, u64); 4] {
+    pub(super) fn counters(&self) -> [(&'static str, u64); 6] {
         [
             ("not_admitted", self.counts.not_admitted),
+            ("record_holes", self.counts.holes),
             ("record_lookups", self.counts.lookups),
             ("records_accepted", self.counts.accepted),
             ("records_refused", self.counts.refused),
+            ("records_rewritten", self.counts.rewritten),
         ]
     }
 

@@ -5,6 +5,7 @@ use alloc::collections::BTreeSet;
 use super::Station;
 use crate::LinkId;
 use crate::code::{DiagnosticCode, RecordRefusal, SubscribeRefusal};
+use crate::record::Record;
 use crate::station::records::{RecordWrites, Submission};
 use crate::time::Now;
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
@@ -37,6 +38,21 @@ impl Station {
         self.records.restore(now, bytes)?;
         self.apply_records(now);
         Ok(())
+    }
+
+    /// Returns the records that storage must have: all that the station holds, except those whose
+    /// write is outstanding. A driver can compare them with storage that may lose data.
+    pub fn stored_records(&self) -> impl Iterator<Item = &Record> {
+        self.records.stored()
+    }
+
+    /// Reports that storage lacks the `lost` records, and that it has `holes` unreadable entries
+    /// that were not reported before.
+    ///
+    /// [`poll_record_writes`](Self::poll_record_writes) offers each of these records again, unless
+    /// it has been replaced or removed. Returns the number of records that it will offer.
+    pub fn handle_records_lost(&mut self, lost: &[Record], holes: u64) -> usize {
+        self.records.handle_lost(lost, holes)
     }
 
     /// Sets whether the store has every record that its storage has. Default: true.

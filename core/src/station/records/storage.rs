@@ -56,6 +56,10 @@ impl Storage {
         self.waiting >= MAX_WAITING || self.changed.len() >= MAX_CHANGED
     }
 
+    pub(super) fn is_pending(&self, slot: &RecordSlot) -> bool {
+        self.changed.contains_key(slot) || self.writing.contains_key(slot)
+    }
+
     pub(super) fn mark_changed(&mut self, slot: RecordSlot) {
         if self.enabled && !self.changed.contains_key(&slot) {
             self.changed.insert(slot, Vec::new());

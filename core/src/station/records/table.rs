@@ -135,6 +135,10 @@ impl Table {
         self.record(self.fingerprints.get(&fingerprint(bytes))?)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
+        self.entries.values().map(|entry| &entry.record)
+    }
+
     pub(super) fn under(&self, key: &RecordKey) -> impl Iterator<Item = &Record> {
         let [first, last] = [0, 0xff].map(|byte| record::slot(key, KeyId::new([byte; 32])));
         self.slots
