@@ -10,6 +10,8 @@ use tidings_tokio::StationHandle;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use crate::link::Link;
+
 /// NATS delivers a message to one member of a queue group, even across different filters.
 pub(crate) const QUEUE_GROUP: &str = "stations";
 /// Stays below the 5 s for which a publisher waits.
@@ -21,10 +23,14 @@ const NO_SUBSCRIBER: &str = "no_subscriber";
 
 /// Offers a publication until a station takes it. Without an answer, it is never sent again.
 pub(crate) async fn forward(
-    client: &Client,
+    link: &Link,
     subject: String,
     bytes: Bytes,
 ) -> Option<Result<bool, PublishRefusal>> {
+    let (client, len) = (&link.client, bytes.len());
+    if len > link.payload.get() {
+        return Some(Err(PublishRefusal::TooLarge));
+    }
     let attempts = async {
         let mut pauses = RETRY_PAUSES.into_iter();
         loop {
@@ -44,7 +50,11 @@ pub(crate) async fn forward(
             }
         }
     };
-    timeout(ANSWER_TIMEOUT, attempts).await.ok()?
+    let attempts = timeout(ANSWER_TIMEOUT, attempts);
+    match link.payload.learn_from(len, attempts).await {
+        Ok(answer) => answer,
+        Err(_) => (len > link.payload.get()).then_some(Err(PublishRefusal::TooLarge)),
+    }
 }
 
 /// Passes the requests for one filter to the station, until the sender of `stop` is dropped.

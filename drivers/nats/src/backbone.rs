@@ -2,24 +2,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::jetstream;
 use tidings::RealmId;
 use tidings_tokio::{StationServer, StationServerBuilder};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
+use crate::api::Api;
 use crate::connection::{Connection, parse_server};
 use crate::layout::Layout;
+use crate::link::Link;
+use crate::login::Login;
 use crate::records::Records;
 use crate::requests::Requests;
-use crate::stream::{REQUEST_TIMEOUT, Stream};
-use crate::{BackboneError, Credentials, logs};
+use crate::stream::{LONG_PAUSE, Stream, Warnings};
+use crate::{BackboneError, Credentials, Health};
 
 /// How long a starting station waits until it has read the stored records.
-const RECORDS_TIMEOUT: Duration = Duration::from_secs(5);
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(8);
+/// A log must hold at least the longest publication.
+const MIN_KEEP_BYTES: u64 = 1 << 20;
 
 /// The settings with which a station joins a backbone.
 #[derive(Clone, Debug)]
@@ -30,6 +35,10 @@ pub struct Backbone {
     realms: BTreeSet<RealmId>,
     replicas: Option<usize>,
     batch_signatures: bool,
+    domain: Option<String>,
+    keep_bytes: Option<u64>,
+    waits: bool,
+    health: Health,
 }
 
 impl Backbone {
@@ -48,6 +57,10 @@ impl Backbone {
             realms: BTreeSet::new(),
             replicas: None,
             batch_signatures: false,
+            domain: None,
+            keep_bytes: None,
+            waits: false,
+            health: Health::default(),
         })
     }
 
@@ -82,9 +95,47 @@ impl Backbone {
         self
     }
 
+    /// The size at which a realm's stream removes its oldest entries: at least 1 MiB.
+    ///
+    /// The station also sets this on existing streams. JetStream reserves that much storage for
+    /// each. By default, a new stream has no limit and an existing one keeps its own.
+    pub fn keep_bytes(mut self, bytes: u64) -> Self {
+        self.keep_bytes = Some(bytes);
+        self
+    }
+
+    /// Uses the JetStream of this domain, for example a hub's through a leaf node. Default: that of
+    /// the connected server.
+    pub fn domain(mut self, domain: &str) -> Self {
+        self.domain = Some(domain.into());
+        self
+    }
+
+    /// Whether [`start`](Self::start) waits for as long as NATS is unavailable. Default `false`.
+    pub fn wait_for_nats(mut self, wait: bool) -> Self {
+        self.waits = wait;
+        self
+    }
+
+    /// Records the lasting problems of the running backbone in `health`.
+    pub fn report_to(mut self, health: Health) -> Self {
+        self.health = health;
+        self
+    }
+
     /// Sets the login. Default: none.
-    pub fn credentials(mut self, credentials: Credentials) -> Self {
-        self.connection.credentials = Some(credentials);
+    pub fn credentials(self, credentials: Credentials) -> Self {
+        self.credentials_from(move || credentials.clone())
+    }
+
+    /// Asks `source` for the login at each connection, so that credentials can change.
+    ///
+    /// `source` runs on the runtime, and must return quickly.
+    pub fn credentials_from(
+        mut self,
+        source: impl Fn() -> Credentials + Send + Sync + 'static,
+    ) -> Self {
+        self.connection.login = Some(Login(Arc::new(source)));
         self
     }
 
@@ -110,6 +161,9 @@ impl Backbone {
     /// [`BackboneError::Setting`] names the first invalid one.
     pub fn check(&self) -> Result<(), BackboneError> {
         let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        let is_token = |text: &str| {
+            !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || ".*>".contains(c))
+        };
         let rule = if self.connection.servers.is_empty() {
             "a backbone needs the address of a NATS server"
         } else if self.realms.is_empty() {
@@ -118,6 +172,10 @@ impl Backbone {
             "a backbone's name must have 1 to 64 characters from a-z, 0-9 and -"
         } else if self.replicas.is_some_and(|count| !(1..=5).contains(&count)) {
             "a backbone must have 1 to 5 replicas"
+        } else if self.keep_bytes.is_some_and(|bytes| bytes < MIN_KEEP_BYTES) {
+            "a backbone must keep at least 1 MiB of each realm"
+        } else if self.domain.as_deref().is_some_and(|name| !is_token(name)) {
+            "a JetStream domain must be a name without spaces, dots, * and >"
         } else {
             return Ok(());
         };
@@ -139,24 +197,25 @@ impl Backbone {
         station: StationServerBuilder,
     ) -> Result<StationServer, BackboneError> {
         self.check()?;
-        let client = self.connection.connect().await?;
-        let is_clustered = client.server_info().cluster.is_some();
+        let link = self.connect().await?;
         let layout = Layout {
             name: self.name,
-            replicas: self.replicas.unwrap_or(if is_clustered { 3 } else { 1 }),
+            replicas: self.replicas,
+            is_clustered: link.client.server_info().cluster.is_some(),
             batch_signatures: self.batch_signatures,
+            keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
         };
-        let mut context = jetstream::new(client.clone());
-        context.set_timeout(REQUEST_TIMEOUT);
+        let api = Api::new(Arc::clone(&link), self.domain.as_deref());
+        let open = |wanted| Stream::open(&api, wanted, self.waits);
         let (mut logs, mut max_entry) = (BTreeMap::new(), usize::MAX);
         for realm in &self.realms {
-            let stream = Stream::open(&context, layout.log(*realm)).await?;
-            max_entry = max_entry.min(stream.max_message);
+            let (stream, max_message) = open(layout.log(*realm)).await?;
+            max_entry = max_entry.min(max_message);
             logs.insert(*realm, stream);
         }
         let streams = [
-            Stream::open(&context, layout.short_records()).await?,
-            Stream::open(&context, layout.long_records()).await?,
+            open(layout.short_records()).await?.0,
+            open(layout.long_records()).await?.0,
         ];
 
         let station = station.configure(|config| {
@@ -170,9 +229,6 @@ impl Backbone {
         station.with(|station, _| station.set_records_available(false));
 
         let mut tasks = JoinSet::new();
-        for (realm, stream) in &logs {
-            tasks.spawn(logs::follow(station.clone(), *realm, stream.clone()));
-        }
         let (current, mut changes) = watch::channel([false; 2]);
         let records = Records {
             station: station.clone(),
@@ -182,7 +238,7 @@ impl Backbone {
         tasks.spawn(records.run());
         let requests = Requests {
             station,
-            client,
+            link,
             layout,
             logs,
             pages: BTreeMap::new(),
@@ -196,5 +252,20 @@ impl Backbone {
             tracing::warn!("still reading the stored records; lookups fail until that is done");
         }
         Ok(server)
+    }
+
+    async fn connect(&self) -> Result<Arc<Link>, BackboneError> {
+        let warnings = Warnings::default();
+        loop {
+            match Link::connect(&self.connection, &self.health).await {
+                Err(error @ BackboneError::Unreachable { .. }) if self.waits => {
+                    if warnings.is_due() {
+                        tracing::warn!("waiting for NATS: {error}");
+                    }
+                    sleep(LONG_PAUSE).await;
+                }
+                result => return result,
+            }
+        }
     }
 }

@@ -3,21 +3,24 @@
 //! The ordered consumers of async-nats replace themselves unnoticed, and continue after their last
 //! sequence number. That would hide a stream that was rolled back. This consumer fails instead.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::pull::{BatchConfig, Config};
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer};
-use async_nats::jetstream::{self, Context};
-use async_nats::{Message, StatusCode, Subject, Subscriber};
+use async_nats::jetstream::stream::ConsumerErrorKind;
+use async_nats::{Message, StatusCode, Subject, Subscriber, jetstream};
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use futures_util::{FutureExt, StreamExt};
 use tidings::WallMs;
 use tidings::backbone::Entry;
-use tokio::time::{sleep, timeout};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep};
 
+use crate::api::{Api, REQUEST_TIMEOUT};
 use crate::connection::SUBSCRIPTION_CAPACITY;
-use crate::error::Attempt;
+use crate::fault::{Attempt, Fault};
 
 /// The server ends a pull after this time, which shows that the consumer still exists.
 const PULL_EXPIRY: Duration = Duration::from_secs(1);
@@ -31,8 +34,9 @@ const CREATE_ATTEMPTS: u32 = 4;
 const CREATE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Consumer {
-    context: Context,
+    api: Api,
     consumer: PullConsumer,
+    claim: Claim,
     inbox: Subject,
     messages: Subscriber,
     from: u64,
@@ -43,8 +47,24 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    pub(crate) async fn create(context: &Context, stream: &str, from: u64) -> Attempt<Self> {
+    pub(crate) async fn create(api: &Api, stream: &Arc<str>, from: u64) -> Attempt<Self> {
+        // A cluster may place a consumer on a server that has died, and then never answers.
+        let attempts = (0..CREATE_ATTEMPTS).map(|attempt| {
+            let create = Self::create_once(api, stream, from);
+            Box::pin(sleep(CREATE_INTERVAL * attempt).then(|()| create))
+        });
+        Ok(select_ok(attempts).await?.0)
+    }
+
+    async fn create_once(api: &Api, stream: &Arc<str>, from: u64) -> Attempt<Self> {
+        let inbox = Subject::from(api.link.client.new_inbox());
+        let name = inbox.replace('.', "_");
+        let claim = Claim {
+            api: api.clone(),
+            deletion: Some(format!("CONSUMER.DELETE.{stream}.{name}")),
+        };
         let config = Config {
+            name: Some(name),
             deliver_policy: DeliverPolicy::ByStartSequence {
                 start_sequence: from.max(1),
             },
@@ -54,18 +74,22 @@ impl Consumer {
             memory_storage: true,
             ..Config::default()
         };
-        // A cluster may place a consumer on a server that has died, and then never answers.
-        let attempts = (0..CREATE_ATTEMPTS).map(|attempt| {
-            let create = context.create_consumer_on_stream(config.clone(), stream);
-            Box::pin(sleep(CREATE_INTERVAL * attempt).then(|()| create))
-        });
-        let created = select_ok(attempts);
-        let inbox = Subject::from(context.client().new_inbox());
+        let create = async {
+            let created = api.context.create_consumer_on_stream(config, stream).await;
+            let consumer = created.map_err(|error| match error.kind() {
+                ConsumerErrorKind::JetStream(error) => error.into(),
+                _ => Fault::passing(error),
+            })?;
+            let messages = api.link.client.subscribe(inbox.clone()).await;
+            Ok((consumer, messages.map_err(Fault::passing)?))
+        };
+        let (consumer, messages) = api.link.within(REQUEST_TIMEOUT, create).await?;
         Ok(Self {
-            messages: context.client().subscribe(inbox.clone()).await?,
-            consumer: created.await?.0,
-            context: context.clone(),
+            api: api.clone(),
+            consumer,
+            claim,
             inbox,
+            messages,
             from,
             received: 0,
             messages_left: 0,
@@ -73,58 +97,79 @@ impl Consumer {
         })
     }
 
-    /// The next entry, or `None` if there was none within `wait`. An error is final.
+    /// The next entry, or `None` if a pull ends empty after `wait`. An error is final.
     pub(crate) async fn next(&mut self, wait: Duration) -> Attempt<Option<Entry>> {
-        timeout(wait, self.receive()).await.ok().transpose()
-    }
-
-    async fn receive(&mut self) -> Attempt<Entry> {
+        let started = Instant::now();
         loop {
-            if self.messages_left == 0 || self.bytes_left == 0 {
-                self.pull().await?;
-            }
-            let message = timeout(SILENCE, self.messages.next()).await;
-            let message = message.ok().flatten().ok_or("the consumer is silent")?;
+            let message = self.receive().await?;
             let detail = message.description.as_deref().unwrap_or_default();
             // A stored message has a reply subject, whatever its headers claim.
             match message.status.filter(|_| message.reply.is_none()) {
                 None => {
-                    let entry = self.accept(message)?;
+                    let entry = self.accept(message).map_err(Fault::passing)?;
                     // A consumer on a replica that is behind starts too early.
                     if entry.sequence >= self.from {
-                        return Ok(entry);
+                        return Ok(Some(entry));
                     }
                 }
-                Some(status) if status == StatusCode::TIMEOUT || detail.contains("MaxBytes") => {
-                    self.messages_left = 0
+                Some(StatusCode::TIMEOUT) => {
+                    self.messages_left = 0;
+                    if started.elapsed() >= wait {
+                        return Ok(None);
+                    }
                 }
+                Some(_) if detail.starts_with("Exceeded MaxRequest") => {
+                    return Err(Fault::lasting(format_args!(
+                        "NATS refuses to deliver: {detail}; raise that limit of the server"
+                    )));
+                }
+                Some(_) if detail.contains("MaxBytes") => self.messages_left = 0,
                 // Newer servers confirm a pull that has delivered all its messages.
                 Some(_) if detail == "Batch Completed" => {}
-                Some(status) => return Err(format!("the consumer ended: {status} {detail}").into()),
+                Some(status) => {
+                    return Err(Fault::passing(format_args!(
+                        "the consumer ended: {status} {detail}"
+                    )));
+                }
             }
         }
     }
 
+    async fn receive(&mut self) -> Attempt<Message> {
+        let link = Arc::clone(&self.api.link);
+        let receive = async {
+            if self.messages_left == 0 || self.bytes_left == 0 {
+                self.pull().await?;
+            }
+            let message = self.messages.next().await;
+            message.ok_or_else(|| Fault::passing("the connection has closed"))
+        };
+        link.within(SILENCE, receive).await
+    }
+
     async fn pull(&mut self) -> Attempt<()> {
-        self.messages_left = PULL_MESSAGES;
-        self.bytes_left = PULL_BYTES + self.context.client().max_payload();
+        // The server writes its `max_request_batch` into each consumer's configuration.
+        let allowed = usize::try_from(self.consumer.cached_info().config.max_batch);
+        self.messages_left = match allowed {
+            Ok(allowed @ 1..) => allowed.min(PULL_MESSAGES),
+            _ => PULL_MESSAGES,
+        };
+        self.bytes_left = PULL_BYTES + self.api.link.client.max_payload();
         let pull = BatchConfig {
             batch: self.messages_left,
             max_bytes: self.bytes_left,
             expires: Some(PULL_EXPIRY),
             ..BatchConfig::default()
         };
-        Ok(self
-            .consumer
-            .request_batch(pull, self.inbox.clone())
-            .await?)
+        let sent = self.consumer.request_batch(pull, self.inbox.clone());
+        sent.await.map_err(Fault::passing)
     }
 
-    fn accept(&mut self, message: Message) -> Attempt<Entry> {
+    fn accept(&mut self, message: Message) -> Result<Entry, async_nats::Error> {
         self.received += 1;
-        self.messages_left -= 1;
+        self.messages_left = self.messages_left.saturating_sub(1);
         self.bytes_left = self.bytes_left.saturating_sub(message.length);
-        let context = self.context.clone();
+        let context = self.api.context.clone();
         let message = jetstream::Message { message, context };
         let info = message.info()?;
         if info.consumer_sequence != self.received {
@@ -144,13 +189,35 @@ impl Consumer {
         })
     }
 
-    /// Deletes the consumer in the background. If that fails, it expires at the server.
-    pub(crate) fn delete(self) {
-        let (context, info) = (self.context, self.consumer.cached_info().clone());
-        tokio::spawn(async move {
-            context
-                .delete_consumer_from_stream(info.name, info.stream_name)
-                .await
-        });
+    /// Deletes the consumer, and waits until another one can take its place.
+    pub(crate) async fn close(mut self) {
+        self.claim.release().await;
+    }
+}
+
+/// Deletes a consumer when it is dropped, because an account may allow only a few of them.
+struct Claim {
+    api: Api,
+    /// The subject of the request, until that is made.
+    deletion: Option<String>,
+}
+
+impl Claim {
+    /// If this fails, the consumer expires at the server.
+    fn release(&mut self) -> impl Future<Output = ()> + use<> {
+        let (api, deletion) = (self.api.clone(), self.deletion.take());
+        async move {
+            if let Some(subject) = deletion {
+                api.delete(subject).await;
+            }
+        }
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        if let Ok(runtime) = Handle::try_current() {
+            runtime.spawn(self.release());
+        }
     }
 }

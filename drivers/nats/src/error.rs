@@ -25,7 +25,7 @@ pub enum BackboneError {
     Stream {
         /// The name of the stream.
         name: String,
-        /// The last failure.
+        /// The last failure, and the next step if one is known.
         cause: String,
     },
     /// A stream exists, but has another layout or conflicting settings.
@@ -54,10 +54,7 @@ impl fmt::Display for BackboneError {
                 f,
                 "TLS to NATS failed: {cause}; check the certificates and the host name"
             ),
-            Self::Stream { name, cause } => write!(
-                f,
-                "cannot open the stream {name}: {cause}; check that JetStream is enabled for this user and has a server for each replica"
-            ),
+            Self::Stream { name, cause } => write!(f, "cannot open the stream {name}: {cause}"),
             Self::Incompatible { name, conflict } => write!(f, "the stream {name} {conflict}"),
             Self::Station(error) => error.fmt(f),
         }
@@ -65,6 +62,3 @@ impl fmt::Display for BackboneError {
 }
 
 impl std::error::Error for BackboneError {}
-
-/// The result of an operation that is logged and retried if it fails.
-pub(crate) type Attempt<T> = Result<T, async_nats::Error>;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use async_nats::jetstream::stream::{Config, RetentionPolicy};
+use async_nats::jetstream::ErrorCode;
+use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType};
 use tidings::{RealmId, topic};
 
 /// The start of every stream's description. Any change to the stored data needs a new number.
@@ -17,37 +18,58 @@ const LONG_RECORD_AGE: Duration = Duration::from_hours(32 * 24);
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) name: String,
-    pub(crate) replicas: usize,
+    /// The replicas that the settings name.
+    pub(crate) replicas: Option<usize>,
+    /// Whether the server names a cluster. A lone leaf node does so too.
+    pub(crate) is_clustered: bool,
     pub(crate) batch_signatures: bool,
+    pub(crate) keep_bytes: Option<i64>,
+}
+
+/// A stream as this station would create it.
+#[derive(Debug)]
+pub(crate) struct Wanted {
+    pub(crate) config: Config,
+    layout: Layout,
+    holds_records: bool,
 }
 
 impl Layout {
-    pub(crate) fn log(&self, realm: RealmId) -> Config {
+    pub(crate) fn log(&self, realm: RealmId) -> Wanted {
         let suffix = if self.batch_signatures {
             BATCH_SUFFIX
         } else {
             ""
         };
-        self.stream(&format!("log.{realm}"), LOG_AGE, suffix)
+        let mut log = self.stream(&format!("log.{realm}"), LOG_AGE, suffix);
+        log.config.max_bytes = self.keep_bytes.unwrap_or_default();
+        log.holds_records = false;
+        log
     }
 
-    pub(crate) fn short_records(&self) -> Config {
+    pub(crate) fn short_records(&self) -> Wanted {
         self.stream("records.short", SHORT_RECORD_AGE, "")
     }
 
-    pub(crate) fn long_records(&self) -> Config {
+    pub(crate) fn long_records(&self) -> Wanted {
         self.stream("records.long", LONG_RECORD_AGE, "")
     }
 
-    fn stream(&self, path: &str, max_age: Duration, suffix: &str) -> Config {
+    fn stream(&self, path: &str, max_age: Duration, suffix: &str) -> Wanted {
         let subject = format!("tidings.{}.{path}", self.name);
-        Config {
+        let default_replicas = if self.is_clustered { 3 } else { 1 };
+        let config = Config {
             name: subject.replace('.', "_"),
             subjects: vec![subject],
             description: Some(format!("{VERSION}{suffix}")),
             max_age,
-            num_replicas: self.replicas,
+            num_replicas: self.replicas.unwrap_or(default_replicas),
             ..Config::default()
+        };
+        Wanted {
+            config,
+            layout: self.clone(),
+            holds_records: true,
         }
     }
 
@@ -69,25 +91,79 @@ impl Layout {
     }
 }
 
-/// Why an existing stream cannot serve as `wanted`. Operators may change its limits and replicas.
-pub(crate) fn conflict(wanted: &Config, found: &Config) -> Option<String> {
-    let [expected, description] =
-        [wanted, found].map(|config| config.description.as_deref().unwrap_or_default());
-    if description != expected {
-        return Some(match description.strip_prefix(VERSION) {
-            Some("") => "has batch signatures off; turn them off for this station".into(),
-            Some(BATCH_SUFFIX) => "has batch signatures on; turn them on for this station".into(),
-            _ => format!(
-                "is marked {description:?}, not {expected:?}; upgrade this station, or choose another backbone name"
-            ),
-        });
+impl Wanted {
+    pub(crate) fn subject(&self) -> String {
+        self.config.subjects[0].clone()
     }
-    let is_usable = found.subjects == wanted.subjects
-        && found.retention == RetentionPolicy::Limits
-        && !found.no_ack
-        && !found.sealed;
-    (!is_usable).then(|| {
-        "was changed; restore its subject, retention policy and acknowledgements, or delete it"
-            .into()
-    })
+
+    pub(crate) fn is_log(&self) -> bool {
+        !self.holds_records
+    }
+
+    /// Another configuration to try, after JetStream has refused one with `code`.
+    pub(crate) fn adapt(&self, refused: &Config, code: ErrorCode) -> Option<Config> {
+        let mut config = refused.clone();
+        match code {
+            ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED if self.layout.replicas.is_none() => {
+                config.num_replicas = 1;
+            }
+            // At this limit, the stream refuses new records and keeps the old ones.
+            ErrorCode::STREAM_MAX_BYTES_REQUIRED if self.holds_records => {
+                (config.max_bytes, config.discard) = (self.layout.keep_bytes?, DiscardPolicy::New);
+            }
+            _ => {}
+        }
+        (config != *refused).then_some(config)
+    }
+
+    /// Why an existing stream cannot serve. Operators may change its replicas, and a log's limits.
+    pub(crate) fn conflict(&self, found: &Config) -> Option<String> {
+        let [expected, description] =
+            [&self.config, found].map(|config| config.description.as_deref().unwrap_or_default());
+        if description != expected {
+            return Some(match description.strip_prefix(VERSION) {
+                Some("") => "has batch signatures off; turn them off for this station".into(),
+                Some(BATCH_SUFFIX) => {
+                    "has batch signatures on; turn them on for this station".into()
+                }
+                _ if description.starts_with("tidings layout") => format!(
+                    "is marked {description:?}, not {expected:?}; upgrade this station, or choose another backbone name"
+                ),
+                _ => format!(
+                    "was not created by a station; delete it, or set its description to {expected:?}"
+                ),
+            });
+        }
+        if found.subjects != self.config.subjects
+            || found.retention != RetentionPolicy::Limits
+            || found.no_ack
+            || found.sealed
+        {
+            return Some(
+                "was changed; restore its subject, retention policy and acknowledgements, or delete it"
+                    .into(),
+            );
+        }
+        let next_step = self.discards(found).filter(|_| self.holds_records)?;
+        Some(format!("can discard revocations; {next_step}"))
+    }
+
+    /// The step that keeps a stream from discarding messages early, if it can do so.
+    fn discards(&self, found: &Config) -> Option<String> {
+        let (age, drops_old) = (self.config.max_age, found.discard == DiscardPolicy::Old);
+        if found.storage != StorageType::File {
+            Some("create it again with file storage".into())
+        } else if !found.max_age.is_zero() && found.max_age < age {
+            Some(format!(
+                "raise its max_age to {} hours",
+                age.as_secs() / 3600
+            ))
+        } else if found.max_messages_per_subject > 0 && !found.discard_new_per_subject {
+            Some("remove its max_msgs_per_subject".into())
+        } else if drops_old && (found.max_bytes > 0 || found.max_messages > 0) {
+            Some("remove its max_bytes and max_msgs, or set its discard policy to new".into())
+        } else {
+            None
+        }
+    }
 }

@@ -19,17 +19,26 @@
 //! ```
 
 mod anycast;
+mod api;
+mod audit;
 mod backbone;
 mod connection;
 mod consumer;
 mod error;
+mod fault;
+mod health;
 mod layout;
+mod link;
+mod login;
 mod logs;
 mod pages;
+mod payload;
 mod records;
 mod requests;
+mod setup;
 mod stream;
 
 pub use backbone::Backbone;
-pub use connection::Credentials;
 pub use error::BackboneError;
+pub use health::Health;
+pub use login::Credentials;

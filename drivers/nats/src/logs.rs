@@ -1,25 +1,29 @@
-//! Follows the stream of a realm for the station.
+//! Follows the stream of a realm for the station, and appends to it.
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use tidings::RealmId;
 use tidings::backbone::Event;
 use tidings_tokio::StationHandle;
+use tokio::time::sleep;
 
-use crate::error::Attempt;
+use crate::fault::{Attempt, Kind};
 use crate::stream::Stream;
 
 /// Stations append at least every 5 s, so a longer silence means that the consumer is stuck.
 const STUCK: Duration = Duration::from_secs(7);
 /// A station that has missed more entries than this continues at the end of the stream.
 const MAX_CATCH_UP: u64 = 100_000;
+/// A second stream on the subject shows only while its leaf node is connected.
+const CENSUS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Passes every new entry to the station. This never returns.
 pub(crate) async fn follow(station: StationHandle, realm: RealmId, stream: Stream) {
     let mut head = None;
     loop {
-        if let Err(error) = follow_once(&station, realm, &stream, &mut head).await {
-            stream.pause_after("follow", &error.to_string()).await;
+        if let Err(fault) = follow_once(&station, realm, &stream, &mut head).await {
+            stream.pause_after("follow", &fault).await;
         }
     }
 }
@@ -34,6 +38,7 @@ async fn follow_once(
     let reachable = last.saturating_sub(MAX_CATCH_UP)..=last;
     let from = head.filter(|head| reachable.contains(head)).unwrap_or(last);
     let mut consumer = stream.consumer(from).await?;
+    stream.succeeded("follow");
     station.with(|station, now| station.handle_backbone(now, Event::Following { realm }));
     while let Some(entry) = consumer.next(STUCK).await? {
         *head = Some(entry.sequence);
@@ -41,5 +46,45 @@ async fn follow_once(
         // The links send this entry before the next one is verified.
         tokio::task::yield_now().await;
     }
+    consumer.close().await;
     Ok(())
+}
+
+/// Tries once to append an entry, and returns the station's answer.
+pub(crate) async fn append(
+    station: StationHandle,
+    realm: RealmId,
+    stream: Stream,
+    bytes: Bytes,
+) -> Event {
+    let (len, appended) = (bytes.len(), |stored| Event::Appended { realm, stored });
+    let Err(fault) = stream.append(bytes).await else {
+        return appended(true);
+    };
+    if let Some(max_entry) = stream.exceeded_limit(len, &fault).await {
+        tracing::warn!(
+            stream = stream.name(),
+            "NATS takes at most {max_entry} bytes in a message, so longer publications are refused; to allow them, raise max_payload or the stream's max_msg_size, and restart the station"
+        );
+        let limit = Event::Limit { realm, max_entry };
+        station.with(|station, now| station.handle_backbone(now, limit));
+        return appended(false);
+    }
+    stream.pause_after("append to", &fault).await;
+    match fault.kind {
+        Kind::Full => Event::Full { realm },
+        _ => appended(false),
+    }
+}
+
+/// Reports a second stream on the subject of a log. This never returns.
+pub(crate) async fn watch_subject(stream: Stream) {
+    loop {
+        sleep(CENSUS_INTERVAL).await;
+        match stream.check_alone().await {
+            Ok(()) => stream.succeeded("rely on"),
+            Err(fault) if fault.passes() => {}
+            Err(fault) => stream.pause_after("rely on", &fault).await,
+        }
+    }
 }

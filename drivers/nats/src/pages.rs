@@ -1,14 +1,18 @@
 //! Reads earlier parts of a stream, for subscribers that are behind.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use tidings::backbone::Entry;
 use tokio::time::Instant;
 
+use crate::api::REQUEST_TIMEOUT;
 use crate::consumer::{Consumer, INACTIVE};
-use crate::error::Attempt;
-use crate::stream::{REQUEST_TIMEOUT, Stream};
+use crate::fault::{Attempt, Fault};
+use crate::stream::Stream;
 
+/// How long a read is retried against lasting faults. Any abandoned consumer expires before that.
+const PATIENCE: Duration = INACTIVE.saturating_add(Duration::from_secs(1));
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_ENTRIES: usize = 4096;
 const MAX_PARKED: usize = 4;
@@ -27,13 +31,29 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Reads a page of entries, and retries until that succeeds.
+    /// Reads a page of entries. The page is empty if a fault has proved to last.
     pub(crate) async fn read(&mut self, stream: &Stream, from: u64) -> Vec<Entry> {
+        let mut since = Instant::now();
         loop {
-            match self.read_once(stream, from).await {
-                Ok(page) => return page,
-                Err(error) => stream.pause_after("read", &error.to_string()).await,
+            let fault = match self.read_once(stream, from).await {
+                Ok(page) => {
+                    stream.succeeded("read");
+                    return page;
+                }
+                Err(fault) => fault,
+            };
+            if fault.passes() {
+                since = Instant::now();
+            } else if !self.parked.is_empty() {
+                // These consumers and their subscriptions count towards the account's limits.
+                for parked in self.parked.drain(..) {
+                    parked.consumer.close().await;
+                }
+                continue;
+            } else if since.elapsed() > PATIENCE {
+                return Vec::new();
             }
+            stream.pause_after("read", &fault).await;
         }
     }
 
@@ -49,7 +69,7 @@ impl Pages {
         let mut bytes = 0;
         loop {
             let last = consumer.next(REQUEST_TIMEOUT).await?;
-            let last = last.ok_or("the consumer stopped before the end of the stream")?;
+            let last = last.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
             bytes += last.bytes.len();
             page.push(last.clone());
             let is_full = page.len() >= 2 && bytes >= PAGE_BYTES || page.len() == PAGE_ENTRIES;
@@ -71,10 +91,8 @@ impl Pages {
     }
 
     fn park(&mut self, consumer: Consumer, last: Entry) {
-        if self.parked.len() == MAX_PARKED
-            && let Some(oldest) = self.parked.pop_front()
-        {
-            oldest.consumer.delete();
+        if self.parked.len() == MAX_PARKED {
+            self.parked.pop_front();
         }
         let since = Instant::now();
         self.parked.push_back(Parked {

@@ -2,26 +2,40 @@
 //!
 //! Stations only append, and each merges what it reads by the records' own precedence. A station
 //! that is out of date therefore cannot overwrite a tombstone.
+//!
+//! JetStream can lose a record. After any doubt, a station therefore reads the whole stream again,
+//! and writes back the records that it holds and did not find.
 
 use std::time::Duration;
 
+use async_nats::jetstream::stream::State;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tidings::Station;
 use tidings::backbone::Entry;
 use tidings::code::RecordRefusal;
+use tidings::record::Record;
 use tidings_tokio::StationHandle;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::error::Attempt;
+use crate::audit::Audit;
+use crate::consumer::Consumer;
+use crate::fault::{Attempt, Fault};
 use crate::layout::SHORT_RECORD_AGE;
 use crate::stream::Stream;
 
-/// The interval at which a silent stream is compared with what the station has read.
+/// The interval at which the state of a stream is compared with what the station has read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval at which a stream is read again without a cause. Its state does not show damage.
+const AUDIT_INTERVAL: Duration = Duration::from_mins(10);
 /// A station stops answering from its records if it has been unable to update them for this long.
 const MAX_STALENESS: Duration = Duration::from_secs(20);
+/// NATS may have restarted just before this station. The other stations get this long to reconnect
+/// and to write back a lost tombstone, before this one admits a member.
+const GRACE: Duration = Duration::from_secs(3);
+/// The index of the stream with the memberships and the tombstones.
+const LONG: usize = 1;
 
 pub(crate) struct Records {
     pub(crate) station: StationHandle,
@@ -31,23 +45,23 @@ pub(crate) struct Records {
     pub(crate) current: watch::Sender<[bool; 2]>,
 }
 
-/// How far one stream has been read.
+/// What the station knows about one stream from earlier readings.
 struct Progress {
-    last: Option<Entry>,
+    index: usize,
     current_at: Instant,
+    /// The holes at the last complete reading, if there was one.
+    holes: Option<u64>,
 }
 
 impl Records {
     pub(crate) async fn run(self) {
-        tokio::join!(self.write(), self.follow(0), self.follow(1));
+        tokio::join!(self.write(), self.follow(0), self.follow(LONG));
     }
 
     async fn write(&self) {
         while let Some(writes) = self.station.next(Station::poll_record_writes).await {
             let appends = writes.put.iter().map(|record| {
-                let retention = record.retain_until().since(record.issued_at());
-                let is_long = Duration::from_millis(retention.unsigned_abs()) > SHORT_RECORD_AGE;
-                self.streams[usize::from(is_long)].append(Bytes::copy_from_slice(record.as_bytes()))
+                self.append(stream_of(record), Bytes::copy_from_slice(record.as_bytes()))
             });
             let stored = !join_all(appends).await.contains(&false);
             self.station
@@ -55,16 +69,23 @@ impl Records {
         }
     }
 
+    async fn append(&self, index: usize, bytes: Bytes) -> bool {
+        let result = self.streams[index].append(bytes).await;
+        if let Err(fault) = &result {
+            self.streams[index].pause_after("append to", fault).await;
+        }
+        result.is_ok()
+    }
+
     async fn follow(&self, index: usize) {
         let mut progress = Progress {
-            last: None,
+            index,
             current_at: Instant::now(),
+            holes: None,
         };
         loop {
-            if let Err(error) = self.follow_once(index, &mut progress).await {
-                self.streams[index]
-                    .pause_after("follow", &error.to_string())
-                    .await;
+            if let Err(fault) = self.follow_once(&mut progress).await {
+                self.streams[index].pause_after("follow", &fault).await;
             }
             if progress.current_at.elapsed() > MAX_STALENESS {
                 self.set_current(index, false);
@@ -72,35 +93,129 @@ impl Records {
         }
     }
 
-    /// Reads until the consumer is in doubt.
-    async fn follow_once(&self, index: usize, progress: &mut Progress) -> Attempt<()> {
+    /// Reads the whole stream, and then follows it until it is in doubt.
+    async fn follow_once(&self, progress: &mut Progress) -> Attempt<()> {
+        let (index, is_first) = (progress.index, progress.holes.is_none());
         let stream = &self.streams[index];
-        let mut end = stream.last_stored().await?;
-        progress.last.take_if(|last| last.sequence > end);
-        let mut read = progress.last.as_ref().map_or(0, |last| last.sequence);
-        let mut consumer = stream.consumer(read).await?;
-        if progress.last.is_some() && consumer.next(CHECK_INTERVAL).await? != progress.last {
-            progress.last = None;
-            return Err("the stream has changed, so it is read again".into());
+        let held = self.station.with(|station, _| {
+            let records = station.stored_records();
+            let records = records.filter(|record| stream_of(record) == index);
+            records.cloned().collect()
+        });
+        let state = stream.state().await?;
+        let mut audit = Audit::new(held, &state, stream.last_readable(&state).await?);
+        let mut consumer = stream.consumer(0).await?;
+        let mut read = self.read_to(&mut audit, stream, &mut consumer, 0).await?;
+        let has_holes = audit.holes > 0;
+        self.repair(progress, audit);
+        if is_first && has_holes {
+            // An empty message asks the running stations to read the stream again.
+            self.append(index, Bytes::new()).await;
         }
-        loop {
-            if read >= end {
-                progress.current_at = Instant::now();
-                self.set_current(index, true);
+        if is_first && index == LONG && state.messages > 0 {
+            sleep(GRACE).await;
+            let state = stream.state().await?;
+            let mut rest = Audit::new(Vec::new(), &state, stream.last_readable(&state).await?);
+            read = self.read_to(&mut rest, stream, &mut consumer, read).await?;
+        }
+        stream.succeeded("follow");
+        self.read_on(progress, &mut consumer, state, read).await?;
+        consumer.close().await;
+        Ok(())
+    }
+
+    /// Reads from after `read` to the end of an audit. Returns the number of the last entry.
+    async fn read_to(
+        &self,
+        audit: &mut Audit,
+        stream: &Stream,
+        consumer: &mut Consumer,
+        mut read: u64,
+    ) -> Attempt<u64> {
+        while read < audit.end {
+            let entry = consumer.next(CHECK_INTERVAL).await?;
+            let entry = entry.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
+            if entry.sequence > read + 1 {
+                // The oldest messages may have expired since the audit began.
+                let first = stream.state().await?.first_sequence;
+                audit.holes += entry.sequence.saturating_sub(first.max(read + 1));
             }
-            if let Some(entry) = consumer.next(CHECK_INTERVAL).await? {
-                self.restore(&entry);
-                (read, progress.last) = (entry.sequence, Some(entry));
-            } else {
-                end = stream.last_stored().await?;
-                if end != read {
-                    return Ok(());
-                }
-            }
+            audit.found(&entry.bytes);
+            self.restore(&entry);
+            read = entry.sequence;
+        }
+        Ok(read)
+    }
+
+    fn repair(&self, progress: &mut Progress, audit: Audit) {
+        let known = progress.holes.replace(audit.holes).unwrap_or(0);
+        let (holes, lost) = (audit.holes.saturating_sub(known), audit.into_lost());
+        let rewritten = self
+            .station
+            .with(|station, _| station.handle_records_lost(&lost, holes));
+        let stream = self.streams[progress.index].name();
+        if holes > 0 {
+            tracing::warn!(
+                stream,
+                holes,
+                "a record stream has unreadable messages; unless a running station writes them back, submit the latest records again"
+            );
+        }
+        if rewritten > 0 {
+            tracing::warn!(
+                stream,
+                records = rewritten,
+                "JetStream has lost records; writing them back"
+            );
         }
     }
 
+    /// Follows a stream that had `state` and was read up to `read`, until it is in doubt.
+    async fn read_on(
+        &self,
+        progress: &mut Progress,
+        consumer: &mut Consumer,
+        state: State,
+        mut read: u64,
+    ) -> Attempt<()> {
+        let (stream, started) = (&self.streams[progress.index], Instant::now());
+        let (mut end, mut numbered) = (read, state.last_sequence.max(read));
+        while started.elapsed() < AUDIT_INTERVAL {
+            let (checked, next_check) = (read, Instant::now() + CHECK_INTERVAL);
+            loop {
+                if read >= end {
+                    progress.current_at = Instant::now();
+                    self.set_current(progress.index, true);
+                }
+                let wait = next_check.saturating_duration_since(Instant::now());
+                let Some(entry) = consumer.next(wait).await? else {
+                    break;
+                };
+                self.restore(&entry);
+                if entry.bytes.is_empty() || entry.sequence > numbered + 1 {
+                    return Ok(());
+                }
+                (read, numbered) = (entry.sequence, entry.sequence);
+                if wait.is_zero() {
+                    break;
+                }
+            }
+            let now = stream.state().await?;
+            let has_shrunk = now.last_sequence < numbered
+                || now.deleted_count != state.deleted_count
+                || (1..now.first_sequence).contains(&checked);
+            end = stream.last_readable(&now).await?;
+            if has_shrunk || end < read || end > read && read == checked {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     fn restore(&self, entry: &Entry) {
+        if entry.bytes.is_empty() {
+            return;
+        }
         match self
             .station
             .with(|station, now| station.restore_record(now, &entry.bytes))
@@ -120,4 +235,10 @@ impl Records {
                 .with(|station, _| station.set_records_available(available));
         });
     }
+}
+
+/// The index of the stream that stores a record.
+fn stream_of(record: &Record) -> usize {
+    let retention = record.retain_until().since(record.issued_at());
+    usize::from(Duration::from_millis(retention.unsigned_abs()) > SHORT_RECORD_AGE)
 }

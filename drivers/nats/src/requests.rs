@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_nats::Client;
 use tidings::backbone::{Event, Request};
 use tidings::{RealmId, Station};
 use tidings_tokio::StationHandle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinSet;
 
-use crate::anycast;
 use crate::layout::Layout;
+use crate::link::Link;
 use crate::pages::Pages;
 use crate::stream::Stream;
+use crate::{anycast, logs};
 
 pub(crate) struct Requests {
     pub(crate) station: StationHandle,
-    pub(crate) client: Client,
+    pub(crate) link: Arc<Link>,
     pub(crate) layout: Layout,
     pub(crate) logs: BTreeMap<RealmId, Stream>,
     pub(crate) pages: BTreeMap<RealmId, Arc<Mutex<Pages>>>,
@@ -29,20 +29,38 @@ pub(crate) struct Requests {
 impl Requests {
     /// Runs until the station has closed, and then aborts all tasks.
     pub(crate) async fn run(mut self) {
+        self.start_watchers();
         while let Some(request) = self.station.next(Station::poll_backbone).await {
             self.start(request).await;
             while self.tasks.try_join_next().is_some() {}
         }
     }
 
+    fn start_watchers(&mut self) {
+        for (realm, stream) in &self.logs {
+            let follower = logs::follow(self.station.clone(), *realm, stream.clone());
+            self.tasks.spawn(follower);
+            self.tasks.spawn(logs::watch_subject(stream.clone()));
+        }
+        let (station, link) = (self.station.clone(), Arc::clone(&self.link));
+        let realms: Vec<_> = self.logs.keys().copied().collect();
+        self.tasks.spawn(async move {
+            loop {
+                // All logs share the connection, so one long message delays them all.
+                link.next_transfer().await;
+                for &realm in &realms {
+                    let event = Event::Transferring { realm };
+                    station.with(|station, now| station.handle_backbone(now, event));
+                }
+            }
+        });
+    }
+
     async fn start(&mut self, request: Request) {
         match request {
             Request::Append { realm, bytes } => {
                 let stream = self.logs[&realm].clone();
-                self.answer(async move {
-                    let stored = stream.append(bytes).await;
-                    Event::Appended { realm, stored }
-                });
+                self.answer(logs::append(self.station.clone(), realm, stream, bytes));
             }
             Request::Read { realm, from } => {
                 let pages = Arc::clone(self.pages.entry(realm).or_default());
@@ -69,12 +87,12 @@ impl Requests {
                 topic,
                 bytes,
             } => {
-                let (client, subject) = (
-                    self.client.clone(),
+                let (link, subject) = (
+                    Arc::clone(&self.link),
                     self.layout.anycast_subject(realm, &topic),
                 );
                 self.answer(async move {
-                    let result = anycast::forward(&client, subject, bytes).await;
+                    let result = anycast::forward(&link, subject, bytes).await;
                     Event::Forwarded { id, result }
                 });
             }
@@ -91,7 +109,7 @@ impl Requests {
     }
 
     async fn subscribe(&mut self, subject: String) {
-        let (station, client) = (self.station.clone(), self.client.clone());
+        let (station, client) = (self.station.clone(), self.link.client.clone());
         match client
             .queue_subscribe(subject.clone(), anycast::QUEUE_GROUP.into())
             .await

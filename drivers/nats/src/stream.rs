@@ -3,139 +3,38 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use async_nats::jetstream::context::{CreateStreamError, CreateStreamErrorKind};
-use async_nats::jetstream::stream::{Config, Info, State};
-use async_nats::jetstream::{Context, ErrorCode};
+use async_nats::jetstream::ErrorCode;
+use async_nats::jetstream::stream::{Info, State};
 use bytes::Bytes;
-use tokio::time::{Instant, sleep, timeout};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
+use crate::api::Api;
 use crate::consumer::Consumer;
-use crate::error::Attempt;
-use crate::{BackboneError, layout};
+use crate::fault::{Attempt, Fault};
+use crate::health::Source;
+use crate::layout::Wanted;
+use crate::{BackboneError, setup};
 
-/// The longest wait for an answer from JetStream.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause after a failure.
+/// The pause after a passing fault.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The pause after a lasting fault, and between the attempts of a starting station.
+pub(crate) const LONG_PAUSE: Duration = Duration::from_millis(500);
 /// How long a starting station waits for a cluster to elect its leaders.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a lasting fault counts after the last attempt that met it.
+const PROBLEM_LIFE: Duration = Duration::from_secs(30);
+/// An upper bound for what a stream stores besides a message's payload, in bytes.
+const MESSAGE_OVERHEAD: i64 = 256;
 
-#[derive(Clone, Debug)]
-pub(crate) struct Stream {
-    context: Context,
-    config: Arc<Config>,
-    warned: Arc<Mutex<Option<Instant>>>,
-    /// The longest message that NATS accepted for this stream at the start, in bytes.
-    pub(crate) max_message: usize,
-}
+/// Spaces out repeated warnings.
+#[derive(Debug, Default)]
+pub(crate) struct Warnings(Mutex<Option<Instant>>);
 
-impl Stream {
-    /// Finds or creates a stream.
-    pub(crate) async fn open(context: &Context, config: Config) -> Result<Self, BackboneError> {
-        let server = context.client().server_info();
-        let mut stream = Self {
-            context: context.clone(),
-            config: Arc::new(config),
-            warned: Arc::default(),
-            max_message: server.max_payload,
-        };
-        let deadline = Instant::now() + START_TIMEOUT;
-        let info = loop {
-            match stream.get_or_create().await {
-                Ok(info) => break info,
-                Err(error)
-                    if server.cluster.is_some()
-                        && is_transient(&error)
-                        && Instant::now() < deadline =>
-                {
-                    tracing::info!(cause = error.to_string(), "waiting for JetStream");
-                    sleep(5 * RETRY_PAUSE).await;
-                }
-                Err(error) => {
-                    let (name, cause) = (stream.name().into(), error.to_string());
-                    return Err(BackboneError::Stream { name, cause });
-                }
-            }
-        };
-        stream.check(&info)?;
-        if let Ok(limit @ 1..) = usize::try_from(info.config.max_message_size) {
-            stream.max_message = stream.max_message.min(limit);
-        }
-        Ok(stream)
-    }
-
-    pub(crate) fn name(&self) -> &str {
-        &self.config.name
-    }
-
-    async fn get_or_create(&self) -> Result<Info, CreateStreamError> {
-        let stream = self.context.get_or_create_stream(&*self.config).await?;
-        Ok(stream.cached_info().clone())
-    }
-
-    fn check(&self, info: &Info) -> Result<(), BackboneError> {
-        layout::conflict(&self.config, &info.config).map_or(Ok(()), |conflict| {
-            let name = self.name().into();
-            Err(BackboneError::Incompatible { name, conflict })
-        })
-    }
-
-    /// Asks the stream's leader for its state. A deleted stream is created again.
-    pub(crate) async fn state(&self) -> Attempt<State> {
-        let info = self.get_or_create().await?;
-        self.check(&info)?;
-        // Without a leader, a replica may answer with an outdated state.
-        if info.config.num_replicas > 1
-            && info.cluster.is_none_or(|cluster| cluster.leader.is_none())
-        {
-            return Err("the stream has no leader".into());
-        }
-        Ok(info.state)
-    }
-
-    /// The number of the last message that has not been deleted, or 0 if there is none.
-    pub(crate) async fn last_stored(&self) -> Attempt<u64> {
-        if self.state().await?.messages == 0 {
-            return Ok(0);
-        }
-        let stream = self.context.get_stream_no_info(self.name()).await?;
-        let last = stream.get_last_raw_message_by_subject(&self.config.subjects[0]);
-        Ok(last.await?.sequence)
-    }
-
-    /// Tries once to append a message. Returns whether JetStream acknowledged it.
-    pub(crate) async fn append(&self, bytes: Bytes) -> bool {
-        let subject = self.config.subjects[0].clone();
-        let attempt = async { self.context.publish(subject, bytes).await?.await };
-        let cause = match timeout(REQUEST_TIMEOUT, attempt).await {
-            Ok(Ok(_)) => return true,
-            Ok(Err(error)) => error.to_string(),
-            Err(elapsed) => elapsed.to_string(),
-        };
-        self.pause_after("append", &cause).await;
-        false
-    }
-
-    pub(crate) async fn consumer(&self, from: u64) -> Attempt<Consumer> {
-        Consumer::create(&self.context, self.name(), from).await
-    }
-
-    /// Logs a failed operation, and waits until it may be retried.
-    pub(crate) async fn pause_after(&self, operation: &str, cause: &str) {
-        if self.warning_is_due() {
-            tracing::warn!(
-                operation,
-                cause,
-                stream = self.name(),
-                "JetStream failed; retrying"
-            );
-        }
-        sleep(RETRY_PAUSE).await;
-    }
-
-    fn warning_is_due(&self) -> bool {
-        let mut last = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+impl Warnings {
+    pub(crate) fn is_due(&self) -> bool {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_due = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
         if is_due {
             *last = Some(Instant::now());
@@ -144,12 +43,172 @@ impl Stream {
     }
 }
 
-/// Whether a cluster that is still forming can cause this error.
-fn is_transient(error: &CreateStreamError) -> bool {
-    match error.kind() {
-        CreateStreamErrorKind::JetStream(error) => {
-            error.code() == 503 || error.error_code() == ErrorCode::CLUSTER_NO_PEERS
+#[derive(Clone, Debug)]
+pub(crate) struct Stream {
+    api: Api,
+    name: Arc<str>,
+    wanted: Arc<Wanted>,
+    warnings: Arc<Warnings>,
+}
+
+impl Stream {
+    /// Finds or creates a stream. With `waits`, only a lasting fault ends the attempts.
+    ///
+    /// Also returns the longest message that NATS accepts for the stream, in bytes.
+    pub(crate) async fn open(
+        api: &Api,
+        wanted: Wanted,
+        waits: bool,
+    ) -> Result<(Self, usize), BackboneError> {
+        let stream = Self {
+            api: api.clone(),
+            name: wanted.config.name.as_str().into(),
+            wanted: Arc::new(wanted),
+            warnings: Arc::default(),
+        };
+        let (name, started) = (stream.name().to_owned(), Instant::now());
+        let is_clustered = api.link.client.server_info().cluster.is_some();
+        loop {
+            let fault = match setup::get_or_create(api, &stream.wanted).await {
+                Ok(info) => {
+                    if let Some(conflict) = stream.wanted.conflict(&info.config) {
+                        return Err(BackboneError::Incompatible { name, conflict });
+                    }
+                    match stream.prepare(info).await {
+                        Ok(max_message) => return Ok((stream, max_message)),
+                        Err(fault) => fault,
+                    }
+                }
+                Err(fault) => fault,
+            };
+            let cause = fault.to_string();
+            if !fault.passes() || !(waits || is_clustered && started.elapsed() < START_TIMEOUT) {
+                return Err(BackboneError::Stream { name, cause });
+            }
+            if stream.warnings.is_due() {
+                tracing::warn!(cause, stream = name, "waiting for JetStream");
+            }
+            sleep(LONG_PAUSE).await;
         }
-        _ => true,
+    }
+
+    async fn prepare(&self, info: Info) -> Attempt<usize> {
+        if self.wanted.is_log() {
+            self.check_alone().await?;
+        }
+        let info = setup::apply_limits(&self.api, &self.wanted, info).await?;
+        match self.api.link.health.connection_problem() {
+            Some(problem) => Err(Fault::lasting(problem)),
+            None => Ok(self.max_message(&info)),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn max_message(&self, info: &Info) -> usize {
+        // A stream acknowledges a message above its `max_bytes`, and discards it at once.
+        let room = info.config.max_bytes - MESSAGE_OVERHEAD;
+        let limits = [info.config.max_message_size.into(), room].into_iter();
+        let limits = limits.filter_map(|limit| usize::try_from(limit).ok().filter(|n| *n > 0));
+        limits.fold(self.api.link.payload.get(), usize::min)
+    }
+
+    /// The limit that a message of `len` bytes has exceeded, if that explains `fault`.
+    pub(crate) async fn exceeded_limit(&self, len: usize, fault: &Fault) -> Option<usize> {
+        let limit = match fault.code {
+            Some(ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM) => {
+                self.max_message(&self.info().await.ok()?)
+            }
+            _ => self.api.link.payload.get(),
+        };
+        (len > limit).then_some(limit)
+    }
+
+    pub(crate) async fn check_alone(&self) -> Attempt<()> {
+        setup::check_alone(&self.api, &self.wanted).await
+    }
+
+    /// A deleted stream is created again.
+    async fn info(&self) -> Attempt<Info> {
+        let info = setup::get_or_create(&self.api, &self.wanted).await?;
+        match self.wanted.conflict(&info.config) {
+            Some(conflict) => Err(Fault::lasting(format_args!("it {conflict}"))),
+            None => Ok(info),
+        }
+    }
+
+    /// Asks the stream's leader for its state.
+    pub(crate) async fn state(&self) -> Attempt<State> {
+        let info = self.info().await?;
+        // Without a leader, a replica may answer with an outdated state.
+        if info.config.num_replicas > 1
+            && info.cluster.is_none_or(|cluster| cluster.leader.is_none())
+        {
+            return Err(Fault::passing("the stream has no leader"));
+        }
+        Ok(info.state)
+    }
+
+    /// The number of the last message in `state` that is neither deleted nor damaged, or else 0.
+    pub(crate) async fn last_readable(&self, state: &State) -> Attempt<u64> {
+        if state.messages == 0 {
+            return Ok(0);
+        }
+        for sequence in (state.first_sequence..=state.last_sequence).rev() {
+            let (subject, body) = (
+                format!("STREAM.MSG.GET.{}", self.name),
+                json!({"seq": sequence}),
+            );
+            match self.api.request::<Value>(subject, &body).await {
+                Err(fault) if fault.code == Some(ErrorCode::NO_MESSAGE_FOUND) => {}
+                result => return result.map(|_| sequence),
+            }
+        }
+        Ok(0)
+    }
+
+    /// Tries once to append a message.
+    pub(crate) async fn append(&self, bytes: Bytes) -> Attempt<()> {
+        let limit = self.api.link.payload.get();
+        if bytes.len() > limit {
+            return Err(Fault::lasting(format_args!(
+                "a message exceeds {limit} bytes; raise max_payload, and restart the station"
+            )));
+        }
+        self.api.publish(self.wanted.subject(), bytes).await?;
+        self.succeeded("append to");
+        Ok(())
+    }
+
+    pub(crate) async fn consumer(&self, from: u64) -> Attempt<Consumer> {
+        Consumer::create(&self.api, &self.name, from).await
+    }
+
+    /// Ends the problem that `operation` had.
+    pub(crate) fn succeeded(&self, operation: &'static str) {
+        let source = Source::Stream(self.name.clone(), operation);
+        self.api.link.health.clear(&source);
+    }
+
+    /// Reports a failed operation, and waits until it may be retried.
+    pub(crate) async fn pause_after(&self, operation: &'static str, fault: &Fault) {
+        let text = format!("cannot {operation} the stream {}: {fault}", self.name);
+        let health = &self.api.link.health;
+        // The problem of a connection is reported already, and ends with its cause.
+        let is_own = !fault.passes() && health.connection_problem() != Some(fault.to_string());
+        let source = Source::Stream(self.name.clone(), operation);
+        if is_own && health.raise(source, text.clone(), Some(PROBLEM_LIFE)) {
+            tracing::error!("{text}");
+        } else if self.warnings.is_due() {
+            tracing::warn!("{text}; retrying");
+        }
+        sleep(if fault.passes() {
+            RETRY_PAUSE
+        } else {
+            LONG_PAUSE
+        })
+        .await;
     }
 }

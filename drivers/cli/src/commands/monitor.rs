@@ -15,6 +15,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tidings_common::timeouts::ACCEPT_PAUSE;
+use tidings_nats::Health;
 use tidings_tokio::StationServer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -50,7 +51,7 @@ impl Monitor {
         })
     }
 
-    pub(crate) async fn serve(self, station: Arc<StationServer>) {
+    pub(crate) async fn serve(self, station: Arc<StationServer>, backbone: Health) {
         if !self.address.ip().is_loopback() {
             tracing::warn!(
                 target: "tidings",
@@ -65,16 +66,25 @@ impl Monitor {
                 connections.join_next().await;
             }
             match self.listener.accept().await {
-                Ok((stream, _)) => _ = connections.spawn(answer(stream, station.clone(), started)),
+                Ok((stream, _)) => {
+                    connections.spawn(answer(stream, station.clone(), backbone.clone(), started));
+                }
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             }
         }
     }
 }
 
-async fn answer(stream: TcpStream, station: Arc<StationServer>, started: Instant) {
+async fn answer(
+    stream: TcpStream,
+    station: Arc<StationServer>,
+    backbone: Health,
+    started: Instant,
+) {
     let service = service_fn(|request| {
-        std::future::ready(Ok::<_, Infallible>(route(&request, &station, started)))
+        std::future::ready(Ok::<_, Infallible>(route(
+            &request, &station, &backbone, started,
+        )))
     });
     let connection = http1::Builder::new()
         .keep_alive(false)
@@ -88,6 +98,7 @@ async fn answer(stream: TcpStream, station: Arc<StationServer>, started: Instant
 fn route(
     request: &Request<Incoming>,
     station: &StationServer,
+    backbone: &Health,
     started: Instant,
 ) -> Response<String> {
     let snapshot = || Snapshot::of(station, started.elapsed());
@@ -100,7 +111,7 @@ fn route(
             metrics::Metrics::of(&snapshot()).to_string(),
         ),
         "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
-        "/healthz" => match health(&station.status()) {
+        "/healthz" => match health(&station.status(), backbone) {
             Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
             Err(cause) => (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n")),
         },
@@ -118,9 +129,15 @@ fn route(
     response
 }
 
-fn health(status: &tidings::StationStatus) -> Result<(), &'static str> {
-    if status.kept.iter().any(|kept| !kept.is_writable) {
-        return Err("cannot write a kept realm");
+fn health(status: &tidings::StationStatus, backbone: &Health) -> Result<(), String> {
+    if let Some(problem) = backbone.problem() {
+        return Err(problem);
     }
-    status.accepting.then_some(()).ok_or("draining")
+    if status.kept.iter().any(|kept| !kept.is_writable) {
+        return Err("cannot write a kept realm".into());
+    }
+    status
+        .accepting
+        .then_some(())
+        .ok_or_else(|| "draining".into())
 }

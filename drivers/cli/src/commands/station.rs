@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tidings::code::DiagnosticCode;
 use tidings::diagnostic::Diagnostic;
+use tidings_nats::Health;
 use tidings_tokio::{StationServer, TlsFaults};
 
 use super::monitor::Monitor;
@@ -55,7 +56,8 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE",
         ));
     }
-    let Some(station) = start(&settings, builder.on_report(log_report)).await? else {
+    let (builder, backbone) = (builder.on_report(log_report), Health::default());
+    let Some(station) = start(&settings, builder, backbone.clone()).await? else {
         return Ok(Exit::Done);
     };
     let station = Arc::new(station);
@@ -69,7 +71,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             "metrics on http://{}/metrics",
             monitor.address
         ));
-        tokio::spawn(monitor.serve(Arc::clone(&station)));
+        tokio::spawn(monitor.serve(Arc::clone(&station), backbone));
     }
     // The station keeps running if standard output is closed.
     print(&format!(

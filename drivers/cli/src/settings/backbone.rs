@@ -34,11 +34,35 @@ pub(crate) struct BackboneSettings {
     #[arg(skip)]
     replicas: Option<usize>,
     #[arg(skip)]
-    credentials: Option<Credentials>,
+    domain: Option<String>,
+    #[arg(skip)]
+    login: Option<Login>,
     #[arg(skip)]
     root_certificates: Option<PathBuf>,
     #[arg(skip)]
     client_certificate: Option<(PathBuf, PathBuf)>,
+}
+
+/// A login, and the file with its secret.
+#[derive(Clone, Debug)]
+struct Login {
+    file: PathBuf,
+    /// What the file held at the start.
+    initial: Credentials,
+}
+
+impl Login {
+    /// Reads the file again. If that fails, the initial secret may still be valid.
+    fn current(&self) -> Credentials {
+        let secret = match read_secret(&self.file) {
+            Ok(secret) => secret,
+            Err(failure) => {
+                tracing::warn!(target: "tidings", "{failure}");
+                return self.initial.clone();
+            }
+        };
+        with_secret(self.initial.clone(), secret)
+    }
 }
 
 impl BackboneSettings {
@@ -68,7 +92,8 @@ impl BackboneSettings {
             name: table.text("name", context),
             batch_signatures: table.boolean("batch_signatures", context) == Some(true),
             replicas: table.number("replicas", context),
-            credentials: credentials(&mut table, folder, context),
+            domain: table.text("domain", context),
+            login: login(&mut table, folder, context),
             root_certificates,
             client_certificate: certificate.zip(key),
         };
@@ -108,8 +133,11 @@ impl BackboneSettings {
         if let Some(count) = self.replicas {
             backbone = backbone.replicas(count);
         }
-        if let Some(credentials) = &self.credentials {
-            backbone = backbone.credentials(credentials.clone());
+        if let Some(domain) = &self.domain {
+            backbone = backbone.domain(domain);
+        }
+        if let Some(login) = self.login.clone() {
+            backbone = backbone.credentials_from(move || login.current());
         }
         if let Some(file) = &self.root_certificates {
             backbone = backbone.root_certificates(file);
@@ -122,11 +150,7 @@ impl BackboneSettings {
 }
 
 /// Reads the login. Secrets have files of their own, so the configuration need not be private.
-fn credentials(
-    table: &mut Section<'_>,
-    folder: &Path,
-    context: &mut Context<'_>,
-) -> Option<Credentials> {
+fn login(table: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) -> Option<Login> {
     let user = table.text("user", context);
     if user.is_some() != context.has_key(&table.key("password_file")) {
         context.report(
@@ -135,24 +159,39 @@ fn credentials(
         );
     }
     let mut login = None;
-    let mut read = |key, convert: &dyn Fn(String) -> Credentials| {
+    let password = Credentials::Password {
+        user: user.unwrap_or_default(),
+        password: String::new(),
+    };
+    for (key, kind) in [
+        ("password_file", password),
+        ("token_file", Credentials::Token(String::new())),
+        ("nkey_file", Credentials::NKey(String::new())),
+        ("creds_file", Credentials::Jwt(String::new())),
+    ] {
         file_path(table, key, folder, context, |file| {
-            match login.replace(convert(read_secret(file)?)) {
+            let initial = with_secret(kind.clone(), read_secret(file)?);
+            let file = file.into();
+            match login.replace(Login { file, initial }) {
                 Some(_) => Err(Failure::usage(
                     "the backbone has another login. keep only one",
                 )),
                 None => Ok(()),
             }
-        })
-    };
-    read("password_file", &|password| Credentials::Password {
-        user: user.clone().unwrap_or_default(),
-        password,
-    });
-    read("token_file", &Credentials::Token);
-    read("nkey_file", &Credentials::NKey);
-    read("creds_file", &|text| Credentials::Jwt(text + "\n"));
+        });
+    }
     login
+}
+
+fn with_secret(mut credentials: Credentials, secret: String) -> Credentials {
+    if let Credentials::Password { password: text, .. }
+    | Credentials::Token(text)
+    | Credentials::NKey(text)
+    | Credentials::Jwt(text) = &mut credentials
+    {
+        *text = secret;
+    }
+    credentials
 }
 
 fn read_secret(file: &Path) -> Result<String, Failure> {

@@ -19,7 +19,7 @@ peers = []                             # all stations of the mesh, as "tls://NOD
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
 #data = "data"                         # the folder for kept realms and records; without it a restart forgets records
 keep = []                              # realms to store in that folder, as "REALM" for 24h or "REALM=7d"
-keep_bytes = "4GiB"                    # the size at which a kept realm removes its oldest entries
+keep_bytes = "4GiB"                    # the size at which a kept realm or a backbone's stream removes its oldest entries
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
@@ -30,6 +30,7 @@ realms = []                            # names of the realms to serve; all other
 #name = "default"                      # stations with the same name share streams
 batch_signatures = false               # faster, but refuses subscribers that cannot verify batches
 #replicas = 3                          # of new streams; default: 3 in a cluster, otherwise 1
+#domain = "hub"                        # the JetStream domain; default: that of the connected server
 #creds_file = "nats.creds"             # or token_file, nkey_file, or user with password_file
 #tls_ca = "nats-ca.pem"                # default: the system's authorities
 #tls_cert = "station.pem"              # a client certificate for NATS

@@ -22,7 +22,8 @@ pub(crate) struct KeepSettings {
     /// [default age: 24h]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     keep: Vec<Kept>,
-    /// The size at which a kept realm removes its oldest entries [default: 4GiB]
+    /// The size at which a kept realm removes its oldest entries [default: 4GiB, and no limit on
+    /// a backbone]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]
     keep_bytes: Option<u64>,
 }
@@ -39,11 +40,11 @@ impl KeepSettings {
     }
 
     /// Applies the flags. They override the file realm by realm, so no realm stops being kept.
-    pub(crate) fn override_with(&mut self, flags: Self) -> Result<(), Failure> {
+    pub(crate) fn override_with(&mut self, flags: Self, has_backbone: bool) -> Result<(), Failure> {
         check_ages(&flags.keep)
             .map_err(|why| Failure::usage(format!("cannot use --keep: {why}")))?;
         self.keep.extend(flags.keep);
-        if flags.keep_bytes.is_some() && self.is_empty() {
+        if flags.keep_bytes.is_some() && self.is_empty() && !has_backbone {
             return Err(Failure::usage(
                 "cannot use --keep-bytes: no realm is kept. add --keep REALM",
             ));
@@ -54,6 +55,11 @@ impl KeepSettings {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.keep.is_empty()
+    }
+
+    /// The size limit, if the settings name one.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        self.keep_bytes
     }
 
     /// The retention of each kept realm, by name.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::RealmId;
-use tidings_nats::BackboneError;
+use tidings_nats::{BackboneError, Health};
 use tidings_tokio::{LogStore, RecordStore, Retention, StationServer, StationServerBuilder};
 
 use super::failure::start_failure;
@@ -50,10 +50,11 @@ pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failur
 pub(crate) async fn start(
     settings: &StationPart,
     builder: StationServerBuilder,
+    health: Health,
 ) -> Result<Option<StationServer>, Failure> {
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
-        true => Shutdown::cancels(start_on_backbone(settings, builder)).await,
+        true => Shutdown::cancels(start_on_backbone(settings, builder, health)).await,
         false => Some(start_locally(settings, builder).await),
     };
     let station = started.transpose()?;
@@ -70,6 +71,7 @@ pub(crate) async fn start(
 async fn start_on_backbone(
     station: &StationPart,
     builder: StationServerBuilder,
+    health: Health,
 ) -> Result<StationServer, Failure> {
     let refuse = |why: &str| Failure::usage(format!("cannot join the backbone: {why}"));
     let settings = &station.backbone;
@@ -84,7 +86,13 @@ async fn start_on_backbone(
     if let Some(why) = station.backbone_conflict() {
         return Err(refuse(why));
     }
-    let started = async { settings.build()?.start(builder).await };
+    let started = async {
+        let mut backbone = settings.build()?.wait_for_nats(true).report_to(health);
+        if let Some(bytes) = station.keep.bytes() {
+            backbone = backbone.keep_bytes(bytes);
+        }
+        backbone.start(builder).await
+    };
     started.await.map_err(|error| match error {
         BackboneError::Station(error) => start_failure(&error),
         other => refuse(&other.to_string()),

@@ -2,7 +2,6 @@
 //!
 //! `TIDINGS_CLUSTER_PUBLICATIONS=200000` gives the full size.
 
-use std::net::TcpListener;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -19,18 +18,6 @@ use crate::nodes::{fact, request};
 const END: u64 = u32::MAX as u64;
 /// Each station is killed, then all of them, and then the leader.
 const FAULTS: u64 = 5;
-
-fn start_cluster() -> Option<Vec<Nats>> {
-    let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let hosts = ports.map(|port| port.local_addr().unwrap());
-    let routes = hosts.map(|host| format!("nats://{host}"));
-    let servers = hosts.iter().enumerate().map(|(index, host)| {
-        Nats::start(&format!(
-            "server_name: '{index}'\ncluster {{ name: test, listen: '{host}', routes: {routes:?} }}"
-        ))
-    });
-    servers.collect()
-}
 
 fn node(addresses: &[String]) -> Node {
     // A station that has just rejoined can overtake the others, by far on a busy machine.
@@ -78,7 +65,7 @@ async fn read(mut subscription: Subscription) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_acknowledged_publication_arrives_once_and_in_order() {
-    let Some(mut servers) = start_cluster() else {
+    let Some(mut servers) = Nats::cluster() else {
         return;
     };
     let total = setting("TIDINGS_CLUSTER_PUBLICATIONS", 3000);

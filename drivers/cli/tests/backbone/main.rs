@@ -6,9 +6,14 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod access;
 mod cluster;
+mod leaves;
+mod limits;
 mod nats;
 mod nodes;
+mod revocations;
 mod routing;
 mod settings;
 mod streams;
+mod watched;

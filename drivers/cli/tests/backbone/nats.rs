@@ -2,13 +2,18 @@
 
 use std::fs;
 use std::io::Write;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use async_nats::jetstream::stream::Config;
 use async_nats::jetstream::{self, Context};
+use futures_util::TryStreamExt;
+use tidings::RealmId;
 
 use crate::common::{Running, Station, folder, wait_until};
-use crate::nodes::realm;
+
+pub(crate) const LONG_RECORDS: &str = "tidings_default_records_long";
 
 /// Finds a program, or reports that the test is skipped. Debian installs servers outside `PATH`.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
@@ -31,7 +36,18 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
 }
 
 pub(crate) fn log_stream() -> String {
-    format!("tidings_default_log_{}", realm())
+    format!("tidings_default_log_{}", RealmId::of_name("demo"))
+}
+
+/// A change for [`Nats::restart`].
+pub(crate) fn shell(line: &str) -> impl FnOnce(&Path) {
+    move |folder| {
+        let status = Command::new("sh")
+            .args(["-c", line])
+            .current_dir(folder)
+            .status();
+        assert!(status.unwrap().success());
+    }
 }
 
 pub(crate) struct Nats {
@@ -63,12 +79,22 @@ impl Nats {
         Some(nats)
     }
 
+    /// Starts three servers. Each has its index as its name.
+    pub(crate) fn cluster() -> Option<Vec<Self>> {
+        let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let hosts = ports.map(|port| port.local_addr().unwrap());
+        let routes = hosts.map(|host| format!("nats://{host}"));
+        let servers = hosts.iter().enumerate().map(|(index, host)| {
+        Self::start(&format!(
+            "server_name: '{index}'\ncluster {{ name: test, listen: '{host}', routes: {routes:?} }}"
+        ))
+    });
+        servers.collect()
+    }
+
     /// Stops the server, lets `change` work in its folder, and starts it on the same port.
     pub(crate) fn restart(&mut self, change: impl FnOnce(&Path)) {
-        if let Some(mut process) = self.process.take() {
-            process.signal("-INT");
-            process.0.wait().unwrap();
-        }
+        self.stop();
         change(&self.folder);
         let log = self.folder.join("log");
         let mut command = Command::new(&self.program);
@@ -89,12 +115,31 @@ impl Nats {
         self.port = rest.lines().next().unwrap().into();
     }
 
+    /// Restarts the server with `from` replaced in its configuration.
+    pub(crate) fn reconfigure(&mut self, from: &str, to: &str) {
+        self.restart(|folder| {
+            let text = fs::read_to_string(folder.join("conf")).unwrap();
+            fs::write(folder.join("conf"), text.replace(from, to)).unwrap();
+        });
+    }
+
+    pub(crate) fn stop(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            process.signal("-INT");
+            process.0.wait().unwrap();
+        }
+    }
+
     pub(crate) fn kill(&mut self) {
         self.process = None;
     }
 
     pub(crate) fn url(&self) -> String {
-        format!("nats://127.0.0.1:{}", self.port)
+        format!("nats://{}", self.address())
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        ([127, 0, 0, 1], self.port.parse().unwrap()).into()
     }
 
     pub(crate) fn station(&self, flags: &[&str]) -> Station {
@@ -109,6 +154,26 @@ impl Nats {
 
     pub(crate) async fn jetstream(&self) -> Context {
         jetstream::new(async_nats::connect(self.url()).await.unwrap())
+    }
+
+    pub(crate) async fn config(&self, stream: &str) -> Config {
+        let stream = self.jetstream().await.get_stream(stream).await;
+        stream.unwrap().cached_info().config.clone()
+    }
+
+    pub(crate) async fn edit(&self, stream: &str, change: impl FnOnce(&mut Config)) {
+        let mut config = self.config(stream).await;
+        change(&mut config);
+        self.jetstream().await.update_stream(config).await.unwrap();
+    }
+
+    /// Saves the wait until the consumers of killed stations expire.
+    pub(crate) async fn delete_consumers(&self, stream: &str) {
+        let stream = self.jetstream().await.get_stream(stream).await.unwrap();
+        let names: Vec<_> = stream.consumer_names().try_collect().await.unwrap();
+        for name in names {
+            stream.delete_consumer(&name).await.ok();
+        }
     }
 }
 

@@ -58,3 +58,12 @@ pub(crate) async fn read_until(subscription: &mut Subscription, last: &str) -> S
     }
     words.join(" ")
 }
+
+/// Reads three publications, and returns a request that resumes after them.
+pub(crate) async fn read_three(station: &Station) -> (Subscription, Subscribe) {
+    let mut reader = subscribe(station, request("demo/a")).await;
+    publish(&connect(station).await, 0..3).await;
+    assert_eq!(read_until(&mut reader, "2").await, "0 1 2");
+    let resume = request("demo/a").resume_from(&reader.checkpoint().unwrap());
+    (reader, resume.unwrap())
+}

@@ -5,10 +5,13 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::common::{folder, publish, run, stderr};
-use crate::nats::{Nats, log_stream, program};
+use async_nats::jetstream::stream::Config;
 
-const SECRET: &str = "hunter2";
+use crate::common::{folder, publish, run, stderr};
+use crate::nats::{LONG_RECORDS, Nats, log_stream, program};
+use crate::watched::Watched;
+
+pub(crate) const SECRET: &str = "hunter2";
 
 /// Asserts that a station fails with one line, which contains `part` and no secret.
 #[track_caller]
@@ -23,7 +26,7 @@ fn fails(flags: &[&str], part: &str) {
 }
 
 #[track_caller]
-fn fails_at(url: &str, flags: &[&str], part: &str) {
+pub(crate) fn fails_at(url: &str, flags: &[&str], part: &str) {
     fails(
         &[&["--backbone", url, "--backbone-realm", "demo"], flags].concat(),
         part,
@@ -31,7 +34,7 @@ fn fails_at(url: &str, flags: &[&str], part: &str) {
 }
 
 /// Writes `[station.backbone]` beside the secrets `right` and `wrong`, and returns the flag for it.
-fn config(keys: &str) -> String {
+pub(crate) fn config(keys: &str) -> String {
     let folder = folder("backbone");
     for (name, text) in [
         ("right", format!("\u{feff}{SECRET}\r\n")),
@@ -52,7 +55,6 @@ fn mistakes_in_the_settings_name_the_next_step() {
     let host = listener.local_addr().unwrap();
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let url = &format!("nats://{host}");
-    fails_at(url, &[], &format!("NATS does not answer at {host}"));
     fails_at(&format!("http://{host}"), &[], "nats://HOST:PORT");
     fails_at(
         &format!("nats://me:{SECRET}@{host}"),
@@ -66,6 +68,7 @@ fn mistakes_in_the_settings_name_the_next_step() {
         ("--mesh-name=a".into(), "replaces the mesh"),
         ("--data=records".into(), "stores the records itself"),
         (config("replicas = 6"), "1 to 5 replicas"),
+        (config("domain = 'a.b'"), "a JetStream domain"),
         (config("user = 'me'"), "both user and password_file"),
         (config("tls_key = 'right'"), "both tls_cert and tls_key"),
         (config("token_file = 'absent'"), "absent"),
@@ -157,12 +160,52 @@ async fn a_stream_with_other_settings_or_another_layout_is_refused() {
     let Some(nats) = Nats::start("") else { return };
     nats.station(&["--backbone-batch-signatures"]);
     fails_at(&nats.url(), &[], "has batch signatures on");
-    let jetstream = nats.jetstream().await;
-    let stream = jetstream.get_stream(log_stream()).await.unwrap();
-    let mut config = stream.cached_info().config.clone();
-    config.description = Some("tidings layout 2".into());
-    jetstream.update_stream(config).await.unwrap();
+    nats.edit(&log_stream(), |config| {
+        config.description = Some("tidings layout 2".into());
+    })
+    .await;
     fails_at(&nats.url(), &[], "upgrade this station");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_made_by_hand_is_named() {
+    for (name, part) in [
+        (log_stream(), "set its description to \"tidings layout 1\""),
+        ("mine".into(), "the stream mine stores tidings.default.log."),
+    ] {
+        let Some(nats) = Nats::start("") else { return };
+        let config = Config {
+            name,
+            subjects: vec!["tidings.>".into()],
+            ..Config::default()
+        };
+        nats.jetstream().await.create_stream(config).await.unwrap();
+        fails_at(&nats.url(), &[], part);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_stream_that_can_discard_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    let station = Watched::start(&nats.url(), &[]);
+    let original = nats.config(LONG_RECORDS).await;
+    let changes: [(fn(&mut Config), _); 4] = [
+        (|config| config.max_age /= 2, "max_age to 768 hours"),
+        (|config| config.max_messages_per_subject = 9, "per_subject"),
+        (|config| config.max_messages = 9, "discard policy to new"),
+        (|config| config.max_bytes = 1 << 20, "discard policy to new"),
+    ];
+    for (change, part) in changes {
+        nats.edit(LONG_RECORDS, |config| {
+            config.clone_from(&original);
+            change(config);
+        })
+        .await;
+        fails_at(&nats.url(), &[], part);
+    }
+    station.complains("can discard revocations");
+    nats.edit(LONG_RECORDS, |config| *config = original).await;
+    station.reports("200 OK");
 }
 
 #[test]

@@ -1,23 +1,12 @@
 //! What subscribers see when a stream is kept, damaged or replaced.
 
-use std::path::Path;
-use std::process::Command;
-
 use tidings::{Item, Publish, Subscribe};
 use tidings_tokio::Subscription;
 
 use crate::common::Station;
-use crate::nats::{Nats, log_stream};
-use crate::nodes::{connect, publish, read_until, realm, request, subscribe};
-
-/// Reads three publications, and returns a request that resumes after them.
-async fn read_three(station: &Station) -> (Subscription, Subscribe) {
-    let mut reader = subscribe(station, request("demo/a")).await;
-    publish(&connect(station).await, 0..3).await;
-    assert_eq!(read_until(&mut reader, "2").await, "0 1 2");
-    let resume = request("demo/a").resume_from(&reader.checkpoint().unwrap());
-    (reader, resume.unwrap())
-}
+use crate::nats::{Nats, log_stream, shell};
+use crate::nodes::{connect, publish, read_three, read_until, realm, request, subscribe};
+use crate::watched::Watched;
 
 /// Grows the stream past the position, and resumes at a station that knows nothing of the past. The
 /// gap is followed by `retained`, and then by what the stream has gained.
@@ -43,16 +32,6 @@ async fn assert_live_gap(station: &Station, mut reader: Subscription) {
     );
     publish(&connect(station).await, 40..41).await;
     read_until(&mut reader, "40").await;
-}
-
-fn shell(line: &str) -> impl FnOnce(&Path) {
-    move |folder| {
-        let status = Command::new("sh")
-            .args(["-c", line])
-            .current_dir(folder)
-            .status();
-        assert!(status.unwrap().success());
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,6 +91,43 @@ async fn a_stream_that_was_rolled_back_and_has_regrown_is_a_gap() {
     assert_gap(&nats, resume, &[]).await;
     station.process.signal("-CONT");
     assert_live_gap(&station, reader).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_position_that_has_left_the_stream_gives_a_gap_and_then_all_that_is_stored() {
+    let Some(nats) = Nats::start("") else { return };
+    let station = nats.station(&[]);
+    let (_, resume) = read_three(&station).await;
+    let node = connect(&station).await;
+    publish(&node, 3..6).await;
+    let stream = nats.jetstream().await.get_stream(log_stream()).await;
+    let stream = stream.unwrap();
+    publish(&node, 6..9).await;
+    let first_kept = stream.cached_info().state.last_sequence + 1;
+    stream.purge().sequence(first_kept).await.unwrap();
+    let late = nats.station(&[]);
+    let mut reader = subscribe(&late, resume).await;
+    publish(&node, 9..10).await;
+    assert_eq!(read_until(&mut reader, "9").await, "gap 6 7 8 9");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_is_a_gap_after_the_station_that_noticed_it_has_gone() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    let (_, resume) = read_three(&nats.station(&[])).await;
+    nats.restart(shell("cp -R store backup"));
+    let station = Watched::start(&nats.url(), &[]);
+    publish(&connect(&station).await, 3..6).await;
+    nats.restart(shell("rm -r store && mv backup store"));
+    station.logs("backbone_log_changed");
+    publish(&connect(&station).await, 6..7).await;
+    drop(station);
+    let station = nats.station(&[]);
+    let mut reader = subscribe(&station, resume).await;
+    let words = read_until(&mut reader, "6").await;
+    assert!(matches!(&*words, "gap 6" | "resumed gap 6"), "{words}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -75,6 +75,32 @@ pub(crate) fn assert_complete(tally: &Tally) {
     assert!(tally.ends.iter().all(|ended| ended.code.is_some()));
 }
 
+/// Like [`assert_complete`], but lines may repeat.
+#[track_caller]
+pub(crate) fn assert_only_repeated(tally: &Tally) {
+    assert_nothing_lost(tally);
+    assert_no_loss_reported(tally);
+    assert_eq!(tally.received.out_of_order, 0, "out of order");
+}
+
+/// Like [`assert_complete`], but a line that another station overtakes may be reported as skipped,
+/// and then arrive late.
+#[track_caller]
+pub(crate) fn assert_only_late(tally: &Tally) {
+    let received = &tally.received;
+    assert_nothing_lost(tally);
+    assert_eq!(received.repeated(), 0, "repeated");
+    let mut notices = received.losses.iter().map(|loss| &loss.notice);
+    assert!(
+        notices.all(|notice| notice == "skipped"),
+        "{}",
+        losses(received)
+    );
+    if received.out_of_order == 0 {
+        assert_no_loss_reported(tally);
+    }
+}
+
 /// Checks that exactly the published lines arrived, each in order or marked as late.
 #[track_caller]
 pub(crate) fn assert_nothing_lost(tally: &Tally) {

@@ -63,7 +63,7 @@ impl Tidings {
     }
 
     /// Names the key file of a station, and creates it if necessary.
-    fn key(&self, folder: &Path, index: usize) -> String {
+    pub(crate) fn key(&self, folder: &Path, index: usize) -> String {
         let name = format!("key{index}");
         if !folder.join(&name).exists() {
             let created = self.command(folder, &format!("keygen {name}")).output();

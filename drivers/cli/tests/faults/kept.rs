@@ -4,11 +4,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::checks::{
-    assert_complete, assert_no_loss_reported, assert_nothing_lost, assert_stored, kept, losses,
-    play, start,
+    assert_complete, assert_only_late, assert_only_repeated, assert_stored, kept, play, start,
 };
 use crate::party::Signal;
-use crate::pipeline::{Layout, Pipeline, Tally};
+use crate::pipeline::{Layout, Pipeline};
 use crate::scripts::*;
 
 /// Defines two tests for each fault. `short` divides the fault's figures, and `full` does not.
@@ -44,28 +43,6 @@ faults! {
     a_slow_reader_loses_nothing: SLOW_READER / 10 => assert_complete;
     overlapping_faults_in_a_mesh_lose_nothing: MESH / 15 => assert_complete;
     failing_over_in_a_mesh_only_delays_lines: MESH_WITH_FAILOVER / 15 => assert_only_late;
-}
-
-fn assert_only_repeated(tally: &Tally) {
-    assert_nothing_lost(tally);
-    assert_no_loss_reported(tally);
-    assert_eq!(tally.received.out_of_order, 0, "out of order");
-}
-
-/// A line that waits behind a partition is first reported as skipped, and then arrives late.
-fn assert_only_late(tally: &Tally) {
-    let received = &tally.received;
-    assert_nothing_lost(tally);
-    assert_eq!(received.repeated(), 0, "repeated");
-    let mut notices = received.losses.iter().map(|loss| &loss.notice);
-    assert!(
-        notices.all(|notice| notice == "skipped"),
-        "{}",
-        losses(received)
-    );
-    if received.out_of_order == 0 {
-        assert_no_loss_reported(tally);
-    }
 }
 
 /// Kills the station while lines flow. After every fourth kill, it also dies during its start.

@@ -8,6 +8,7 @@
 //! Mark a test that takes longer than 20 s as ignored, with a reason. `.ci/run deep` runs those.
 #![cfg(target_os = "linux")]
 
+mod backbone;
 mod checks;
 mod commands;
 #[path = "../common/mod.rs"]
@@ -15,6 +16,9 @@ mod common;
 mod history;
 mod kept;
 mod memory;
+#[allow(dead_code, reason = "the test `backbone` uses the rest")]
+#[path = "../backbone/nats.rs"]
+mod nats;
 mod output;
 mod party;
 mod pausing;

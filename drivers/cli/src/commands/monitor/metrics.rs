@@ -140,6 +140,8 @@ fn help(name: &str) -> String {
         "peer_holes" => "Gaps in the publications from peers",
         "readers_cut_off" => "Subscribers that publishers stopped waiting for",
         "reads_later" => "Long frames that waited for the read budget",
+        "record_holes" => "Unreadable messages in the backbone's record streams",
+        "records_rewritten" => "Records that the backbone had lost and the station wrote back",
         "rejected_connections" => "Failed TLS handshakes and connections rejected at a limit",
         "replayed" => "Publications replayed to returning subscribers",
         "resumed" => "Subscriptions that resumed without a gap",

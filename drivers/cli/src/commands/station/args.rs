@@ -76,8 +76,9 @@ impl StationArgs {
             settings.peers = self.peers;
         }
         settings.admission.override_with(self.admission)?;
-        settings.keep.override_with(self.keep)?;
         settings.backbone.override_with(self.backbone);
+        let has_backbone = settings.backbone.is_requested();
+        settings.keep.override_with(self.keep, has_backbone)?;
         Ok(settings)
     }
 }

@@ -1,0 +1,133 @@
+//! Logins and permissions, and a NATS that starts late.
+
+use std::fs;
+use std::path::Path;
+
+use data_encoding::BASE64URL_NOPAD;
+use nkeys::KeyPair;
+use serde_json::{Value, json};
+
+use crate::common::publish;
+use crate::nats::Nats;
+use crate::settings::{SECRET, config, fails_at};
+use crate::watched::Watched;
+
+/// Replaces the secret `right` of a configuration.
+fn set_secret(flag: &str, secret: &str) {
+    let file = Path::new(flag.strip_prefix("--config=").unwrap());
+    fs::write(file.with_file_name("right"), secret).unwrap();
+}
+
+#[test]
+fn a_station_waits_for_nats() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    nats.stop();
+    let [station, stopped] = [(); 2].map(|()| Watched::spawn(&nats.url(), &[]));
+    station.logs(&format!("NATS does not answer at {}", nats.address()));
+    stopped.logs("waiting for NATS");
+    assert_eq!(stopped.stop(), 0);
+    nats.restart(|_| ());
+    assert_eq!(publish(&station.ready(), &[], "hello").0, 0);
+}
+
+#[test]
+fn a_changed_password_is_named_and_then_read_again() {
+    let login = format!("authorization {{ user: me, password: {SECRET} }}");
+    let Some(mut nats) = Nats::start(&login) else {
+        return;
+    };
+    let flag = config("user = 'me'\npassword_file = 'right'");
+    let station = Watched::start(&nats.url(), &[&flag]);
+    nats.reconfigure(SECRET, "changed");
+    station.complains("refused the login");
+    set_secret(&flag, "changed");
+    station.reports("200 OK");
+    assert_eq!(publish(&station, &[], "hello").0, 0);
+    assert!(!station.log().contains(SECRET));
+}
+
+#[test]
+fn a_missing_permission_to_publish_is_named() {
+    let user = "{ user: me, password: any, permissions { publish { deny: 'tidings.*.log.*' } } }";
+    let Some(mut nats) = Nats::start("#login") else {
+        return;
+    };
+    nats.station(&[]);
+    let login = format!("authorization {{ users: [{user}] }}\nno_auth_user: me");
+    nats.reconfigure("#login", &login);
+    let refused = Watched::spawn(&nats.url(), &["--backbone-name=new"]);
+    refused.logs("cannot join the backbone");
+    refused.logs("let the NATS user publish");
+    let station = Watched::start(&nats.url(), &[]);
+    station.complains("Permissions Violation for Publish to \"tidings.default.log.");
+    assert_eq!(station.counter("backbone_outages"), 0);
+}
+
+#[test]
+fn an_nkey_logs_in() {
+    let user = KeyPair::new_user();
+    let login = format!(
+        "authorization {{ users: [{{ nkey: {} }}] }}",
+        user.public_key()
+    );
+    let Some(nats) = Nats::start(&login) else {
+        return;
+    };
+    let flag = config("nkey_file = 'right'");
+    set_secret(&flag, &KeyPair::new_user().seed().unwrap());
+    fails_at(&nats.url(), &[&flag], "refused the login");
+    set_secret(&flag, &user.seed().unwrap());
+    assert_eq!(publish(&nats.station(&[&flag]), &[], "hello").0, 0);
+}
+
+fn jwt(issuer: &KeyPair, subject: &KeyPair, kind: &str, mut claims: Value) -> String {
+    (claims["type"], claims["version"]) = (kind.into(), 2.into());
+    let header = json!({"typ": "JWT", "alg": "ed25519-nkey"});
+    let body = json!({"iss": issuer.public_key(), "sub": subject.public_key(), "nats": claims});
+    let [header, body] =
+        [header, body].map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes()));
+    let signature = issuer.sign(format!("{header}.{body}").as_bytes()).unwrap();
+    format!("{header}.{body}.{}", BASE64URL_NOPAD.encode(&signature))
+}
+
+#[test]
+fn a_creds_file_logs_in() {
+    let (operator, user) = (KeyPair::new_operator(), KeyPair::new_user());
+    let [system, account] = [(); 2].map(|()| KeyPair::new_account());
+    let limits = json!({
+        "subs": -1, "data": -1, "payload": -1, "conn": -1, "streams": -1, "consumer": -1,
+        "disk_storage": -1, "mem_storage": -1,
+    });
+    let entry = |key: &KeyPair, claims| {
+        format!(
+            "{}: '{}'",
+            key.public_key(),
+            jwt(&operator, key, "account", claims)
+        )
+    };
+    let Some(nats) = Nats::start(&format!(
+        "operator: '{}'\nsystem_account: {}\nresolver: MEMORY\nresolver_preload {{\n{}\n{}\n}}",
+        jwt(&operator, &operator, "operator", json!({})),
+        system.public_key(),
+        entry(&system, json!({})),
+        entry(&account, json!({"limits": limits})),
+    )) else {
+        return;
+    };
+    let flag = config("creds_file = 'right'");
+    let creds = format!(
+        "-----BEGIN NATS USER JWT-----\r\n{}\r\n------END NATS USER JWT------\n\nKeep this private.\n\n\
+         -----BEGIN USER NKEY SEED-----\n{}\n------END USER NKEY SEED------\n",
+        jwt(
+            &account,
+            &user,
+            "user",
+            json!({"subs": -1, "data": -1, "payload": -1})
+        ),
+        user.seed().unwrap(),
+    );
+    set_secret(&flag, &creds);
+    assert_eq!(publish(&nats.station(&[&flag]), &[], "hello").0, 0);
+}

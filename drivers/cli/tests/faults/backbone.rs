@@ -1,0 +1,155 @@
+//! With two stations on a cluster of three NATS servers, no everyday fault loses a line.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+
+use crate::checks::{assert_complete, assert_only_late, assert_only_repeated, in_memory};
+use crate::commands::{Commands, Targets, Tidings};
+use crate::common::folder;
+use crate::nats::Nats;
+use crate::pipeline::{Layout, Pipeline, Tally};
+use crate::relay::{Frozen, Relay};
+use crate::scripts::*;
+
+/// Stations that each begin at one of these servers.
+struct OnBackbone(Tidings, Vec<SocketAddr>);
+
+impl Commands for OnBackbone {
+    fn ready(&self) -> [&'static str; 2] {
+        self.0.ready()
+    }
+
+    fn server(&self, folder: &Path, (index, at): (usize, SocketAddr), _: &Targets) -> Command {
+        let (key, server) = (self.0.key(folder, index), self.1[index]);
+        let backbone = format!("--backbone nats://{server} --backbone-realm demo");
+        let own = format!("--listen tcp://{at} --key {key} --backbone-batch-signatures");
+        self.0.command(folder, &format!("station {own} {backbone}"))
+    }
+
+    fn publisher(&self, folder: &Path, servers: &Targets, rate: Option<u32>) -> Command {
+        self.0.publisher(folder, servers, rate)
+    }
+
+    fn subscriber(&self, folder: &Path, servers: &Targets) -> Command {
+        self.0.subscriber(folder, servers)
+    }
+}
+
+fn start(servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
+    let folder = folder("faults");
+    println!("the logs are in {}", folder.display());
+    Pipeline::start(Box::new(OnBackbone(in_memory(), servers)), folder, layout)
+}
+
+fn start_cluster(layout: Layout) -> Option<(Vec<Nats>, Pipeline)> {
+    let cluster = Nats::cluster()?;
+    let pipeline = start(cluster.iter().map(Nats::address).collect(), layout);
+    Some((cluster, pipeline))
+}
+
+/// A fault of a lone station hits the first of two here, and the commands know both.
+fn play(fault: &Fault, divisor: u32, check: fn(&Tally)) {
+    let layout = match fault.layout {
+        Layout::Lone => Layout::Failover,
+        other => other,
+    };
+    if let Some((_cluster, mut pipeline)) = start_cluster(layout) {
+        fault.play(&mut pipeline, divisor);
+        check(&pipeline.finish());
+    }
+}
+
+macro_rules! faults {
+    ($($name:ident: $fault:ident / $divisor:literal => $check:ident;)*) => {$(
+        #[test]
+        #[ignore = "starts a cluster, and takes up to a minute"]
+        fn $name() {
+            play(&$fault, $divisor, $check);
+        }
+    )*};
+}
+
+// A station that rejoins can overtake the lines that the other one has yet to append.
+faults! {
+    killing_a_station_loses_nothing: SERVER_KILLED / 2 => assert_only_late;
+    stopping_a_station_loses_nothing: SERVER_STOPPED / 2 => assert_only_late;
+    publishing_before_a_station_starts_loses_nothing: SERVER_LATE / 1 => assert_only_late;
+    resetting_the_publishers_link_loses_nothing: PUBLISHER_RESET / 1 => assert_complete;
+    freezing_the_publishers_link_loses_nothing: PUBLISHER_FROZEN / 1 => assert_complete;
+    resetting_the_subscribers_link_loses_nothing: SUBSCRIBER_RESET / 1 => assert_complete;
+    killing_the_subscriber_only_repeats_lines: SUBSCRIBER_KILLED / 1 => assert_only_repeated;
+    a_long_absence_loses_nothing: LONG_ABSENCE / 3 => assert_complete;
+    an_absence_under_load_loses_nothing: BUSY_ABSENCE / 1 => assert_complete;
+    a_slow_reader_loses_nothing: SLOW_READER / 4 => assert_complete;
+    overlapping_faults_lose_nothing: MESH / 2 => assert_complete;
+    overlapping_faults_with_failover_lose_nothing: MESH_WITH_FAILOVER / 2 => assert_only_late;
+}
+
+/// A station without NATS also withdraws its subscriptions, which the subscriber reports.
+#[track_caller]
+fn assert_outage_lost_nothing(mut tally: Tally) {
+    tally.received.losses.retain(|loss| {
+        loss.notice != "subscription_refused" || !loss.line.contains(r#""reason":"draining""#)
+    });
+    assert_only_late(&tally);
+}
+
+fn publish_for(pipeline: &mut Pipeline, seconds: u64) {
+    pipeline.start_publisher(Some(100));
+    pipeline.feed(0..100 * seconds);
+    pipeline.output.wait_for(200);
+}
+
+#[test]
+#[ignore = "NATS is away for a minute"]
+fn a_minute_without_nats_loses_nothing() {
+    let Some((mut cluster, mut pipeline)) = start_cluster(Layout::Failover) else {
+        return;
+    };
+    publish_for(&mut pipeline, 30);
+    cluster.iter_mut().for_each(Nats::stop);
+    sleep(Duration::from_secs(60));
+    pipeline.servers[0].wait_for_log("backbone_unavailable");
+    cluster.iter_mut().for_each(|nats| nats.restart(|_| ()));
+    assert_outage_lost_nothing(pipeline.finish());
+}
+
+#[test]
+#[ignore = "waits for three elections"]
+fn killing_each_nats_server_in_turn_loses_nothing() {
+    let Some((mut cluster, mut pipeline)) = start_cluster(Layout::Failover) else {
+        return;
+    };
+    publish_for(&mut pipeline, 60);
+    for nats in &mut cluster {
+        nats.kill();
+        sleep(Duration::from_secs(10));
+        nats.restart(|_| ());
+        sleep(Duration::from_secs(10));
+    }
+    assert_outage_lost_nothing(pipeline.finish());
+}
+
+#[test]
+#[ignore = "a station declares an outage after 15 s"]
+fn a_publisher_leaves_a_station_that_has_lost_nats() {
+    let Some(nats) = Nats::start("") else { return };
+    // Each station is cut off in turn, because either may have the publisher's oldest link.
+    let relays = [(); 2].map(|()| Relay::start(&[nats.address()]));
+    let servers = relays.iter().map(|relay| relay.addresses[0]);
+    let mut pipeline = start(servers.collect(), Layout::Failover);
+    publish_for(&mut pipeline, 3);
+    for (index, relay) in relays.iter().enumerate() {
+        relay.freeze(Frozen::Both);
+        let end = pipeline.lines + 400;
+        pipeline.feed(pipeline.lines..end);
+        pipeline.output.wait_for(end - 1);
+        pipeline.servers[index].wait_for_log("backbone_unavailable");
+        relay.reset();
+        pipeline.servers[index].wait_for_log("backbone_available");
+    }
+    assert_outage_lost_nothing(pipeline.finish());
+}

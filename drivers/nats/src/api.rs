@@ -1,0 +1,128 @@
+//! Requests to JetStream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_nats::HeaderMap;
+use async_nats::header::NATS_EXPECTED_STREAM;
+use async_nats::jetstream::context::RequestErrorKind;
+use async_nats::jetstream::publish::PublishAck;
+use async_nats::jetstream::response::Response;
+use async_nats::jetstream::{self, Context};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::fault::{Attempt, Fault};
+use crate::link::Link;
+
+/// The time that JetStream has for an answer.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a station waits for a further stream to answer on one subject.
+const CENSUS_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Api {
+    pub(crate) link: Arc<Link>,
+    pub(crate) context: Context,
+    /// The domain that the settings name.
+    domain: Option<Arc<str>>,
+}
+
+impl Api {
+    pub(crate) fn new(link: Arc<Link>, domain: Option<&str>) -> Self {
+        let mut context = match domain {
+            Some(domain) => jetstream::with_domain(link.client.clone(), domain),
+            None => jetstream::new(link.client.clone()),
+        };
+        // The link sets the deadlines.
+        context.set_timeout(Duration::from_secs(120));
+        Self {
+            link,
+            context,
+            domain: domain.map(Arc::from),
+        }
+    }
+
+    /// Whether other JetStream systems may share the subjects.
+    pub(crate) fn has_domain(&self) -> bool {
+        self.domain.is_some() || self.link.client.server_info().domain.is_some()
+    }
+
+    pub(crate) async fn request<T: DeserializeOwned>(
+        &self,
+        subject: String,
+        body: &Value,
+    ) -> Attempt<T> {
+        let request = async {
+            match self.context.request(subject, body).await {
+                Ok(response) => into_result(response),
+                Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(self.absent()),
+                Err(error) => Err(Fault::passing(error)),
+            }
+        };
+        self.link.within(REQUEST_TIMEOUT, request).await
+    }
+
+    /// Requests a deletion, and ignores the result.
+    pub(crate) async fn delete(&self, subject: String) {
+        let empty = Value::Object(serde_json::Map::new());
+        self.request::<Value>(subject, &empty).await.ok();
+    }
+
+    fn absent(&self) -> Fault {
+        let server = self.link.client.server_info();
+        let text = "JetStream does not answer; check that JetStream is enabled for this user";
+        match &self.domain {
+            Some(domain) => Fault::passing(format_args!(
+                "JetStream does not answer in the domain {domain}; check that name and the leaf node's connection"
+            )),
+            None if server.jetstream || server.cluster.is_some() => Fault::passing(text),
+            None => Fault::lasting(text),
+        }
+    }
+
+    /// Appends a message to the stream of `subject`.
+    pub(crate) async fn publish(&self, subject: String, bytes: Bytes) -> Attempt<()> {
+        let (link, len) = (&self.link, bytes.len());
+        let request = async {
+            let reply = link.client.request(subject, bytes).await;
+            let response = serde_json::from_slice(&reply.map_err(Fault::passing)?.payload);
+            into_result::<PublishAck>(response.map_err(Fault::passing)?).map(drop)
+        };
+        let request = link.within(REQUEST_TIMEOUT, request);
+        link.payload.learn_from(len, request).await
+    }
+
+    /// The names of all streams that store `subject`, in any domain that is connected.
+    ///
+    /// Each of them refuses a message that is meant for another stream, so nothing is stored.
+    pub(crate) async fn streams_on(&self, subject: String) -> Attempt<Vec<String>> {
+        let client = &self.link.client;
+        let (inbox, mut headers) = (client.new_inbox(), HeaderMap::new());
+        headers.insert(NATS_EXPECTED_STREAM, "no stream");
+        let census = async {
+            let replies = client.subscribe(inbox.clone()).await;
+            let mut replies = replies.map_err(Fault::passing)?;
+            let sent = client.publish_with_reply_and_headers(subject, inbox, headers, Bytes::new());
+            sent.await.map_err(Fault::passing)?;
+            let mut names = Vec::new();
+            while let Ok(Some(reply)) = timeout(CENSUS_TIMEOUT, replies.next()).await
+                && let Ok(reply) = serde_json::from_slice::<Value>(&reply.payload)
+            {
+                names.extend(reply["stream"].as_str().map(String::from));
+            }
+            Ok(names)
+        };
+        self.link.within(REQUEST_TIMEOUT, census).await
+    }
+}
+
+fn into_result<T>(response: Response<T>) -> Attempt<T> {
+    match response {
+        Response::Ok(value) => Ok(value),
+        Response::Err { error } => Err(error.into()),
+    }
+}

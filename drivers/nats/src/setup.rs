@@ -1,0 +1,81 @@
+//! Finds or creates a stream, and brings it in line with the settings.
+
+use async_nats::jetstream::ErrorCode;
+use async_nats::jetstream::stream::{Config, Info};
+use serde_json::{Value, json};
+
+use crate::api::Api;
+use crate::fault::{Attempt, Fault};
+use crate::layout::Wanted;
+
+pub(crate) async fn get_or_create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
+    if let Some(info) = get(api, wanted).await? {
+        return Ok(info);
+    }
+    let others = api.streams_on(wanted.subject()).await?;
+    match others.first() {
+        None => create(api, wanted).await,
+        // Another station may have created the stream meanwhile.
+        Some(other) => (get(api, wanted).await?).ok_or_else(|| shared_subject(wanted, other)),
+    }
+}
+
+async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
+    let subject = format!("STREAM.INFO.{}", wanted.config.name);
+    match api.request(subject, &Value::Null).await {
+        Err(fault) if fault.code == Some(ErrorCode::STREAM_NOT_FOUND) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+async fn create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
+    let mut config: Config = wanted.config.clone();
+    loop {
+        let subject = format!("STREAM.CREATE.{}", config.name);
+        let fault = match api.request(subject, &json!(config)).await {
+            Ok(info) => return Ok(info),
+            Err(fault) => fault,
+        };
+        config = (fault.code.and_then(|code| wanted.adapt(&config, code))).ok_or(fault)?;
+    }
+}
+
+/// Fails if a second stream stores the subject. The two would differ after any disconnection.
+pub(crate) async fn check_alone(api: &Api, wanted: &Wanted) -> Attempt<()> {
+    if api.has_domain()
+        && let names @ [first, _, ..] = &api.streams_on(wanted.subject()).await?[..]
+    {
+        let other = names.iter().find(|name| **name != wanted.config.name);
+        return Err(shared_subject(wanted, other.unwrap_or(first)));
+    }
+    Ok(())
+}
+
+fn shared_subject(wanted: &Wanted, other: &str) -> Fault {
+    let subject = wanted.subject();
+    Fault::lasting(match other == wanted.config.name {
+        true => format!(
+            "a stream in another JetStream domain stores {subject}; give all stations the same domain, and keep the stream only there"
+        ),
+        false => format!(
+            "the stream {other} stores {subject}; take that subject out of it, or choose another backbone name"
+        ),
+    })
+}
+
+/// Applies the limits that the settings name to an existing stream.
+pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Attempt<Info> {
+    let Config {
+        name, max_bytes, ..
+    } = &wanted.config;
+    if *max_bytes <= 0 || *max_bytes == found.config.max_bytes {
+        return Ok(found);
+    }
+    // The typed configuration would drop the fields of newer servers.
+    let info = api.request::<Value>(format!("STREAM.INFO.{name}"), &Value::Null);
+    let mut config = info.await?["config"].clone();
+    if let Some(fields) = config.as_object_mut() {
+        fields.insert("max_bytes".into(), json!(max_bytes));
+    }
+    api.request(format!("STREAM.UPDATE.{name}"), &config).await
+}
