@@ -53,10 +53,10 @@ pub(crate) struct RunArgs {
     #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
     policy: Policy,
     /// Require the realm's grant for the groups under this prefix; repeatable
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     refusing: Vec<String>,
     /// Only count the pulls that --refusing would refuse; repeatable
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     counting: Vec<String>,
     /// The most groups; one member may create a quarter of them
     #[arg(long, value_name = "N", default_value_t = 1024)]

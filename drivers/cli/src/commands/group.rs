@@ -42,6 +42,8 @@ pub(crate) fn run(command: GroupCommand) -> Result<Exit, Failure> {
         rotation,
         policy,
     } = command;
+    parse::prefix(&prefix)
+        .map_err(|why| Failure::usage(format!("cannot seal {prefix:?}: {why}")))?;
     let name = realm::name(realm.as_deref(), &prefix);
     realm::select(Some(name), &prefix)?;
     let rotation = rotation.unwrap_or(ROTATION);

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use tidings::{Admission, KeyId, RealmId, StationConfig};
 
+use super::readers::trust;
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
 
-/// A realm and the nodes to admit there. `None` stands for all realms without a rule.
-type Rule = (Option<RealmId>, Admission);
+/// A realm's name and the nodes to admit there. `None` stands for all realms without a rule.
+type Rule = (Option<String>, Admission);
 
 const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only node:ID may repeat";
 
@@ -37,7 +38,7 @@ impl AdmissionSettings {
         context: &mut Context<'_>,
     ) -> Self {
         let data = section.text("data", context);
-        let trust = section.list("trust", context, realm::parse_trust);
+        let trust = trust(section, context);
         let admit = combine(section.list("admit", context, parse_rule));
         if admit.is_none() {
             context.report(&section.key("admit"), CONFLICT);
@@ -54,7 +55,7 @@ impl AdmissionSettings {
         let conflict = || Failure::usage(format!("cannot use --admit: {CONFLICT}"));
         self.admit
             .extend(combine(flags.admit).ok_or_else(conflict)?);
-        self.trust.extend(flags.trust);
+        self.trust = realm::override_trust(&self.trust, &flags.trust)?;
         self.data = flags.data.or_else(|| self.data.take());
         Ok(())
     }
@@ -65,11 +66,16 @@ impl AdmissionSettings {
         }
         for (realm, admission) in self.admit.iter().cloned() {
             config = match realm {
-                Some(realm) => config.admit(realm, admission),
+                Some(name) => config.admit(RealmId::of_name(&name), admission),
                 None => config.admit_by_default(admission),
             };
         }
         config
+    }
+
+    /// The names of the realms that have a rule.
+    pub(super) fn realms(&self) -> impl Iterator<Item = &str> {
+        self.admit.iter().filter_map(|(name, _)| name.as_deref())
     }
 
     /// Whether other hosts can reach a realm that admits everybody.
@@ -92,7 +98,7 @@ fn parse_rule(text: &str) -> Result<Rule, String> {
             Err(_) => return Err("write open, members, none, or node: and 64 hex digits".into()),
         },
     };
-    Ok((realm, admission))
+    Ok((realm.map(str::to_owned), admission))
 }
 
 /// Merges the listed nodes of each realm. Returns `None` if other rules for one realm differ.

@@ -73,8 +73,7 @@ impl NodeArgs {
         if self.stations.is_empty() {
             self.stations.push(DEFAULT_LISTEN.to_owned());
         }
-        // A later key for the same realm replaces an earlier one.
-        self.trust = [&self.file.trust[..], &self.trust].concat();
+        self.trust = realm::override_trust(&self.file.trust, &self.trust)?;
         self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
         self.key = self.key.take().or_else(|| self.file.key.clone());
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use tidings::{StationConfig, StationLimits};
+use tidings::{RealmId, StationConfig, StationLimits};
 use tidings_common::PeerAddress;
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
@@ -57,6 +57,7 @@ pub(crate) struct StationPart {
     pub(crate) metrics: Option<SocketAddr>,
     pub(crate) peers: Vec<String>,
     pub(crate) mesh_name: Option<String>,
+    pinned: Vec<RealmId>,
     pub(crate) admission: AdmissionSettings,
     pub(crate) keep: KeepSettings,
     pub(crate) backbone: BackboneSettings,
@@ -76,6 +77,9 @@ impl StationPart {
             report_error(context, &section.key("listen"), refused);
         }
         report_error(context, &section.key("backbone"), part.backbone_conflict());
+        for (key, why) in part.mistaken_realms() {
+            context.report(&section.key(key), why);
+        }
         section.end(context);
         // One address may be the station's own, which does not count towards `limits.peers`.
         let peers = part.peers.iter().skip(usize::from(part.peers.len() > 1));
@@ -96,10 +100,8 @@ impl StationPart {
             StationConfig::probe_every,
         );
         let max_frame = frame(section, context);
-        core.set(
-            section.list("pin", context, realm::parse),
-            StationConfig::pin,
-        );
+        self.pinned = section.list("pin", context, realm::parse);
+        core.set(self.pinned.clone(), StationConfig::pin);
         core.set(
             section.list("gateways", context, parse::node_id),
             StationConfig::gateway,
@@ -127,6 +129,26 @@ impl StationPart {
         let max_frame = defaults::adjust_station(&mut self.limits, max_frame, context);
         core.set([max_frame], StationConfig::max_frame);
         self.connection_limits = connection_limits(section, context);
+    }
+
+    /// The rules that name a topic, a filter or a list in place of a realm, as their key and the
+    /// reason. Any text can name a realm, so such a rule would apply to one that nobody uses.
+    pub(crate) fn mistaken_realms(&self) -> Vec<(&'static str, String)> {
+        let is_declared = |realm| {
+            let mut trusted = self.admission.trust.iter();
+            self.pinned.contains(&realm) || trusted.any(|(trusted, _)| *trusted == realm)
+        };
+        let admitted = self.admission.realms().map(|name| ("admit", name));
+        let kept = self.keep.realms().into_keys().map(|name| ("keep", name));
+        let mistaken = admitted.chain(kept).filter(|(_, name)| {
+            name.contains(['/', '*', '#', '>', ',']) && !is_declared(RealmId::of_name(name))
+        });
+        let why = |name| {
+            format!(
+                "{name:?} looks like a topic, a filter or a list, but this setting takes one realm. name a topic's first segment. if a realm has this name, list it in station.pin"
+            )
+        };
+        mistaken.map(|(key, name)| (key, why(name))).collect()
     }
 
     /// Why the other settings rule out the backbone.

@@ -124,11 +124,6 @@ fn open_log(folder: &Path, name: &str, retention: Retention) -> Result<LogStore,
         ByteSize(retention.bytes),
         count(extent.last.saturating_sub(extent.removed)),
     ));
-    if name.contains(['/', '*', ',']) {
-        log(
-            "hint: --keep takes one realm. a topic's realm is its first segment, unless --realm names another",
-        );
-    }
     Ok(store)
 }
 

@@ -1,6 +1,8 @@
 //! Selects the realm of a run.
 
-use tidings::RealmId;
+use std::collections::BTreeMap;
+
+use tidings::{KeyId, RealmId};
 pub(crate) use tidings_common::formats::realm::*;
 
 use crate::terminal::exit::Failure;
@@ -19,4 +21,14 @@ pub(crate) fn select(named: Option<&str>, topic: &str) -> Result<RealmId, Failur
             name.len()
         ))
     })
+}
+
+/// Adds the keys of `--trust` to those of the file. A flag replaces the file's key for its realm.
+pub(crate) fn override_trust(
+    file: &[(RealmId, KeyId)],
+    flags: &[(RealmId, KeyId)],
+) -> Result<Vec<(RealmId, KeyId)>, Failure> {
+    check_trust(flags).map_err(|why| Failure::usage(format!("cannot use --trust: {why}")))?;
+    let keys: BTreeMap<_, _> = file.iter().chain(flags).copied().collect();
+    Ok(keys.into_iter().collect())
 }

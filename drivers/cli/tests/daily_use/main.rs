@@ -14,6 +14,7 @@ mod membership;
 mod mesh;
 mod monitoring;
 mod positions;
+mod rules;
 mod signals;
 mod site;
 mod streams;

@@ -10,7 +10,7 @@ use super::key::{epoch_file, load_key, prepare_epochs};
 use super::sources::SourcesFile;
 use crate::formats::node_limits::{self, SOURCE_LIMITS};
 use crate::formats::readers::{
-    DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting,
+    DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting, trust,
 };
 use crate::formats::tomlfile::{self, Context, Section};
 use crate::formats::{FileError, realm};
@@ -174,7 +174,7 @@ impl NodeConfig {
         self.key = file_path(section, "key", folder, context, |file| load_key(file));
         self.epochs = path(section, "epochs", folder, context);
         self.realm = realm(section, context);
-        self.trust = section.list("trust", context, realm::parse_trust);
+        self.trust = trust(section, context);
         self.keys = file_path(section, "keys", folder, context, |file| {
             load_group_keys(file)
         });

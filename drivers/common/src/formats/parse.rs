@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use tidings::{KeyId, NodeId};
+use tidings::{KeyId, NodeId, topic};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -85,6 +85,25 @@ fn ungrouped(text: &str) -> String {
     }
 }
 
+/// The topic prefix of a group or a grant. The wildcards of other brokers are ordinary characters
+/// in a topic, so a prefix that has one would cover nothing that its author meant.
+pub fn prefix(text: &str) -> Result<String, String> {
+    const NEXT: &str = "a prefix such as demo/acme covers all topics below it";
+    topic::check_topic(text).map_err(|fault| format!("{fault}. {NEXT}"))?;
+    if text
+        .split(['/', '.'])
+        .any(|part| matches!(part, "#" | "+" | ">"))
+    {
+        return Err(format!("#, + and > are not wildcards. {NEXT}"));
+    }
+    // A topic may contain a comma. It separates a list if the first segment follows it again.
+    let first = text.split('/').next().unwrap_or_default();
+    if text.replace(' ', "").contains(&format!(",{first}/")) || text.trim() != text {
+        return Err("write one prefix, without spaces around it".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
 /// A node id in upper or lower case.
 pub fn node_id(text: &str) -> Result<NodeId, String> {
     let id = NodeId::from_hex(text.trim());
@@ -159,6 +178,13 @@ mod tests {
         }
         for bad in ["", "KiB", "-1", "1,5MiB", "2 apples"] {
             assert!(size(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_prefix_may_contain_what_is_no_wildcard_or_list() {
+        for text in ["geo/48.1,11.5", "lang/c++", "chat/#general"] {
+            assert_eq!(prefix(text).as_deref(), Ok(text));
         }
     }
 

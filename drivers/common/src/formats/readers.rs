@@ -4,12 +4,12 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use super::parse;
 use super::tomlfile::{Context, Section};
+use super::{parse, realm};
 use crate::{AddressError, StationAddress};
-use tidings::ConfigError;
 use tidings::crypto::SecretKey;
 use tidings::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MIN_MAX_FRAME};
+use tidings::{ConfigError, KeyId, RealmId};
 
 /// The default address of a station, for listening and for connecting.
 pub const DEFAULT_ADDRESS: &str = "tcp://127.0.0.1:7400";
@@ -47,6 +47,17 @@ pub fn addresses<T>(
     section.list(key, context, |text| {
         read(text).map_err(|error| error.to_string())
     })
+}
+
+/// Reads `trust`, the list of realms and their keys.
+pub fn trust(section: &mut Section<'_>, context: &mut Context<'_>) -> Vec<(RealmId, KeyId)> {
+    let trust = section.list("trust", context, realm::parse_trust);
+    report_error(
+        context,
+        &section.key("trust"),
+        realm::check_trust(&trust).err(),
+    );
+    trust
 }
 
 /// Reads a path relative to `folder`, without looking at the file.

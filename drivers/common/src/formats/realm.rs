@@ -1,5 +1,7 @@
 //! Realm names and their ids.
 
+use std::collections::BTreeMap;
+
 use tidings::{KeyId, RealmId};
 
 pub const NAME_RULE: &str = "a realm's name has 1 to 255 bytes";
@@ -16,11 +18,11 @@ pub fn parse(name: &str) -> Result<RealmId, String> {
     of_name(name).ok_or_else(|| NAME_RULE.to_owned())
 }
 
-/// Splits `REALM=VALUE`. Spaces around the name are dropped, because they would select another
-/// realm.
-pub fn split_setting(text: &str) -> Result<(Option<RealmId>, &str), String> {
+/// Splits `REALM=VALUE`, and checks the name. Spaces around it are dropped, because they would
+/// select another realm.
+pub fn split_setting(text: &str) -> Result<(Option<&str>, &str), String> {
     match text.rsplit_once('=') {
-        Some((name, value)) => Ok((Some(parse(name.trim())?), value)),
+        Some((name, value)) => parse(name.trim()).map(|_| (Some(name.trim()), value)),
         None => Ok((None, text)),
     }
 }
@@ -28,9 +30,22 @@ pub fn split_setting(text: &str) -> Result<(Option<RealmId>, &str), String> {
 /// Parses `REALM=KEYID`.
 pub fn parse_trust(text: &str) -> Result<(RealmId, KeyId), String> {
     match split_setting(text)? {
-        (Some(realm), key) => Ok((realm, super::parse::key_id(key)?)),
+        (Some(name), key) => Ok((RealmId::of_name(name), super::parse::key_id(key)?)),
         _ => Err("write REALM=KEYID, as tidings realm id prints it".to_owned()),
     }
+}
+
+/// Refuses a list that has two keys for one realm, because only the later one would count.
+pub fn check_trust(trust: &[(RealmId, KeyId)]) -> Result<(), String> {
+    let mut keys = BTreeMap::new();
+    for (realm, key) in trust {
+        if let Some(other) = keys.insert(realm, key).filter(|other| *other != key) {
+            return Err(format!(
+                "a realm has one key, but {other} and {key} name the same realm. keep one of them"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The name given, or the first segment of `topic`.

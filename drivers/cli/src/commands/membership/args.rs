@@ -60,7 +60,7 @@ pub(crate) enum RealmCommand {
         #[command(flatten)]
         grant: GrantArgs,
         /// The grant covers the groups at or below this prefix, such as demo/acme/payroll
-        #[arg(value_parser = parse_prefix)]
+        #[arg(value_parser = parse::prefix)]
         prefix: String,
     },
 }
@@ -246,11 +246,6 @@ fn parse_org(name: &str) -> Result<String, String> {
         true => Ok(name.to_owned()),
         false => Err("an organisation's name is one segment of up to 255 bytes without =".into()),
     }
-}
-
-fn parse_prefix(prefix: &str) -> Result<String, String> {
-    topic::check_topic(prefix).map_err(|fault| fault.to_string())?;
-    Ok(prefix.to_owned())
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {

@@ -78,6 +78,9 @@ impl StationArgs {
         settings.admission.override_with(self.admission)?;
         settings.keep.override_with(self.keep)?;
         settings.backbone.override_with(self.backbone);
-        Ok(settings)
+        match settings.mistaken_realms().first() {
+            Some((key, why)) => Err(Failure::usage(format!("cannot use --{key}: {why}"))),
+            None => Ok(settings),
+        }
     }
 }

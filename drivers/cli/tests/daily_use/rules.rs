@@ -1,0 +1,73 @@
+//! A setting that cannot do what it says is refused.
+
+use crate::site::Site;
+
+const STATION: &str = "station --listen tcp://127.0.0.1:0";
+
+/// Asserts that `config check` refuses `text` at `key`, and that no station starts with it.
+#[track_caller]
+fn assert_refused(site: &Site, text: &str, key: &str) {
+    site.write("t.toml", text);
+    site.start("config check t.toml").exits(2).logged(key);
+    site.start("station --config t.toml").exits(2).logged(key);
+}
+
+#[test]
+fn a_rule_for_a_realm_refuses_a_topic_a_filter_and_a_list() {
+    let site = Site::new();
+    for name in ["farm/**", "farm/pay", "*", "#", "farm.>", "farm,shop"] {
+        for (key, value) in [("admit", "none"), ("keep", "1h")] {
+            site.start(&format!("{STATION} --data data --{key} {name}={value}"))
+                .exits(2)
+                .logged("takes one realm");
+            let text = format!("station.{key} = ['{name}={value}']");
+            assert_refused(&site, &text, &format!("station.{key}: "));
+        }
+    }
+}
+
+#[test]
+fn a_pinned_realm_may_have_any_name() {
+    let site = Site::new();
+    site.write("t.toml", "station.pin = ['eu/farm']");
+    let (_station, at) = crate::mesh::station(&site, "--config t.toml --admit eu/farm=none");
+    site.start(&format!("pub a -m x --realm eu/farm --station {at}"))
+        .exits(4)
+        .logged("not_allowed");
+}
+
+#[test]
+fn a_realm_has_one_key_and_a_flag_replaces_that_of_the_file() {
+    let site = Site::new();
+    let [a, b] = ["ab", "cd"].map(|digits| format!("demo={}", digits.repeat(32)));
+    for command in [STATION, "pub demo/a -m x AT"] {
+        site.start(&format!("{command} --trust {a} --trust {b}"))
+            .exits(2)
+            .logged("a realm has one key");
+    }
+    for table in ["station", "node"] {
+        let text = format!("{table}.trust = ['{a}', '{b}']");
+        assert_refused(&site, &text, &format!("{table}.trust: "));
+    }
+    site.write("t.toml", format!("node.trust = ['{a}', '{a}']"));
+    site.start(&format!("pub demo/a -m x AT --config t.toml --trust {b}"))
+        .exits(0);
+}
+
+#[test]
+fn a_prefix_refuses_wildcards_and_lists() {
+    let (site, node) = (Site::new(), "ab".repeat(32));
+    site.start("realm create demo realm.key").exits(0);
+    for end in ["pay/#", "+/pay", "pay.>", "pay/**", "a,demo/acme/b"] {
+        for command in [
+            "distributor run acme AT --refusing PREFIX",
+            "distributor run acme AT --counting PREFIX",
+            &format!("realm grant realm.key {node} PREFIX"),
+            "group keygen PREFIX group.keys",
+        ] {
+            site.start(&command.replace("PREFIX", &format!("demo/acme/{end}")))
+                .exits(2)
+                .logged(" prefix");
+        }
+    }
+}
