@@ -57,7 +57,26 @@ pub(crate) fn printable(text: &str) -> String {
 
 /// Like [`printable`], for a line of JSON. The line keeps its value.
 pub(crate) fn printable_json(line: &str) -> String {
-    escape_controls(line, |c| format!("\\u{:04x}", u32::from(c)))
+    escape_controls(line, json_escape)
+}
+
+/// Escapes every character at which common tools end a line. A line of JSON keeps its value.
+pub(crate) fn one_line(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '\n' | '\r' => line.extend(c.escape_default()),
+            '\u{b}' | '\u{c}' | '\u{1c}'..='\u{1e}' | '\u{85}' | '\u{2028}' | '\u{2029}' => {
+                line += &json_escape(c);
+            }
+            _ => line.push(c),
+        }
+    }
+    line
+}
+
+fn json_escape(c: char) -> String {
+    format!("\\u{:04x}", u32::from(c))
 }
 
 fn escape_controls(text: &str, escape: fn(char) -> String) -> String {

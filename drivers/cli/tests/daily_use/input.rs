@@ -112,3 +112,18 @@ fn an_invalid_line_stops_the_run_or_is_skipped_or_sent_as_bytes() {
         .logged("published 1:")
         .logged("skipped 1");
 }
+
+#[test]
+fn only_a_line_that_names_its_publisher_escapes_line_ends() {
+    let site = Site::new();
+    let id = site.keygen("node.key");
+    let [named, plain] = ["{publisher}:{payload}", "{topic}:{payload}"]
+        .map(|template| site.sub(&format!("--count 1 --format {template}")));
+    site.publish("--json --key node.key", r#""a\nb\rc\u2028d\u000be\t\\""#)
+        .exits(0);
+    assert_eq!(
+        named.exits(0).out(),
+        format!("{id}:a\\nb\\rc\\u2028d\\u000be\t\\\n")
+    );
+    assert_eq!(plain.exits(0).out(), "demo/a:a\nb\rc\u{2028}d\u{b}e\t\\\n");
+}

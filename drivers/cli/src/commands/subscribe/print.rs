@@ -1,7 +1,7 @@
 //! Formats the facts and notices that `sub` prints. Times are shown in UTC.
 //!
 //! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
-//! lines unless `--json` is given.
+//! lines, unless the output is JSON or names the publisher.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -75,14 +75,21 @@ impl Template {
     }
 
     /// Appends the line for `fact`. For a `terminal`, control characters in the fact are escaped.
+    /// A line that names its publisher escapes line ends, so that no fact can forge another's line.
     pub(crate) fn write(&self, out: &mut Vec<u8>, fact: &Delivery, terminal: bool) {
+        let names_publisher = self.0.iter().any(|part| matches!(part, Part::Publisher));
+        let escape = if terminal {
+            format::printable
+        } else {
+            format::one_line
+        };
         for part in &self.0 {
             let start = out.len();
             // Writing into memory cannot fail.
             part.write(out, fact).ok();
-            if terminal && matches!(part, Part::Topic | Part::Payload) {
+            if (terminal || names_publisher) && matches!(part, Part::Topic | Part::Payload) {
                 let field = out.split_off(start);
-                out.extend(format::printable(&String::from_utf8_lossy(&field)).bytes());
+                out.extend(escape(&String::from_utf8_lossy(&field)).bytes());
             }
         }
         out.push(b'\n');
