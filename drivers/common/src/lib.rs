@@ -69,7 +69,7 @@ pub use node_error::NodeError;
 pub use peers::{PeerAddress, PeerError};
 pub use random::{generate_key, generate_seeds};
 #[cfg(feature = "store")]
-pub use record_store::{RecordStore, RecordStoreError};
+pub use record_store::{RecordStore, RecordStoreError, RecordStoreHealth};
 pub use removed_file::RemovedFile;
 pub use resolver::{NoResolver, Reply, Resolver};
 pub use settings::{NodeSettings, StationSettings};

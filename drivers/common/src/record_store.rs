@@ -1,12 +1,16 @@
 //! Keeps a station's records in a redb database.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, fs, io};
 
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordSlot};
 use tidings::{RecordWrites, StationConfig};
+
+use crate::{StateFile, StateFileError, StateFileLock};
 
 const FILE_NAME: &str = "records.redb";
 const FORMAT: u64 = 1;
@@ -26,6 +30,20 @@ pub struct RecordStore {
     /// `None` after a failed write, because redb must then be opened again.
     database: Option<Database>,
     loaded: Vec<Record>,
+    health: RecordStoreHealth,
+    /// Keeps other stations out while `database` and its own lock are gone.
+    _lock: Option<StateFileLock>,
+}
+
+/// Follows the writes of a [`RecordStore`] that a station has taken over.
+#[derive(Clone, Debug)]
+pub struct RecordStoreHealth(Arc<AtomicBool>);
+
+impl RecordStoreHealth {
+    /// Whether the last write succeeded. If not, a restart would lose records that are in effect.
+    pub fn is_writable(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl RecordStore {
@@ -38,12 +56,17 @@ impl RecordStore {
         if !path.try_exists().map_err(RecordStoreError::Io)? {
             create(folder, &path).map_err(RecordStoreError::of)?;
         }
+        let lock = match StateFile::new(&path).and_then(|file| file.try_lock()) {
+            Err(StateFileError::InUse) => return Err(RecordStoreError::InUse),
+            // A folder that has no room for the lock file must not prevent the start.
+            lock => lock.ok(),
+        };
         // redb panics on some damaged pages before it has compared their checksums.
-        std::panic::catch_unwind(|| Self::load(path))
+        std::panic::catch_unwind(|| Self::load(path, lock))
             .unwrap_or_else(|_| Err(RecordStoreError::Damaged("a page is invalid".into())))
     }
 
-    fn load(path: PathBuf) -> Result<Self, RecordStoreError> {
+    fn load(path: PathBuf, lock: Option<StateFileLock>) -> Result<Self, RecordStoreError> {
         let mut database = open(&path).map_err(RecordStoreError::of)?;
         if !database.check_integrity().map_err(RecordStoreError::of)? {
             tracing::warn!(target: "tidings", "repaired {}. it may lack recent records", path.display());
@@ -57,7 +80,14 @@ impl RecordStore {
             loaded: read_records(&database).map_err(RecordStoreError::of)?,
             database: Some(database),
             path,
+            health: RecordStoreHealth(Arc::new(AtomicBool::new(true))),
+            _lock: lock,
         })
+    }
+
+    /// Returns a handle that tells whether the store can be written.
+    pub fn health(&self) -> RecordStoreHealth {
+        self.health.clone()
     }
 
     /// Hands the loaded records to a station, and makes its acknowledgements wait for storage.
@@ -77,7 +107,11 @@ impl RecordStore {
         let written = written.map_err(RecordStoreError::of).inspect_err(|error| {
             tracing::warn!(target: "tidings", "cannot write {}: {error}", self.path.display());
         });
+        let was_writable = self.health.0.swap(written.is_ok(), Ordering::Relaxed);
         self.database = Some(written?);
+        if !was_writable {
+            tracing::warn!(target: "tidings", "{} is writable again", self.path.display());
+        }
         Ok(())
     }
 }
@@ -208,6 +242,26 @@ mod tests {
             RecordStore::open(folder.path()).unwrap().loaded,
             [member(2)]
         );
+    }
+
+    #[test]
+    fn a_store_stays_locked_and_unhealthy_until_a_write_succeeds() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut store = RecordStore::open(folder.path()).unwrap();
+        let (health, mut writes) = (store.health(), RecordWrites::default());
+        writes.put = vec![member(1)];
+        let (file, away) = (store.path.clone(), folder.path().join("away"));
+        store.database = None;
+        fs::rename(&file, &away).unwrap();
+        store.write(&writes).unwrap_err();
+        fs::rename(&away, &file).unwrap();
+        assert!(!health.is_writable());
+        assert!(matches!(
+            RecordStore::open(folder.path()),
+            Err(RecordStoreError::InUse)
+        ));
+        store.write(&writes).unwrap();
+        assert!(health.is_writable());
     }
 
     #[test]
