@@ -321,3 +321,36 @@ fn mistakes_name_the_next_step_and_issue_nothing() {
         assert_eq!(realm.run(0, &format!("record list {key}")).out(), "");
     }
 }
+
+#[test]
+fn a_revocation_goes_out_although_the_issuer_cannot_write_its_list() {
+    let realm = Realm::new();
+    realm.run(0, &format!("realm admit realm.key {} AT", nodes(2)));
+    // With a file size limit of zero, every write to a file fails. The pipe is not a file.
+    let full = |line: String| {
+        let script = format!("(trap \"\" XFSZ; ulimit -f 0; $T {line} 2>&1; echo exit $?) | cat");
+        realm
+            .site
+            .shell(&format!("sh -c '{script}'"))
+            .exits(0)
+            .out()
+    };
+    let revoked = full(format!("realm revoke realm.key {} $AT", node(0)));
+    for part in ["revoked at…stored at 1 of 1", "list lacks them", "exit 2"] {
+        assert!(shows(&revoked, part), "{revoked}");
+    }
+    let offline = full(format!("realm revoke realm.key {} --offline", node(1)));
+    assert!(
+        shows(&offline, "tidings-record-v1 ") && shows(&offline, "exit 2"),
+        "{offline}"
+    );
+    assert!(shows(
+        &full(format!("realm admit realm.key {} $AT", node(2))),
+        "exit 2"
+    ));
+    realm.find(4, &node(2), "AT").logged("not_found");
+    realm
+        .run(0, "record renew realm.key AT")
+        .logged("changed elsewhere");
+    realm.find(4, &node(0), "AT").logged("withdrawn");
+}

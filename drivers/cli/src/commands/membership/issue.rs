@@ -26,18 +26,25 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let node_args = delivery.to.load()?;
     let mut all = sign_all(issuer, statements, life)?;
-    if delivery.offline {
-        issuer.remember(&all)?;
-        let line = |issued: &Issued| signedfile::line(signedfile::RECORD, issued.record.as_bytes());
-        return print(&all.iter().map(line).collect::<String>());
-    }
-    // A revocation stops the renewals even if no station answers. For other records, this write
-    // only proves that the list is writable before anything is sent.
+    // A revocation stops the renewals even if no station answers. It goes out even if the list
+    // cannot be written. Other records go out only after a write has proved that it can.
     let revokes = all.iter().all(|issued| issued.record.is_tombstone());
-    issuer.remember(if revokes { &all } else { &[] })?;
+    let saved = issuer.remember(if revokes || delivery.offline {
+        &all
+    } else {
+        &[]
+    });
+    let saved = if revokes { saved } else { Ok(saved?) };
+    if delivery.offline {
+        let line = |issued: &Issued| signedfile::line(signedfile::RECORD, issued.record.as_bytes());
+        let exit = print(&all.iter().map(line).collect::<String>())?;
+        return Ok(exit.max(check_saved(saved)));
+    }
     let stations = Stations::connect(node_args).await.inspect_err(|_| {
-        if revokes {
+        if revokes && saved.is_ok() {
             log("the revocation is saved but not in effect. repeat the command, or run tidings record renew");
+        } else if revokes {
+            log("the revocation is neither saved nor in effect. repeat the command");
         }
     })?;
 
@@ -55,8 +62,20 @@ pub(super) async fn run(
             applied.push(issued.clone());
         }
     }
-    issuer.remember(&applied)?;
-    finish(&stations, all.iter().map(|issued| &issued.record), &answers).await
+    let saved = saved.and_then(|()| issuer.remember(&applied));
+    let exit = finish(&stations, all.iter().map(|issued| &issued.record), &answers).await?;
+    Ok(exit.max(check_saved(saved)))
+}
+
+/// Logs that issued records are missing from the key's list, and returns the exit code.
+fn check_saved(saved: Result<(), Failure>) -> Exit {
+    let Err(failure) = saved else {
+        return Exit::Done;
+    };
+    log(format_args!(
+        "the records are issued, but the key's list lacks them: {failure}. then repeat the command"
+    ));
+    failure.exit
 }
 
 /// Runs `tidings record put`.
