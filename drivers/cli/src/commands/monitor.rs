@@ -6,7 +6,7 @@ pub(crate) mod snapshot;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
@@ -15,12 +15,11 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tidings_common::timeouts::ACCEPT_PAUSE;
-use tidings_tokio::StationServer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::terminal::exit::Failure;
-use snapshot::Snapshot;
+use snapshot::{Observed, Snapshot};
 
 /// Further connections wait in the listener's backlog.
 const MAX_CONNECTIONS: usize = 64;
@@ -50,7 +49,7 @@ impl Monitor {
         })
     }
 
-    pub(crate) async fn serve(self, station: Arc<StationServer>) {
+    pub(crate) async fn serve(self, observed: Observed) {
         if !self.address.ip().is_loopback() {
             tracing::warn!(
                 target: "tidings",
@@ -58,24 +57,23 @@ impl Monitor {
                 self.address
             );
         }
-        let started = Instant::now();
+        let observed = Arc::new(observed);
         let mut connections = JoinSet::new();
         loop {
             if connections.len() == MAX_CONNECTIONS {
                 connections.join_next().await;
             }
             match self.listener.accept().await {
-                Ok((stream, _)) => _ = connections.spawn(answer(stream, station.clone(), started)),
+                Ok((stream, _)) => _ = connections.spawn(answer(stream, observed.clone())),
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             }
         }
     }
 }
 
-async fn answer(stream: TcpStream, station: Arc<StationServer>, started: Instant) {
-    let service = service_fn(|request| {
-        std::future::ready(Ok::<_, Infallible>(route(&request, &station, started)))
-    });
+async fn answer(stream: TcpStream, observed: Arc<Observed>) {
+    let service =
+        service_fn(|request| std::future::ready(Ok::<_, Infallible>(route(&request, &observed))));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .half_close(true)
@@ -85,12 +83,8 @@ async fn answer(stream: TcpStream, station: Arc<StationServer>, started: Instant
     tokio::time::timeout(TIMEOUT, connection).await.ok();
 }
 
-fn route(
-    request: &Request<Incoming>,
-    station: &StationServer,
-    started: Instant,
-) -> Response<String> {
-    let snapshot = || Snapshot::of(station, started.elapsed());
+fn route(request: &Request<Incoming>, observed: &Observed) -> Response<String> {
+    let snapshot = || Snapshot::of(observed);
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let (status, kind, body) = match request.uri().path() {
         _ if !reads => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
@@ -100,7 +94,12 @@ fn route(
             metrics::Metrics::of(&snapshot()).to_string(),
         ),
         "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
-        "/healthz" => match health(&station.status()) {
+        "/healthz" => match health(&observed.station.status()) {
+            Ok(()) if !observed.can_store_records() => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                TEXT,
+                "cannot write the records\n".into(),
+            ),
             Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
             Err(cause) => (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n")),
         },

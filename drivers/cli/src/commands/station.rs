@@ -7,14 +7,14 @@ mod open_files;
 mod peers;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidings::code::DiagnosticCode;
 use tidings::diagnostic::Diagnostic;
 use tidings_tokio::{StationServer, TlsFaults};
 
 use super::monitor::Monitor;
-use super::monitor::snapshot::rejected_connections;
+use super::monitor::snapshot::{Observed, rejected_connections};
 use crate::files::keyfile;
 use crate::settings::station::DEFAULT_LISTEN;
 use crate::startup::node::counter;
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE",
         ));
     }
-    let Some(station) = start(&settings, builder.on_report(log_report)).await? else {
+    let Some((station, records)) = start(&settings, builder.on_report(log_report)).await? else {
         return Ok(Exit::Done);
     };
     let station = Arc::new(station);
@@ -69,7 +69,12 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             "metrics on http://{}/metrics",
             monitor.address
         ));
-        tokio::spawn(monitor.serve(Arc::clone(&station)));
+        let observed = Observed {
+            station: Arc::clone(&station),
+            started: Instant::now(),
+            records: records.clone(),
+        };
+        tokio::spawn(monitor.serve(observed));
     }
     // The station keeps running if standard output is closed.
     print(&format!(
@@ -103,6 +108,11 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     log("closing");
     let totals = totals(&station);
     station.drain().await;
+    if records.is_some_and(|records| !records.is_writable()) {
+        log(
+            "warning: some records are not on disk, so a revoked member may return. run tidings record renew after the next start",
+        );
+    }
     log(totals);
     Ok(Exit::Done)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::RealmId;
+use tidings_common::RecordStoreHealth;
 use tidings_nats::BackboneError;
 use tidings_tokio::{LogStore, RecordStore, Retention, StationServer, StationServerBuilder};
 
@@ -46,15 +47,16 @@ pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failur
 }
 
 /// Applies the settings and starts the station. Returns `None` if a signal ends the wait for the
-/// backbone.
+/// backbone. A station with a data folder comes with the health of its record store.
 pub(crate) async fn start(
     settings: &StationPart,
     builder: StationServerBuilder,
-) -> Result<Option<StationServer>, Failure> {
+) -> Result<Option<(StationServer, Option<RecordStoreHealth>)>, Failure> {
+    let mut records = None;
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
         true => Shutdown::cancels(start_on_backbone(settings, builder)).await,
-        false => Some(start_locally(settings, builder).await),
+        false => Some(start_locally(settings, builder, &mut records).await),
     };
     let station = started.transpose()?;
     if let Some(address) = station.as_ref().map(StationServer::local_addr)
@@ -64,7 +66,7 @@ pub(crate) async fn start(
             "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
         ));
     }
-    Ok(station)
+    Ok(station.map(|station| (station, records)))
 }
 
 async fn start_on_backbone(
@@ -95,6 +97,7 @@ async fn start_on_backbone(
 async fn start_locally(
     settings: &StationPart,
     mut builder: StationServerBuilder,
+    health: &mut Option<RecordStoreHealth>,
 ) -> Result<StationServer, Failure> {
     let admission = &settings.admission;
     if admission.data.is_none() && !admission.trust.is_empty() {
@@ -107,6 +110,7 @@ async fn start_locally(
             for (name, retention) in settings.keep.realms() {
                 builder = builder.keep(open_log(folder, name, retention)?, retention);
             }
+            *health = Some(records.health());
             builder.start_with_store(records).await
         }
         None => builder.start().await,

@@ -12,7 +12,8 @@ use tidings_common::Clock;
 
 use crate::common::wait_until;
 use crate::mesh::{silent_peer, station};
-use crate::site::{Process, Site};
+use crate::monitoring::{between, request};
+use crate::site::{Process, Site, is_available};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -353,4 +354,54 @@ fn a_revocation_goes_out_although_the_issuer_cannot_write_its_list() {
         .run(0, "record renew realm.key AT")
         .logged("changed elsewhere");
     realm.find(4, &node(0), "AT").logged("withdrawn");
+}
+
+#[test]
+fn a_station_that_cannot_store_a_revocation_is_unhealthy_until_it_has() {
+    if !is_available("prlimit --version") {
+        return;
+    }
+    let realm = Realm::new();
+    // The log goes through a pipe, because the limit below makes every write to a file fail.
+    let script = "trap \"\" XFSZ; mkfifo log; cat log >&2 & exec $T station --data data \
+                  --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0 2>log";
+    let station = realm.site.shell(&format!("sh -c '{script}'"));
+    let station = station.awaits("Ctrl-C").awaits("/metrics");
+    let at = format!(
+        "--station={}",
+        between(&station.out(), "listening on ", "\n")
+    );
+    let http = between(&station.err(), "http://", "/metrics");
+    let limit = |bytes| {
+        let id = station.running.0.id();
+        realm
+            .site
+            .shell(&format!("prlimit --pid {id} --fsize={bytes}:"))
+            .exits(0)
+    };
+    realm.run(0, &format!("realm admit realm.key {} {at}", node(1)));
+    assert_eq!(request(&http, "GET /healthz").0, 200);
+
+    limit("0");
+    realm
+        .run(4, &format!("realm revoke realm.key {} {at}", node(1)))
+        .logged("not_stored");
+    assert_eq!(
+        request(&http, "GET /healthz"),
+        (503, "cannot write the records\n".into())
+    );
+    assert!(
+        request(&http, "GET /metrics")
+            .1
+            .contains("\ntidings_records_writable 0")
+    );
+    realm
+        .run(2, "station --listen tcp://127.0.0.1:0 --data data")
+        .logged("another station uses it");
+
+    limit("unlimited");
+    wait_until(|| request(&http, "GET /healthz").0 == 200);
+    drop(station);
+    let (_station, at) = realm.station("--data data");
+    realm.find(4, &node(1), &at).logged("withdrawn");
 }

@@ -10,13 +10,13 @@ use crate::site::{Process, Site, is_available};
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
 
-fn between(text: &str, start: &str, end: &str) -> String {
+pub(crate) fn between(text: &str, start: &str, end: &str) -> String {
     let (_, rest) = text.split_once(start).unwrap();
     rest.split_once(end).unwrap().0.to_owned()
 }
 
 /// Returns a site whose nodes use a monitored station, that station, and its HTTP address.
-fn monitored(flags: &str) -> (Site, Process, String) {
+pub(crate) fn monitored(flags: &str) -> (Site, Process, String) {
     let mut site = Site::new();
     let station = site.start(&format!("{STATION} {flags}"));
     let station = station.awaits("Ctrl-C").awaits("/metrics");
@@ -26,7 +26,7 @@ fn monitored(flags: &str) -> (Site, Process, String) {
 }
 
 /// Returns the status code and the body.
-fn request(address: &str, line: &str) -> (u16, String) {
+pub(crate) fn request(address: &str, line: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream
         .write_all(format!("{line} HTTP/1.1\r\nHost: test\r\n\r\n").as_bytes())

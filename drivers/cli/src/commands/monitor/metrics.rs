@@ -32,6 +32,9 @@ impl Metrics {
         let lag = station.topics.iter().map(|topic| topic.lag).max();
         metrics.gauge("max_lag", lag.unwrap_or(0));
         metrics.gauge("accepting", station.accepting.into());
+        if let Some(writable) = station.records_writable {
+            metrics.gauge("records_writable", writable.into());
+        }
         metrics.gauge("uptime_seconds", station.uptime_ms / 1000);
 
         let tables = || station.tables.iter();
@@ -140,6 +143,7 @@ fn help(name: &str) -> String {
         "peer_holes" => "Gaps in the publications from peers",
         "readers_cut_off" => "Subscribers that publishers stopped waiting for",
         "reads_later" => "Long frames that waited for the read budget",
+        "records_writable" => "1 unless the last write to the record store failed",
         "rejected_connections" => "Failed TLS handshakes and connections rejected at a limit",
         "replayed" => "Publications replayed to returning subscribers",
         "resumed" => "Subscriptions that resumed without a gap",

@@ -2,11 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use tidings::store::KeptRealm;
 use tidings::{PeerStatus, StationLink};
+use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
 use crate::terminal::format;
@@ -17,12 +19,30 @@ const MAX_ROWS: usize = 1000;
 /// Totals since the station started, by name.
 pub(crate) type Counts = BTreeMap<String, u64>;
 
+/// A station, and what only its command knows about it.
+pub(crate) struct Observed {
+    pub(crate) station: Arc<StationServer>,
+    pub(crate) started: Instant,
+    /// `None` without a data folder.
+    pub(crate) records: Option<RecordStoreHealth>,
+}
+
+impl Observed {
+    pub(super) fn can_store_records(&self) -> bool {
+        self.records
+            .as_ref()
+            .is_none_or(RecordStoreHealth::is_writable)
+    }
+}
+
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Snapshot {
     pub(crate) id: String,
     pub(crate) version: String,
     pub(crate) uptime_ms: u64,
     pub(crate) accepting: bool,
+    /// Whether the last write to the record store succeeded. `None` without a data folder.
+    pub(crate) records_writable: Option<bool>,
     pub(crate) counters: Counts,
     /// Invalid and duplicate publications.
     pub(crate) faults: Counts,
@@ -95,7 +115,8 @@ pub(crate) struct Topic {
 }
 
 impl Snapshot {
-    pub(super) fn of(station: &StationServer, uptime: Duration) -> Self {
+    pub(super) fn of(observed: &Observed) -> Self {
+        let station = &*observed.station;
         let (mut status, io) = (station.status(), station.io());
         let traffic = [
             ("received_bytes", io.bytes_read),
@@ -109,8 +130,12 @@ impl Snapshot {
         Self {
             id: status.id.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            uptime_ms: uptime.as_millis() as u64,
+            uptime_ms: observed.started.elapsed().as_millis() as u64,
             accepting: status.accepting,
+            records_writable: observed
+                .records
+                .as_ref()
+                .map(RecordStoreHealth::is_writable),
             counters: counts(status.counters.into_iter().chain(traffic)),
             faults: counts(
                 status
