@@ -218,12 +218,14 @@ impl Sender<'_> {
 
     /// Waits until `--rate` allows the next publication.
     async fn pace(&mut self) {
-        let Some(rate) = self.args.rate else { return };
+        let Some(interval) = self.args.interval else {
+            return;
+        };
         if self.next_send > Instant::now() {
             tokio::time::sleep_until(self.next_send).await;
         }
         let forfeited = self.next_send.elapsed().saturating_sub(MAX_CATCH_UP);
-        self.next_send += forfeited + Duration::from_secs(1) / rate;
+        self.next_send += forfeited + interval;
     }
 
     /// Skips the current record if `--on-invalid skip` allows that, and fails otherwise.

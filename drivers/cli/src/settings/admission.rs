@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use tidings::{Admission, KeyId, RealmId, StationConfig};
 
-use super::readers::trust;
+use super::readers::{report_error, trust};
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
@@ -38,13 +38,19 @@ impl AdmissionSettings {
         context: &mut Context<'_>,
     ) -> Self {
         let data = section.text("data", context);
+        let data = data.map(|data| parse::path(folder, data.as_ref()));
+        report_error(
+            context,
+            &section.key("data"),
+            data.as_deref().and_then(obstacle),
+        );
         let trust = trust(section, context);
         let admit = combine(section.list("admit", context, parse_rule));
         if admit.is_none() {
             context.report(&section.key("admit"), CONFLICT);
         }
         Self {
-            data: data.map(|data| parse::path(folder, data.as_ref())),
+            data,
             trust,
             admit: admit.unwrap_or_default(),
         }
@@ -85,6 +91,12 @@ impl AdmissionSettings {
         !address.ip().to_canonical().is_loopback()
             && rules.values().any(|who| *who == Admission::Open)
     }
+}
+
+/// Why `folder` neither is a folder nor can become one.
+fn obstacle(folder: &Path) -> Option<String> {
+    let nearest = folder.ancestors().find(|path| path.exists())?;
+    (!nearest.is_dir()).then(|| format!("{} is not a folder. name another", nearest.display()))
 }
 
 fn parse_rule(text: &str) -> Result<Rule, String> {

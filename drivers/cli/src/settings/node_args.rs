@@ -24,7 +24,7 @@ pub(crate) struct NodeArgs {
     pub(crate) file: NodeConfig,
     /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
     /// tcp://127.0.0.1:7400]
-    #[arg(long = "station", value_name = "ADDRESS")]
+    #[arg(long = "station", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) stations: Vec<String>,
     /// The node's key file; publishing also needs FILE.epoch or --epochs [default: a temporary key]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use tidings::{RealmId, StationConfig, StationLimits};
-use tidings_common::PeerAddress;
+use tidings_common::{ListenAddress, PeerAddress};
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
 use super::admission::AdmissionSettings;
@@ -76,6 +76,7 @@ impl StationPart {
                 .err();
             report_error(context, &section.key("listen"), refused);
         }
+        report_error(context, &section.key("metrics"), part.port_conflict());
         report_error(context, &section.key("backbone"), part.backbone_conflict());
         for (key, why) in part.mistaken_realms() {
             context.report(&section.key(key), why);
@@ -129,6 +130,17 @@ impl StationPart {
         let max_frame = defaults::adjust_station(&mut self.limits, max_frame, context);
         core.set([max_frame], StationConfig::max_frame);
         self.connection_limits = connection_limits(section, context);
+    }
+
+    /// Why the station cannot listen on both of its addresses.
+    fn port_conflict(&self) -> Option<&'static str> {
+        let listen = ListenAddress::parse(self.listen.as_deref().unwrap_or(DEFAULT_LISTEN));
+        let (a, b) = (listen.ok()?.socket, self.metrics?);
+        let covers = |a: SocketAddr, b: SocketAddr| {
+            a.ip() == b.ip() || (a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4()))
+        };
+        (a.port() == b.port() && a.port() != 0 && (covers(a, b) || covers(b, a)))
+            .then_some("station.listen has the same port. choose another")
     }
 
     /// The rules that name a topic, a filter or a list in place of a realm, as their key and the

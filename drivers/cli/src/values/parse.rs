@@ -38,6 +38,18 @@ pub(crate) fn probe(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "from 1s to 1h".to_owned())
 }
 
+/// A rate per second such as `10,000` or `0.5`, as the time between two events.
+pub(crate) fn rate(text: &str) -> Result<Duration, String> {
+    let rate = count(text)
+        .map(|whole| whole as f64)
+        .or_else(|_| text.trim().parse::<f64>());
+    let rate = rate
+        .ok()
+        .filter(|rate| (0.0001..=f64::from(u32::MAX)).contains(rate));
+    rate.map(|rate| Duration::from_secs(1).div_f64(rate))
+        .ok_or_else(|| "write a number of at least 0.0001, such as 0.5 or 10,000".to_owned())
+}
+
 /// `wait` or `skip`.
 pub(crate) fn slow_subscribers(text: &str) -> Result<SlowSubscribers, String> {
     match text.trim().to_ascii_lowercase().as_str() {

@@ -1,5 +1,7 @@
 //! `pub` publishes its input unchanged, or explains why it cannot.
 
+use std::time::{Duration, Instant};
+
 use crate::common::Station;
 use crate::site::{Site, utf16, windows};
 
@@ -126,4 +128,18 @@ fn only_a_line_that_names_its_publisher_escapes_line_ends() {
         format!("{id}:a\\nb\\rc\\u2028d\\u000be\t\\\n")
     );
     assert_eq!(plain.exits(0).out(), "demo/a:a\nb\rc\u{2028}d\u{b}e\t\\\n");
+}
+
+#[test]
+fn a_rate_may_be_below_one_a_second() {
+    let (site, start) = (Site::new(), Instant::now());
+    site.publish("--rate 0.5", "a\nb\n")
+        .exits(0)
+        .logged("published 2:");
+    assert!(start.elapsed() >= Duration::from_millis(1900));
+    for bad in ["0", "0,5", "NaN", "inf", "1e-300"] {
+        site.publish(&format!("--rate {bad}"), "")
+            .exits(2)
+            .logged("--rate");
+    }
 }

@@ -71,3 +71,38 @@ fn a_prefix_refuses_wildcards_and_lists() {
         }
     }
 }
+
+#[test]
+fn the_check_refuses_a_shared_port_and_a_file_as_the_data_folder() {
+    let site = Site::new();
+    for listen in [
+        "",
+        "listen = '127.0.0.1:7400'",
+        "listen = 'tls://0.0.0.0:7400'",
+    ] {
+        let text = format!("[station]\nmetrics = '127.0.0.1:7400'\n{listen}");
+        assert_refused(&site, &text, "station.metrics: ");
+    }
+    site.write("file", "");
+    for data in ["file", "file/below"] {
+        assert_refused(&site, &format!("station.data = '{data}'"), "station.data: ");
+    }
+    site.write(
+        "t.toml",
+        "[station]\nmetrics = '127.0.0.2:7400'\ndata = 'new/folder'",
+    );
+    site.start("config check t.toml").exits(0);
+}
+
+#[test]
+fn a_comma_separates_addresses_in_a_flag_and_is_refused_in_a_file() {
+    let (site, other) = (Site::new(), Site::new());
+    let both = format!("{},{}", site.station.address, other.station.address);
+    site.start(&format!("sub demo/a --from open --station {both}"))
+        .awaits("carried by 2 of 2");
+    assert_refused(
+        &site,
+        &format!("node.stations = ['{both}']"),
+        "a string of its own",
+    );
+}

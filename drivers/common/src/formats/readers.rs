@@ -45,6 +45,11 @@ pub fn addresses<T>(
         Ok::<_, AddressError>(text.to_owned())
     };
     section.list(key, context, |text| {
+        if text.contains(',') {
+            return Err(
+                "write each address as a string of its own, as in [\"A\", \"B\"]".to_owned(),
+            );
+        }
         read(text).map_err(|error| error.to_string())
     })
 }

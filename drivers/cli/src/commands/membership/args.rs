@@ -216,7 +216,7 @@ pub(crate) struct StationsArgs {
     config: Option<PathBuf>,
     /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
     /// tcp://127.0.0.1:7400]
-    #[arg(long = "station", value_name = "ADDRESS")]
+    #[arg(long = "station", value_name = "ADDRESS", value_delimiter = ',')]
     stations: Vec<String>,
     /// How long to wait for a station [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]

@@ -40,9 +40,9 @@ pub(crate) struct PubArgs {
     /// Deliver each publication to one subscriber, in rotation; without ordering or gap notices
     #[arg(long)]
     pub(crate) one: bool,
-    /// Maximum publications per second
-    #[arg(long, value_name = "N", value_parser = parse::within::<u32>(parse::count, 1..=u32::MAX.into()))]
-    pub(crate) rate: Option<u32>,
+    /// Maximum publications per second, such as 1000 or 0.5
+    #[arg(long = "rate", value_name = "N", value_parser = parse::rate)]
+    pub(crate) interval: Option<Duration>,
     /// How long a publication stays valid, one hour at most
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) ttl: Option<Duration>,

@@ -40,7 +40,7 @@ pub(crate) struct StationArgs {
     slow_subscribers: Option<SlowSubscribers>,
     /// Another station of the mesh: tls://NODEID@HOST:PORT, or tcp://NODEID@HOST:PORT on this host;
     /// repeatable; needs --key or --keep; the station skips its own address
-    #[arg(long = "peer", value_name = "ADDRESS")]
+    #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
     peers: Vec<String>,
     /// The name of the mesh; peers with different names refuse each other
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
