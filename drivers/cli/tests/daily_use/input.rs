@@ -143,3 +143,21 @@ fn a_rate_may_be_below_one_a_second() {
             .logged("--rate");
     }
 }
+
+#[test]
+fn utf8_that_only_starts_like_utf16_is_published() {
+    let site = Site::new();
+    let long = "a\0".repeat(20) + "\n";
+    for input in [
+        "a\0b\0c\0\n",
+        "\0a\0b\n",
+        &long,
+        &long.repeat(2),
+        &long.repeat(2001),
+    ] {
+        let sub = site.sub(&format!("--count {}", input.lines().count()));
+        site.write("input", input);
+        site.start("pub demo/a input AT").exits(0);
+        assert_eq!(sub.exits(0).out(), input);
+    }
+}

@@ -10,14 +10,14 @@ use zeroize::Zeroizing;
 use super::parse::grouped;
 
 /// How many bytes at the start of the input identify its encoding.
-pub const HEAD_BYTES: usize = 16;
+const HEAD_BYTES: usize = 16;
 
 /// Removes a leading byte order mark. Concatenated files can have one on any line.
 pub fn without_bom(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)
 }
 
-/// Refuses input that starts like UTF-16 or UTF-32.
+/// Refuses UTF-16 and UTF-32. `input` is the whole text, or its start with at least one line.
 pub fn check_encoding(input: &[u8]) -> io::Result<()> {
     let head = &input[..input.len().min(HEAD_BYTES)];
     // Without a mark, Latin letters in UTF-16 have a zero in every other byte.
@@ -26,6 +26,7 @@ pub fn check_encoding(input: &[u8]) -> io::Result<()> {
             && head
                 .chunks_exact(2)
                 .all(|pair| pair[zero] == 0 && pair[1 - zero] != 0)
+            && !is_utf8_with_zeros(input, zero)
     };
     let encoding = match head {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
@@ -37,6 +38,18 @@ pub fn check_encoding(input: &[u8]) -> io::Result<()> {
     Err(invalid(format!(
         "it is encoded as {encoding}. save it as UTF-8, or convert it with iconv -f {encoding} -t UTF-8"
     )))
+}
+
+/// Whether `input` is UTF-8 that only starts like UTF-16 with its high bytes at offset `zero`. Its
+/// length is then odd, or none of its line feeds has a high byte.
+fn is_utf8_with_zeros(input: &[u8], zero: usize) -> bool {
+    let is_line_feed = |pair: &[u8]| pair[zero] == 0 && pair[1 - zero] == b'\n';
+    let has_narrow_lines = input.contains(&b'\n') && !input.chunks_exact(2).any(is_line_feed);
+    // The start of a text may end inside a character.
+    let is_utf8 = str::from_utf8(input)
+        .err()
+        .is_none_or(|error| error.error_len().is_none());
+    is_utf8 && (input.len() % 2 == 1 || has_narrow_lines)
 }
 
 /// Reads a text file of at most `limit` bytes. The message of an `InvalidData` error includes the

@@ -152,12 +152,20 @@ fn read_lines(
     send: impl Fn(Vec<Record>) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut splitter = LineSplitter::default();
-    let (mut buffer, mut head) = (vec![0; READ_BYTES], Vec::new());
+    // The input so far, until its first line is complete and has shown the encoding.
+    let (mut buffer, mut start) = (vec![0; READ_BYTES], Some(Vec::new()));
     loop {
         let length = reader.read(&mut buffer)?;
         let chunk = &buffer[..length];
-        head.extend(chunk.iter().take(textfile::HEAD_BYTES - head.len()));
-        textfile::check_encoding(&head)?;
+        if let Some(start) = &mut start {
+            start.extend_from_slice(chunk);
+        }
+        let ends_line = |start: &mut Vec<u8>| {
+            chunk.is_empty() || chunk.contains(&b'\n') || start.len() > MAX_BYTES
+        };
+        if let Some(start) = start.take_if(ends_line) {
+            textfile::check_encoding(&start)?;
+        }
         let lines = splitter.feed(chunk);
         send(match &mut json {
             Some(json) => json.feed(lines, chunk.is_empty()),
