@@ -1,11 +1,15 @@
-//! `tidings explain`: looks up the meaning of a code and its advice in the core's tables.
+//! `tidings explain`: looks up the meaning of a code, a metric or a setting.
+
+mod local;
+mod remedies;
 
 use std::fmt::Write;
 
-use tidings::LinkError;
 use tidings::code::{self, CodeInfo};
-use tidings::wire::cbor::CborFault;
 
+pub(crate) use self::local::mesh_advice;
+use super::monitor::meanings::meaning;
+use crate::settings::example;
 use crate::terminal::exit::{Exit, Failure, print};
 
 /// The heading for a set of codes.
@@ -32,104 +36,110 @@ fn about(set: &str) -> &str {
     }
 }
 
-/// The heading for link errors. They are local and have no wire numbers.
-const LINKS: &str = "the local cause of a closed link";
-
-/// The heading for the reasons that only a station's log shows.
-const MESH: &str = "what a station logs about its mesh";
-
-/// Each reason with its meaning and advice.
-const MESH_REASONS: [[&str; 3]; 5] = [
-    [
-        "not_a_peer",
-        "a station that is not listed here tried to join",
-        "add it with --peer, or remove this station from its list",
-    ],
-    [
-        "mesh_mismatch",
-        "the two stations have different mesh names",
-        "give all stations the same --mesh-name",
-    ],
-    [
-        "mesh_unsupported",
-        "the other station has no mesh support, or a max_frame below 4096",
-        "upgrade that station, or raise its max_frame",
-    ],
-    [
-        "too_many_claims",
-        "a peer asked for more topics and filters than the limit allows",
-        "raise station.limits.claims_per_peer",
-    ],
-    [
-        "misrouted_anycast",
-        "a peer sent an anycast that no subscriber here could take",
-        "publish it again if it is still needed",
-    ],
-];
-
-/// The next step for one of the mesh's own reasons.
-pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
-    let found = MESH_REASONS.iter().find(|[text, ..]| *text == reason);
-    found.map(|[.., advice]| *advice)
-}
-
-/// Codes without a wire number: the heading, and the name, meaning and advice.
-fn local_codes() -> impl Iterator<Item = (&'static str, [&'static str; 3])> {
-    let links = link_errors().map(|error| {
-        let [means, advice] = error.explain();
-        (LINKS, [error.text(), means, advice])
-    });
-    links.chain(MESH_REASONS.map(|reason| (MESH, reason)))
-}
-
-fn link_errors() -> impl Iterator<Item = LinkError> {
-    let cbor = CborFault::ALL.iter().map(|fault| LinkError::Cbor(*fault));
-    LinkError::PLAIN.iter().copied().chain(cbor)
-}
-
 /// The names of all codes.
 fn texts() -> impl Iterator<Item = &'static str> {
     let codes = code::all().map(|code| code.text);
-    codes.chain(local_codes().map(|(_, [name, ..])| name))
+    codes.chain(local::all().map(|(_, [name, ..])| name))
 }
 
-/// Explains the code `wanted`, or lists all codes.
+/// Explains the code, metric or setting `wanted`, or lists all codes.
 pub(crate) fn run(wanted: Option<&str>) -> Result<Exit, Failure> {
     let Some(wanted) = wanted else {
         return print(&list());
     };
-    let text = wanted.trim().to_lowercase().replace(['-', ' '], "_");
+    let text = snake_case(wanted.trim());
     let number = text.parse::<u16>().ok();
-    let found = code::all().filter(|code| code.text == text || Some(code.number) == number);
-    let mut shown = String::new();
-    for code in found {
-        let CodeInfo {
-            set,
-            number,
-            text,
-            means,
-            advice,
-            ..
-        } = code;
-        let what = about(set);
-        write!(
-            shown,
-            "{text} ({what}, {number})\n  means: {means}\n  do: {advice}\n"
-        )
-        .unwrap_or_default();
-    }
-    for (heading, [_, means, advice]) in local_codes().filter(|(_, [name, ..])| *name == text) {
-        write!(
-            shown,
-            "{text} ({heading})\n  means: {means}\n  do: {advice}\n"
-        )
-        .unwrap_or_default();
-    }
+    let codes = code::all().filter(|code| code.text == text || Some(code.number) == number);
+    let locals = local::all().filter(|(_, [name, ..])| *name == text);
+    let locals = locals.map(|(heading, [name, means, advice])| {
+        format!("{name} ({heading})\n  means: {means}\n  do: {advice}\n")
+    });
+    let entries = codes.map(describe).chain(locals);
+    let shown: String = entries
+        .chain(metric(&text))
+        .chain(settings(&text))
+        .collect();
     if shown.is_empty() {
         Err(unknown(wanted, &text))
     } else {
         print(&shown)
     }
+}
+
+/// Turns `TwoCounters`, `Notice::TwoCounters` and `two-counters` into `two_counters`.
+fn snake_case(name: &str) -> String {
+    let (mut text, mut follows_lower_case) = (String::new(), false);
+    for c in name.rsplit("::").next().unwrap_or(name).chars() {
+        if follows_lower_case && c.is_uppercase() {
+            text.push('_');
+        }
+        follows_lower_case = c.is_lowercase();
+        text.extend(c.to_lowercase());
+    }
+    text.replace(['-', ' '], "_")
+}
+
+fn describe(code: CodeInfo) -> String {
+    let CodeInfo {
+        set,
+        number,
+        text,
+        means,
+        advice,
+    } = code;
+    let (what, means, advice) = (about(set), plain(means), plain(advice));
+    let mut shown = format!("{text} ({what}, {number})\n  means: {means}\n  do: {advice}\n");
+    if let Some(remedy) = remedies::remedy(&code) {
+        writeln!(shown, "  with this command: {remedy}").unwrap_or_default();
+    }
+    let reasons = code::all().filter(|reason| Some(reason.set) == reasons_of(&code));
+    for reason in reasons {
+        writeln!(shown, "  reason {}: {}", reason.text, plain(reason.means)).unwrap_or_default();
+    }
+    shown
+}
+
+/// The set that holds the reasons which come with `code`.
+fn reasons_of(code: &CodeInfo) -> Option<&'static str> {
+    Some(match (code.set, code.text) {
+        ("GapReason", "station_skipped") => "SkipReason",
+        ("NoticeCode", "dropped") => "DropReason",
+        ("NoticeCode", "ended") => "EndReason",
+        ("NoticeCode", "gap") => "GapReason",
+        ("NoticeCode", "subscription_refused") => "SubscribeRefusal",
+        ("NoticeCode", "unopened") => "UnopenedReason",
+        _ => return None,
+    })
+}
+
+/// A text of the core's tables, without its final reference to a part of the specification.
+pub(crate) fn plain(text: &str) -> &str {
+    let starts = ["; table ", " (table ", " (section"].map(|mark| text.find(mark));
+    &text[..starts.into_iter().flatten().min().unwrap_or(text.len())]
+}
+
+fn metric(text: &str) -> Option<String> {
+    let name = text
+        .trim_start_matches("tidings_")
+        .trim_end_matches("_total");
+    meaning(name).map(|means| format!("{text} (a metric)\n  means: {means}\n"))
+}
+
+/// The lines of `tidings config example` that set `text`, which may begin with its table.
+fn settings(text: &str) -> impl Iterator<Item = String> {
+    let mut table = "";
+    example::TEXT.lines().filter_map(move |line| {
+        if let Some((name, _)) = line.strip_prefix('[').and_then(|line| line.split_once(']')) {
+            table = name;
+        }
+        let key = format!(
+            "{table}.{}",
+            line.trim_start_matches('#').split_once(" = ")?.0
+        );
+        let matches = format!(".{key}").ends_with(&format!(".{text}"));
+        let line = line.split_whitespace().collect::<Vec<_>>().join(" ");
+        matches.then(|| format!("{key} (a setting)\n  {line}\n"))
+    })
 }
 
 fn list() -> String {
@@ -144,11 +154,13 @@ fn list() -> String {
         writeln!(
             text,
             "  {:>3} {:<22} {}",
-            code.number, code.text, code.means
+            code.number,
+            code.text,
+            plain(code.means)
         )
         .unwrap_or_default();
     }
-    for (heading, [name, means, _]) in local_codes() {
+    for (heading, [name, means, _]) in local::all() {
         if std::mem::replace(&mut set, heading) != heading {
             writeln!(text, "\n{heading}").unwrap_or_default();
         }

@@ -1,5 +1,6 @@
 //! A station's HTTP endpoint: `/metrics`, `/healthz` and `/status`.
 
+pub(crate) mod meanings;
 mod metrics;
 pub(crate) mod snapshot;
 

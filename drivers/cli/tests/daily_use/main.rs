@@ -7,6 +7,7 @@ mod common;
 mod clocks;
 mod distributor;
 mod end_to_end;
+mod explain;
 mod files;
 mod first_steps;
 mod input;

@@ -1,11 +1,12 @@
 //! Logs, the HTTP endpoint, `top`, and the generated manual.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
 
 use crate::common::numbers;
+use crate::mesh::silent_peer;
 use crate::site::{Process, Site, is_available};
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
@@ -17,7 +18,20 @@ pub(crate) fn between(text: &str, start: &str, end: &str) -> String {
 
 /// Returns a site whose nodes use a monitored station, that station, and its HTTP address.
 pub(crate) fn monitored(flags: &str) -> (Site, Process, String) {
-    let mut site = Site::new();
+    monitored_at(Site::new(), flags)
+}
+
+/// Like [`monitored`], with a record store, the kept realm `kept`, and a peer that never answers.
+pub(crate) fn full_station() -> (Site, (Process, TcpListener), String) {
+    let site = Site::new();
+    let (listener, peer) = silent_peer(&site, "peer.key");
+    let peer = peer.replace("tls://", "tcp://");
+    let (site, station, http) =
+        monitored_at(site, &format!("--data data --keep kept --peer {peer}"));
+    (site, (station, listener), http)
+}
+
+pub(crate) fn monitored_at(mut site: Site, flags: &str) -> (Site, Process, String) {
     let station = site.start(&format!("{STATION} {flags}"));
     let station = station.awaits("Ctrl-C").awaits("/metrics");
     site.station.address = between(&station.out(), "listening on ", "\n");

@@ -1,7 +1,7 @@
 //! A snapshot in the Prometheus text format.
 //!
-//! Label values are reason codes, table names, and configured peers and realms. Nodes cannot add a
-//! series.
+//! Label values are reason codes, table names, the version, and configured peers and realms. Nodes
+//! cannot add a series.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -12,6 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
+use super::meanings::meaning;
 use super::snapshot::{Counts, Kept, Snapshot};
 
 type Labelled<M> = Family<[(&'static str, String); 1], M>;
@@ -31,6 +32,7 @@ impl Metrics {
 
         let lag = station.topics.iter().map(|topic| topic.lag).max();
         metrics.gauge("max_lag", lag.unwrap_or(0));
+        metrics.gauges("build_info", "version", [(&station.version, 1)].into_iter());
         metrics.gauge("accepting", station.accepting.into());
         if let Some(writable) = station.records_writable {
             metrics.gauge("records_writable", writable.into());
@@ -122,38 +124,10 @@ impl fmt::Display for Metrics {
     }
 }
 
+/// The core may gain a counter before this command has a text for it.
 fn help(name: &str) -> String {
-    let text = match name {
-        "accepting" => "1 unless the station is stopping or has lost its backbone",
-        "admitted" => "Publications that were verified and accepted",
-        "dead_letters" => "Anycast publications that reached no subscriber",
-        "dedup_full" => "Publications refused because the deduplication table was full",
-        "events" => "Publications sent to subscribers",
-        "faults" => "Invalid and duplicate publications",
-        "kept_bytes" => "The size of the realm's store",
-        "kept_commit_seconds" => "Time that the commits to the realm's store took",
-        "kept_commits" => "Commits that stored entries",
-        "kept_damaged_reads" => "Reads of the realm's store that met damage",
-        "kept_oldest_seconds" => "The age of the realm's oldest entry",
-        "kept_writable" => "1 unless the last commit to the realm's store failed",
-        "lingers_cut" => "Filters whose recording for absent subscribers ended early",
-        "max_lag" => "Publications of one topic that its slowest subscriber has not been sent",
-        "peer_backlog" => "Publications that wait to be sent to the peer",
-        "peer_connected" => "1 if the peer is connected",
-        "peer_holes" => "Gaps in the publications from peers",
-        "readers_cut_off" => "Subscribers that publishers stopped waiting for",
-        "reads_later" => "Long frames that waited for the read budget",
-        "records_writable" => "1 unless the last write to the record store failed",
-        "rejected_connections" => "Failed TLS handshakes and connections rejected at a limit",
-        "replayed" => "Publications replayed to returning subscribers",
-        "resumed" => "Subscriptions that resumed without a gap",
-        "skipped" => "Publications reported to subscribers as lost",
-        "skips" => "Losses reported to subscribers",
-        "table_bytes" => "Memory used by the table",
-        "table_capacity" => "The limit of the table",
-        "table_used" => "The part of the table's capacity that is in use",
-        "uptime_seconds" => "Time since the station started",
-        _ => return format!("Total of {}", name.replace('_', " ")),
-    };
-    text.to_owned()
+    meaning(name).map_or_else(
+        || format!("Total of {}", name.replace('_', " ")),
+        str::to_owned,
+    )
 }

@@ -12,6 +12,7 @@ use tidings_common::json;
 
 use super::args::SubArgs;
 use super::template::Template;
+use crate::commands::explain;
 use crate::terminal::format::{self, clock, count};
 use crate::terminal::stderr::log;
 use crate::values::payload;
@@ -203,7 +204,7 @@ fn sequence(of: &SequenceId) -> String {
 
 /// A code and the first clause of its meaning.
 fn means(text: &str, means: &str) -> String {
-    let short = means.split(';').next().unwrap_or_default();
+    let short = explain::plain(means).split(';').next().unwrap_or_default();
     format!("{text}: {short}")
 }
 

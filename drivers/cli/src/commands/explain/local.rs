@@ -1,0 +1,235 @@
+//! The names that have no number in the core's tables.
+
+use tidings::LinkError;
+use tidings::wire::cbor::CborFault;
+
+/// A name, its meaning and the next step.
+pub(super) type Row = [&'static str; 3];
+
+/// Each set with its heading.
+const SETS: [(&str, &[Row]); 6] = [
+    ("what a station logs about its mesh", MESH),
+    ("what a station logs about its input and storage", STATION),
+    ("why a connection was not established", CONNECTIONS),
+    ("what a distributor counts", PULLS),
+    ("why a call failed", CALLS),
+    ("why a node's own publish call fails", PUBLISHING),
+];
+
+/// Every name, with the heading of its set.
+pub(super) fn all() -> impl Iterator<Item = (&'static str, Row)> {
+    let cbor = CborFault::ALL.iter().map(|fault| LinkError::Cbor(*fault));
+    let links = LinkError::PLAIN.iter().copied().chain(cbor).map(|error| {
+        let [means, advice] = error.explain();
+        (
+            "the local cause of a closed link",
+            [error.text(), means, advice],
+        )
+    });
+    let sets = SETS.into_iter();
+    links.chain(sets.flat_map(|(heading, rows)| rows.iter().map(move |row| (heading, *row))))
+}
+
+/// The next step for one of the mesh's own reasons.
+pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
+    let found = MESH.iter().find(|[text, ..]| *text == reason);
+    found.map(|[.., advice]| *advice)
+}
+
+const MESH: &[Row] = &[
+    [
+        "not_a_peer",
+        "a station that is not listed here tried to join",
+        "add it with --peer, or remove this station from its list",
+    ],
+    [
+        "mesh_mismatch",
+        "the two stations have different mesh names",
+        "give all stations the same --mesh-name",
+    ],
+    [
+        "mesh_unsupported",
+        "the other station has no mesh support, or a max_frame below 4096",
+        "upgrade that station, or raise its max_frame",
+    ],
+    [
+        "too_many_claims",
+        "a peer asked for more topics and filters than the limit allows",
+        "raise station.limits.claims_per_peer",
+    ],
+    [
+        "misrouted_anycast",
+        "a peer sent an anycast that no subscriber here could take",
+        "publish it again if it is still needed",
+    ],
+];
+
+const STATION: &[Row] = &[
+    [
+        "unknown_frame",
+        "a node or a peer sent a frame type that this version does not know",
+        "upgrade this station",
+    ],
+    [
+        "sign_singly",
+        "a subscriber cannot verify batch signatures, so the publisher signs singly",
+        "upgrade the subscribers of that topic",
+    ],
+    [
+        "log_not_writable",
+        "a commit to a kept realm failed, so its publications are refused",
+        "make room in the --data folder, or lower --keep-bytes",
+    ],
+    [
+        "log_writable",
+        "a kept realm can be written again",
+        "nothing",
+    ],
+    [
+        "log_damaged",
+        "a part of a kept realm cannot be read, so its readers get a gap",
+        "check the disk of the --data folder",
+    ],
+    [
+        "backbone_unavailable",
+        "the station cannot use its NATS streams",
+        "check NATS and --backbone",
+    ],
+    [
+        "backbone_available",
+        "the station can use its NATS streams again",
+        "nothing",
+    ],
+    [
+        "backbone_log_changed",
+        "a NATS stream was replaced or rolled back, so subscribers get a gap",
+        "check the storage of NATS",
+    ],
+    [
+        "backbone_entry_invalid",
+        "a NATS stream has an entry that does not verify",
+        "let only stations publish to its subjects",
+    ],
+];
+
+const CONNECTIONS: &[Row] = &[
+    [
+        "unknown_host",
+        "the station's host name does not resolve",
+        "correct --station, or use an IP address",
+    ],
+    [
+        "dial_unanswered",
+        "the driver did not report the result of a dial within 60 s",
+        "call handle_dial_failed in your driver",
+    ],
+    [
+        "tls_required",
+        "the station speaks TLS, but the address starts with tcp://",
+        "use --station tls://NODEID@HOST:PORT",
+    ],
+    [
+        "not_tls",
+        "the other side does not speak TLS",
+        "use tcp:// for a station that listens without TLS",
+    ],
+    [
+        "no_raw_key",
+        "the other side presented no raw public key, so it is no tidings node",
+        "check the address and the port",
+    ],
+    [
+        "wrong_alpn",
+        "the other side speaks another protocol over TLS",
+        "check the address and the port",
+    ],
+    [
+        "address_handshakes",
+        "one address has too many handshakes under way",
+        "raise station.connection_limits.handshakes_per_address",
+    ],
+    [
+        "address_links",
+        "one address has too many connections",
+        "raise station.connection_limits.links_per_address",
+    ],
+    [
+        "handshakes",
+        "too many handshakes are under way",
+        "raise station.connection_limits.handshakes",
+    ],
+    [
+        "links",
+        "the station has too many connections",
+        "raise station.limits.links, or add a station",
+    ],
+];
+
+const PULLS: &[Row] = &[
+    [
+        "would_refuse",
+        "a member with only the organisation's grant got keys under a --counting prefix",
+        "give it a grant with tidings realm grant before you change to --refusing",
+    ],
+    [
+        "unknown_group",
+        "a pull was malformed, or named a group of another organisation",
+        "check the member's --group",
+    ],
+];
+
+const CALLS: &[Row] = &[
+    [
+        "failed",
+        "the procedure ran and returned an error, or dropped the request",
+        "see the error's text",
+    ],
+    [
+        "no_responder",
+        "the target is not connected, or does not serve the procedure",
+        "start the target, and check its node id",
+    ],
+    [
+        "busy",
+        "this node or the target has too many open calls or services",
+        "retry later",
+    ],
+    [
+        "no_station",
+        "no connected station supports calls",
+        "wait for a link, or upgrade the station",
+    ],
+    [
+        "publish_refused",
+        "a station refused to forward the request",
+        "explain the reason that comes with it",
+    ],
+    [
+        "subscribe_refused",
+        "a station refused to pass call messages to this node",
+        "explain the reason that comes with it",
+    ],
+    [
+        "timed_out",
+        "no reply arrived in time, but the procedure may have run",
+        "retry only if a second run does no harm",
+    ],
+    [
+        "bad_reply",
+        "the target sent an invalid answer, or kept changing its key",
+        "check that only one process serves under its key",
+    ],
+];
+
+const PUBLISHING: &[Row] = &[
+    [
+        "would_block",
+        "the node has no room for another publication yet",
+        "let it write its output, and publish again",
+    ],
+    [
+        "epoch_not_kept",
+        "the next epoch has not been stored, so a restart could reuse numbers",
+        "make the epoch file writable, or name another with --epochs",
+    ],
+];

@@ -1,0 +1,71 @@
+//! Every name that a user meets can be looked up.
+
+use tidings::code;
+use tidings_tokio::{LimitReached, TlsFault};
+
+use crate::common::{run, stdout};
+use crate::monitoring::{full_station, request};
+
+#[track_caller]
+fn explain(name: &str) -> String {
+    let output = run(&["explain", name]);
+    assert!(output.status.success(), "{name} is not explained");
+    stdout(&output)
+}
+
+#[test]
+fn the_names_in_the_tables_of_the_manual_are_explained() {
+    const HEADINGS: [&str; 5] = ["Notice", "Outcome", "Reason", "Metric", "Result"];
+    for page in ["calls", "concepts", "distributor", "mesh", "operations"] {
+        let file = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(file).unwrap();
+        let tables = text.split("\n\n| ");
+        let tables = tables.filter(|table| HEADINGS.iter().any(|word| table.starts_with(word)));
+        let rows = tables.flat_map(|table| table.lines().skip(2).take_while(|row| !row.is_empty()));
+        let cells = rows.map(|row| row.split('|').nth(1).unwrap());
+        let names: Vec<&str> = cells
+            .flat_map(|cell| cell.split('`').skip(1).step_by(2))
+            .filter_map(|name| name.split(['(', '{']).next())
+            .filter(|name| !matches!(*name, "" | "Ok"))
+            .collect();
+        assert!(!names.is_empty(), "{page}");
+        names.into_iter().for_each(|name| drop(explain(name)));
+    }
+}
+
+#[test]
+fn the_reasons_for_a_rejected_connection_are_explained() {
+    let faults = TlsFault::ALL.iter().map(|fault| fault.text());
+    for name in faults.chain(LimitReached::ALL.iter().map(|limit| limit.text())) {
+        assert!(explain(name).contains("do: "), "{name}");
+    }
+}
+
+#[test]
+fn an_explanation_lists_reasons_and_flags_in_place_of_references() {
+    let gap = explain("Notice::Gap");
+    assert!(
+        gap.contains("reason peer_interrupted: ") && gap.contains("--keep"),
+        "{gap}"
+    );
+    assert!(explain("limits.ring_items").contains("station.limits.ring_items (a setting)"));
+    let referring = code::all().filter(|code| {
+        let text = format!("{} {}", code.means, code.advice);
+        text.contains("table 1") || text.contains("section")
+    });
+    let all: String = referring.map(|code| explain(code.text)).collect();
+    let all = all + &stdout(&run(&["explain"]));
+    assert!(
+        !all.contains("table 1") && !all.contains("section"),
+        "{all}"
+    );
+}
+
+#[test]
+fn every_metric_has_a_help_text_and_one_names_the_version() {
+    let (_site, _station, http) = full_station();
+    let metrics = request(&http, "GET /metrics").1;
+    assert!(!metrics.contains("Total of "), "{metrics}");
+    let version = env!("CARGO_PKG_VERSION");
+    assert!(metrics.contains(&format!("\ntidings_build_info{{version=\"{version}\"}} 1")));
+}
