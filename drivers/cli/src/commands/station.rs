@@ -9,9 +9,11 @@ mod peers;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tidings::code::DiagnosticCode;
 use tidings::diagnostic::Diagnostic;
 use tidings_tokio::{StationServer, TlsFaults};
+use tracing::Level;
 
 use super::monitor::Monitor;
 use super::monitor::snapshot::{Observed, rejected_connections};
@@ -23,7 +25,7 @@ use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::{log, log_event};
 pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
 use peers::PeerLog;
@@ -90,10 +92,19 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     let mut dead_letters = DeadLetterLog::default();
     while !Shutdown::is_requested() {
         Shutdown::cancels(ticks.tick()).await;
-        std::iter::from_fn(|| station.rejected_connections()).for_each(log);
+        for rejected in std::iter::from_fn(|| station.rejected_connections()) {
+            let fields = json!({
+                "code": "connection_rejected",
+                "reason": rejected.limit.text(),
+                "count": rejected.count,
+                "address": rejected.last.to_string(),
+            });
+            log_event(Level::WARN, rejected, fields);
+        }
         let faults = station.tls_faults();
         for (fault, total) in faults.iter() {
             log_repeated(
+                DiagnosticCode::HandshakeFailed,
                 "TLS handshake refused or failed",
                 total - logged.of(fault),
                 fault.text(),
@@ -121,7 +132,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
 /// 10 s.
 fn log_report(report: Diagnostic) {
     // The driver has logged the report already if its target is enabled.
-    if tracing::enabled!(target: "tidings::report", tracing::Level::WARN) {
+    if tracing::enabled!(target: "tidings::report", Level::WARN) {
         return;
     }
     let what = match report.code {
@@ -135,18 +146,21 @@ fn log_report(report: Diagnostic) {
         DiagnosticCode::NearLimit => "limit nearly reached",
         _ => return,
     };
-    log_repeated(what, report.count, report.reason);
+    log_repeated(report.code, what, report.count, report.reason);
 }
 
-fn log_repeated(what: &str, times: u64, reason: &str) {
-    match times {
-        0 => {}
-        1 => log(format_args!("{what}: {reason}")),
-        _ => log(format_args!(
-            "{what} {} times, most recently: {reason}",
-            count(times)
-        )),
-    }
+fn log_repeated(code: DiagnosticCode, what: &str, times: u64, reason: &str) {
+    let message = match times {
+        0 => return,
+        1 => format!("{what}: {reason}"),
+        _ => format!("{what} {} times, most recently: {reason}", count(times)),
+    };
+    let level = match code {
+        DiagnosticCode::DeliveryResumed => Level::INFO,
+        _ => Level::WARN,
+    };
+    let fields = json!({ "code": code.text(), "reason": reason, "count": times });
+    log_event(level, message, fields);
 }
 
 /// The address for nodes to use. `HOST` replaces an unspecified IP address.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
+use serde_json::Value;
 use tracing::Level;
 
 use super::blocking::{self, Blocking};
@@ -60,7 +61,7 @@ impl Queue {
             let dropped = count(std::mem::take(&mut self.dropped));
             let message =
                 format!("{dropped} messages omitted: standard error was not read in time");
-            return Some(render(Level::WARN, &message));
+            return Some(render(Level::WARN, &message, Value::Null));
         }
         self.lines
             .pop_front()
@@ -75,7 +76,17 @@ pub(crate) fn log(line: impl Display) {
 
 /// Like [`log`]. Only the JSON format shows the level.
 pub(crate) fn log_at(level: Level, line: impl Display) {
-    enqueue(render(level, &line.to_string()));
+    enqueue(render(level, &line.to_string(), Value::Null));
+}
+
+/// Logs an event of a service with its time. The JSON format also has the object `fields`, whose
+/// values the message should name too.
+pub(crate) fn log_event(level: Level, message: impl Display, fields: Value) {
+    let message = match JSON.load(Ordering::Relaxed) {
+        true => message.to_string(),
+        false => format!("{} {message}", format::utc(format::now())),
+    };
+    enqueue(render(level, &message, fields));
 }
 
 /// Like [`log`], for a line that is already in the selected format.
@@ -83,16 +94,14 @@ pub(crate) fn write_line(line: &str) {
     enqueue(escape(line));
 }
 
-fn render(level: Level, message: &str) -> String {
+fn render(level: Level, message: &str, mut event: Value) -> String {
     if !JSON.load(Ordering::Relaxed) {
         return escape(message);
     }
-    let event = serde_json::json!({
-        "timestamp": format::utc(format::now()),
-        "level": level.as_str(),
-        "message": message,
-        "target": "tidings",
-    });
+    event["timestamp"] = format::utc(format::now()).into();
+    event["level"] = level.as_str().into();
+    event["message"] = message.into();
+    event["target"] = "tidings".into();
     escape(&event.to_string())
 }
 

@@ -210,3 +210,35 @@ fn completions_and_man_pages_cover_subcommands() {
     site.start("man pages").exits(0);
     assert!(site.read("pages/tidings-station.1").contains("metrics"));
 }
+
+#[test]
+fn a_station_logs_events_with_their_time_and_as_fields() {
+    let logs = ["text", "json"].map(|format| {
+        let (site, station, _) = monitored(&format!("--admit shut=none --log-format {format}"));
+        let id = site.keygen("node.key");
+        site.start("pub shut/a -m x AT").exits(4);
+        site.publish("--key node.key", "x").exits(0);
+        (
+            station.awaits("not_allowed").awaits("dead letters").err(),
+            id,
+        )
+    });
+    let line = |log: &str, part| {
+        log.lines()
+            .find(|line| line.contains(part))
+            .unwrap()
+            .to_owned()
+    };
+    let [(text, _), (json, id)] = logs;
+    let refusal = line(&text, "not_allowed");
+    let (time, message) = refusal.split_once(' ').unwrap();
+    humantime::parse_rfc3339(time).unwrap();
+    assert_eq!(message, "publication not admitted: not_allowed");
+    let refusal: Value = line(&json, "not_allowed").parse().unwrap();
+    assert_eq!(refusal["code"], "facts_dropped");
+    assert_eq!(refusal["reason"], "not_allowed");
+    assert_eq!(refusal["count"], 1);
+    let letter: Value = line(&json, "dead letters").parse().unwrap();
+    assert_eq!(letter["node"], id);
+    assert_eq!(letter["topic"], "demo/a");
+}

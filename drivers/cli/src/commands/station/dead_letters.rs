@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tidings::{DeadLetter, StationStatus};
 use tidings_tokio::StationServer;
+use tracing::Level;
 
 use crate::terminal::format::count;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::log_event;
 
 /// Publishing without a subscriber is often normal, so it must not fill the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -32,12 +34,19 @@ impl DeadLetterLog {
             && let Some(letter) = self.latest.take()
         {
             self.logged_at = Some(Instant::now());
-            log(format_args!(
+            let message = format!(
                 "dead letters so far: {}; most recently {:?} from {:.8}",
                 totals(&station.status()).join(", "),
                 letter.subject,
                 letter.origin.to_string(),
-            ));
+            );
+            let fields = json!({
+                "code": "dead_letter",
+                "reason": letter.reason.text(),
+                "node": letter.origin.to_string(),
+                "topic": letter.realm.map(|_| &letter.subject),
+            });
+            log_event(Level::INFO, message, fields);
         }
     }
 }

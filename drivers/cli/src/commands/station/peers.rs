@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
 use tidings::{NodeId, PeerStatus};
 use tidings_common::PeerAddress;
+use tracing::Level;
 
 use crate::commands::explain;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::log_event;
 
 /// Logs each change in the state of a peer.
 pub(super) struct PeerLog {
@@ -16,8 +18,9 @@ pub(super) struct PeerLog {
 }
 
 struct Peer {
-    /// The start of the node id, and the host and port.
-    name: String,
+    id: NodeId,
+    /// The host and port.
+    address: String,
     /// The state that was logged last.
     state: State,
 }
@@ -34,9 +37,8 @@ impl PeerLog {
         let peers = addresses.iter().filter_map(|text| {
             let id = PeerAddress::parse(text).ok()?.id();
             let (_, host) = text.trim().rsplit_once('@')?;
-            let name = format!("{:.8} at {host}", id.to_string());
-            let state = State::Connecting;
-            Some((id, Peer { name, state }))
+            let (address, state) = (host.to_owned(), State::Connecting);
+            Some((id, Peer { id, address, state }))
         });
         Self {
             peers: peers.collect(),
@@ -53,7 +55,9 @@ impl PeerLog {
         let connected = statuses.iter().filter(|peer| peer.connected).count();
         if std::mem::replace(&mut self.connected, connected) != connected {
             let all = statuses.len();
-            log(format_args!("connected to {connected} of {all} peers"));
+            let message = format!("connected to {connected} of {all} peers");
+            let fields = json!({ "code": "peers", "count": connected });
+            log_event(Level::INFO, message, fields);
         }
     }
 }
@@ -68,15 +72,26 @@ impl Peer {
         if std::mem::replace(&mut self.state, state) == state {
             return;
         }
-        let name = &self.name;
         match state {
-            State::Connecting => log(format_args!("peer {name} is reconnecting")),
-            State::Connected => log(format_args!("peer {name} is connected")),
-            State::Failed(reason) => log(format_args!(
-                "peer {name} is not connected: {reason}. {}",
-                advice(reason)
-            )),
+            State::Connecting => {
+                self.log(Level::INFO, "peer_reconnecting", None, "is reconnecting")
+            }
+            State::Connected => self.log(Level::INFO, "peer_connected", None, "is connected"),
+            State::Failed(reason) => {
+                let what = format!("is not connected: {reason}. {}", advice(reason));
+                self.log(Level::WARN, "peer_failed", Some(reason), &what);
+            }
         }
+    }
+
+    fn log(&self, level: Level, code: &str, reason: Option<&str>, what: &str) {
+        let (node, address) = (self.id.to_string(), &self.address);
+        let fields = json!({ "code": code, "reason": reason, "node": node, "address": address });
+        log_event(
+            level,
+            format_args!("peer {node:.8} at {address} {what}"),
+            fields,
+        );
     }
 }
 
