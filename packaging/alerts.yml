@@ -12,10 +12,27 @@ groups:
         for: 30s
         annotations:
           summary: A long partition causes gaps. /status shows the peer's last error.
-      - alert: TidingsSubscribersLostPublications
-        expr: increase(tidings_skips_total[5m]) > 0
+      - alert: TidingsPeerBehind
+        expr: tidings_peer_backlog / tidings_peer_backlog_capacity >= 0.4
         annotations:
-          summary: Find the slow subscriber with tidings top, or raise ring_items.
+          summary: A full ring causes a gap. Restore the peer's link, or raise peer_ring_items.
+      # Subscribers return to a restarted station before its first scrape, so the last term reads
+      # that counter as it is.
+      - alert: TidingsSubscribersLostPublications
+        expr: >-
+          increase(tidings_skips_total[5m]) > 0
+          or increase(tidings_peer_holes_total[5m]) > 0
+          or increase(tidings_resumes_expired_total[5m]) > 0
+          or increase(tidings_kept_damaged_reads_total[5m]) > 0
+          or increase(tidings_backbone_resets_total[5m]) > 0
+          or increase(tidings_backbone_invalid_entries_total[5m]) > 0
+          or (tidings_resumes_expired_total > 0 and tidings_uptime_seconds < 300)
+        annotations:
+          summary: A subscriber got a gap. tidings top and the station's log show the cause.
+      - alert: TidingsStorageFailing
+        expr: tidings_records_writable == 0 or tidings_kept_writable == 0
+        annotations:
+          summary: Make room in the data folder. A restart would forget the latest revocations.
       - alert: TidingsRequestsRefused
         expr: >-
           rate(tidings_publications_refused_total[5m])
@@ -25,7 +42,7 @@ groups:
           summary: The station keeps refusing requests. Its log gives the reasons.
       - alert: TidingsTableNearlyFull
         expr: >-
-          tidings_table_used{table=~"links|realms|topics|record_bytes"}
+          tidings_table_used{table=~"links|realms|topics|records"}
           / tidings_table_capacity > 0.8
         for: 5m
         annotations:

@@ -66,6 +66,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     keyfile::log_identity(station.id(), key_file);
     #[cfg(unix)]
     open_files::raise_limit(settings.limits.links);
+    let peer_ring_items = settings.limits.peer_ring_items as u64;
     if let Some(monitor) = monitor {
         log(format_args!(
             "metrics on http://{}/metrics",
@@ -75,6 +76,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
             station: Arc::clone(&station),
             started: Instant::now(),
             records: records.clone(),
+            peer_ring_items,
         };
         tokio::spawn(monitor.serve(observed));
     }
@@ -88,7 +90,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     ))?;
     let mut ticks = tokio::time::interval(LOG_INTERVAL);
     let mut logged = TlsFaults::default();
-    let mut peers = PeerLog::new(&settings.peers);
+    let mut peers = PeerLog::new(&settings.peers, peer_ring_items);
     let mut dead_letters = DeadLetterLog::default();
     while !Shutdown::is_requested() {
         Shutdown::cancels(ticks.tick()).await;

@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod alerts;
 mod clocks;
 mod distributor;
 mod end_to_end;

@@ -88,16 +88,8 @@ fn counters_equal_the_ledgers() {
         "{top}"
     );
 
-    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/alerts.yml");
-    let text = std::fs::read_to_string(rules).unwrap();
-    for name in text.split(|c: char| !c.is_alphabetic() && c != '_') {
-        let needs_no_peer = name.starts_with("tidings_") && !name.contains("peer");
-        assert!(!needs_no_peer || metrics.contains(name), "{name}");
-    }
     if is_available("promtool --version") {
         site.shell("promtool check metrics").feed(metrics).exits(0);
-        site.shell(&format!("promtool check rules '{rules}'"))
-            .exits(0);
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "max_lag" => "Publications of one topic that its slowest subscriber has not been sent",
         "not_admitted" => "Requests from nodes that the admission rules keep out",
         "peer_backlog" => "Publications that wait to be sent to the peer",
+        "peer_backlog_capacity" => "The backlog at which the peer's ring overflows",
         "peer_claims_dropped" => "Topics and filters of peers that were refused at claims_per_peer",
         "peer_connected" => "1 if the peer is connected",
         "peer_events_received" => "Publications received from peers",

@@ -52,6 +52,8 @@ impl Metrics {
         let backlog = peers().map(|peer| (&peer.id, peer.backlog));
         metrics.gauges("peer_connected", "peer", connected);
         metrics.gauges("peer_backlog", "peer", backlog);
+        let capacity = peers().map(|peer| (&peer.id, station.peer_ring_items));
+        metrics.gauges("peer_backlog_capacity", "peer", capacity);
         metrics.kept(&station.kept);
         metrics
     }

@@ -25,6 +25,7 @@ pub(crate) struct Observed {
     pub(crate) started: Instant,
     /// `None` without a data folder.
     pub(crate) records: Option<RecordStoreHealth>,
+    pub(crate) peer_ring_items: u64,
 }
 
 impl Observed {
@@ -49,6 +50,9 @@ pub(crate) struct Snapshot {
     pub(crate) rejected_connections: Counts,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) peers: Vec<Peer>,
+    /// The backlog at which a peer's ring overflows. A station of 0.1.1 does not send this field.
+    #[serde(default)]
+    pub(crate) peer_ring_items: u64,
     /// A station of 0.1.1 does not send this field.
     #[serde(default)]
     pub(crate) kept: Vec<Kept>,
@@ -146,6 +150,7 @@ impl Snapshot {
             rejected_connections: counts(rejected_connections(station)),
             tables: tables(station),
             peers: status.peers.iter().map(Peer::from).collect(),
+            peer_ring_items: observed.peer_ring_items,
             kept: status.kept.iter().map(Kept::from).collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
             links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),

@@ -1,4 +1,4 @@
-//! Tells the operator when a peer connects or fails.
+//! Tells the operator when a peer connects, fails or falls behind.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,16 @@ use tracing::Level;
 use crate::commands::explain;
 use crate::terminal::stderr::log_event;
 
+/// The backlog at which a warning is logged, as a share of the peer's ring.
+const WARN_PERCENT: u64 = 40;
+
 /// Logs each change in the state of a peer.
 pub(super) struct PeerLog {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of connected peers that was logged last.
     connected: usize,
+    /// The capacity of each peer's ring.
+    ring_items: u64,
 }
 
 struct Peer {
@@ -23,6 +28,8 @@ struct Peer {
     address: String,
     /// The state that was logged last.
     state: State,
+    /// Whether the present backlog has been logged.
+    is_behind: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,16 +40,25 @@ enum State {
 }
 
 impl PeerLog {
-    pub(super) fn new(addresses: &[String]) -> Self {
+    pub(super) fn new(addresses: &[String], ring_items: u64) -> Self {
         let peers = addresses.iter().filter_map(|text| {
             let id = PeerAddress::parse(text).ok()?.id();
             let (_, host) = text.trim().rsplit_once('@')?;
             let (address, state) = (host.to_owned(), State::Connecting);
-            Some((id, Peer { id, address, state }))
+            Some((
+                id,
+                Peer {
+                    id,
+                    address,
+                    state,
+                    is_behind: false,
+                },
+            ))
         });
         Self {
             peers: peers.collect(),
             connected: 0,
+            ring_items,
         }
     }
 
@@ -50,6 +66,7 @@ impl PeerLog {
         for status in statuses {
             if let Some(peer) = self.peers.get_mut(&status.id) {
                 peer.update(status);
+                peer.check_backlog(status.backlog.saturating_mul(100) / self.ring_items.max(1));
             }
         }
         let connected = statuses.iter().filter(|peer| peer.connected).count();
@@ -82,6 +99,17 @@ impl Peer {
                 self.log(Level::WARN, "peer_failed", Some(reason), &what);
             }
         }
+    }
+
+    /// Warns once while there is time to act, and again after the backlog has halved.
+    fn check_backlog(&mut self, percent: u64) {
+        if percent >= WARN_PERCENT && !self.is_behind {
+            let what = format!(
+                "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise peer_ring_items"
+            );
+            self.log(Level::WARN, "near_limit", Some("peer_ring_items"), &what);
+        }
+        self.is_behind = percent >= WARN_PERCENT / if self.is_behind { 2 } else { 1 };
     }
 
     fn log(&self, level: Level, code: &str, reason: Option<&str>, what: &str) {
