@@ -1,6 +1,5 @@
 //! The formats of the files that only the command uses. The library has the others.
 
 pub(crate) mod keyfile;
-pub(crate) mod signedfile;
 
-pub(crate) use tidings_common::formats::{textfile, tomlfile};
+pub(crate) use tidings_common::formats::{signedfile, textfile, tomlfile};

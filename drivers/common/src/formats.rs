@@ -8,6 +8,7 @@ pub mod parse;
 pub mod readers;
 pub mod realm;
 pub mod secret;
+pub mod signedfile;
 pub mod textfile;
 pub mod tomlfile;
 

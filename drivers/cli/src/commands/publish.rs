@@ -60,6 +60,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         args: &args,
         realm,
         group,
+        pulls_keys: sealing.is_pulled(),
         ledger: &ledger,
         outbox: Outbox::new(&node, &args.node, &ledger),
         next_send: Instant::now(),
@@ -109,6 +110,7 @@ struct Sender<'a> {
     args: &'a PubArgs,
     realm: RealmId,
     group: Option<GroupId>,
+    pulls_keys: bool,
     ledger: &'a Ledger,
     outbox: Outbox<'a>,
     /// The earliest time at which `--rate` allows the next publication.
@@ -201,7 +203,7 @@ impl Sender<'_> {
 
     /// Sends a publication, and waits through an outage of the group's distributor.
     async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
-        if self.args.seal.pull.grant.is_none() {
+        if !self.pulls_keys {
             return Ok(self.outbox.send(request, self.current_line).await);
         }
         let mut wait = KeyWait::new(node::outage_timeout(&self.args.node));

@@ -71,6 +71,8 @@ stations = ["tcp://127.0.0.1:7400"]    # or "tls://NODEID@HOST:7400"; list two f
 #realm = "example"                     # default: the first segment of the topic or filter
 trust = []                             # realm keys, as "REALM=KEYID"; these realms need no sources file
 #keys = "group.keys"                   # from tidings group keygen; topics under its prefix are sealed
+#group = "demo/acme"                   # topics under this prefix are sealed or refused, never sent in the clear
+#grant = "node.grant"                  # fetch that group's keys from its distributor; needs key and trust
 #sources = "sources.toml"              # members and organisations, for --from members and org:NAME
 probe_every = "30s"
 replication_factor = 2                 # stations that receive each publication, 1 to 16

@@ -90,6 +90,7 @@ impl NodeArgs {
         config.trust.clone_from(&self.trust);
         config.probe_every = self.probe.or(config.probe_every);
         (config.keys, config.sources) = (None, None);
+        (config.group, config.grant) = (None, None);
         config
     }
 }

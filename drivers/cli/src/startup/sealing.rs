@@ -29,6 +29,11 @@ impl Sealing {
         keys.fold(StaticResolver::new(), StaticResolver::group)
     }
 
+    /// Whether the keys come from a distributor.
+    pub(crate) fn is_pulled(&self) -> bool {
+        self.pulled.is_some()
+    }
+
     /// Joins the group, if there is one. With a distributor, this waits for the first keys.
     pub(crate) async fn join(
         &self,
@@ -47,16 +52,32 @@ impl Sealing {
 }
 
 /// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
-/// prefix. A file named on the command line must contain a match. A configured file need not.
+/// prefix among `node.group` and the keys file. A keys file that the command line names must contain
+/// a match. A configured file need not.
 pub(crate) fn choose(
     args: &SealArgs,
     node: &NodeArgs,
     realm: RealmId,
     name: &str,
 ) -> Result<Sealing, Failure> {
-    let (named, wanted) = (args.keys.as_deref(), args.group.as_deref());
+    let (named, mut pull) = (args.keys.as_deref(), args.pull.clone());
+    let file = named.or(node.file.keys.as_deref());
+    let keys = file.map(load_group_keys).transpose()?.unwrap_or_default();
+    let has_narrower = |prefix: &str| {
+        let mut covering = keys
+            .iter()
+            .filter(|keys| keys.realm() == realm && keys.covers(name));
+        covering.any(|keys| keys.prefix().len() > prefix.len())
+    };
+    let configured = node.file.group.as_deref();
+    let fitting = configured.filter(|prefix| covers(prefix, name) && !has_narrower(prefix));
+    let wanted = args.group.as_deref().or(fitting);
+    // With both a grant and a keys file, the grant is only for the configured group.
+    if named.is_none() && (wanted == configured || node.file.keys.is_none()) {
+        pull.grant = pull.grant.or_else(|| node.file.grant.clone());
+    }
     if let Some(prefix) = wanted
-        && let Some(pulled) = PulledGroup::choose(&args.pull, node, realm, prefix, name)?
+        && let Some(pulled) = PulledGroup::choose(&pull, node, realm, prefix, name)?
     {
         return Ok(Sealing {
             keys: Vec::new(),
@@ -64,7 +85,7 @@ pub(crate) fn choose(
             pulled: Some(pulled),
         });
     }
-    let Some(file) = named.or(node.file.keys.as_deref()) else {
+    let Some(file) = file else {
         return match wanted {
             Some(prefix) => Err(Failure::usage(format!(
                 "cannot use group {prefix:?}: its keys are missing. give --keys FILE; tidings group keygen makes one. with a distributor, give --grant FILE"
@@ -72,7 +93,6 @@ pub(crate) fn choose(
             None => Ok(Sealing::default()),
         };
     };
-    let keys = load_group_keys(file)?;
     let here = keys.iter().filter(|keys| keys.realm() == realm);
     let fitting = here.filter(|keys| wanted.is_none_or(|prefix| keys.prefix() == prefix));
     let covering = fitting.filter(|keys| keys.covers(name));
@@ -102,4 +122,9 @@ pub(crate) fn choose(
         prefix,
         pulled: None,
     })
+}
+
+/// Whether a topic or filter lies at or below `prefix`.
+fn covers(prefix: &str, name: &str) -> bool {
+    format!("{name}/").starts_with(&format!("{prefix}/"))
 }

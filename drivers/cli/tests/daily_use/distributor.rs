@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tidings_common::files::NodeConfig;
+use tidings_tokio::NodeBuilder;
 
 use crate::common::wait_until;
 use crate::membership::{Realm, follow_manual};
@@ -229,4 +231,67 @@ fn a_member_reads_across_a_rotation_and_opens_no_period_after_its_revocation() {
     let (all, readable) = (opened(&alice), opened(&bob));
     let third = all.iter().position(|id| Some(id) == all.last()).unwrap();
     assert_eq!(readable, all[..third]);
+}
+
+#[test]
+fn a_node_whose_file_names_a_group_seals_or_refuses() {
+    let org = Org::new();
+    let site = &org.realm.site;
+    let _distributor = org.distributor("").awaits("is ready");
+    let text = "[node]\nkey = 'alice.key'\ngroup = 'demo/acme'\n";
+    site.write("no-grant.toml", text);
+    site.write("alice.toml", format!("{text}grant = 'alice.grant'"));
+    let outsider = org.start(0, "sub demo/** --from open").awaits("carried by");
+    let member = org.start(0, "sub demo/acme/a --from members --config alice.toml");
+    let member = member.awaits("carried by");
+    org.start(0, "pub demo/acme/a -m secret --config no-grant.toml")
+        .exits(2)
+        .logged("its keys are missing");
+    org.start(0, "pub demo/acme/a -m secret --config alice.toml")
+        .exits(0);
+    org.start(0, "pub demo/other -m public --config alice.toml")
+        .exits(0);
+    assert_eq!(member.awaits("secret").out(), "secret\n");
+    assert_eq!(
+        outsider.awaits("no_group").awaits("public").out(),
+        "public\n"
+    );
+    org.realm.run(0, "group keygen demo/acme/pay pay.keys");
+    org.start(
+        0,
+        "pub demo/acme/pay/a -m secret --config alice.toml --keys pay.keys",
+    )
+    .exits(0)
+    .logged("sealed for group demo/acme/pay");
+    for text in [
+        "grant = 'alice.grant'",
+        "group = 'demo'",
+        "group = 'demo/#'",
+    ] {
+        site.write("bad.toml", format!("node.{text}"));
+        org.realm.run(2, "config check bad.toml");
+    }
+}
+
+#[test]
+fn a_program_pulls_keys_with_the_grant_of_its_file() {
+    let org = Org::new();
+    let _distributor = org.distributor("").awaits("is ready");
+    let value = |flag: &str| flag.split_once('=').unwrap().1.to_owned();
+    let (trust, at) = (value(&org.realm.trust), value(&org.stations[0].1));
+    let text = format!(
+        "[node]\nstations = ['{at}']\ntrust = ['{trust}']\n\
+         key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'"
+    );
+    org.realm.site.write("alice.toml", text);
+    let config = NodeConfig::load(org.realm.site.folder.join("alice.toml")).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let node = NodeBuilder::from(config.publisher().unwrap())
+        .start()
+        .unwrap();
+    let group = node
+        .join_group(config.joined_group(node.id()).unwrap().unwrap())
+        .unwrap();
+    wait_until(|| node.group(group).unwrap().policy.is_some());
 }

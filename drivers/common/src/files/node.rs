@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tidings::{ClientConfig, ClientLimits, Group, KeyId, RealmId};
+use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, topic};
 
 use super::group_keys::load_group_keys;
 use super::key::{epoch_file, load_key, prepare_epochs};
@@ -13,8 +13,8 @@ use crate::formats::readers::{
     DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting, trust,
 };
 use crate::formats::tomlfile::{self, Context, Section};
-use crate::formats::{FileError, realm};
-use crate::{NodeSettings, StaticResolver, generate_key};
+use crate::formats::{FileError, parse, realm, signedfile};
+use crate::{Clock, NodeSettings, StaticResolver, generate_key};
 
 /// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,12 +32,17 @@ pub struct NodeConfig {
     pub key: Option<PathBuf>,
     /// A publisher's epoch file, if it is not `KEY.epoch`. It is created on first use.
     pub epochs: Option<PathBuf>,
-    /// The name of the realm. It is for the program's requests, and does not affect the node.
+    /// The name of the realm. It is for the program's requests, and for `group`.
     pub realm: Option<String>,
     /// Realms and their keys. A later key for a realm replaces an earlier one.
     pub trust: Vec<(RealmId, KeyId)>,
     /// The group keys file.
     pub keys: Option<PathBuf>,
+    /// The prefix of a sealed group. The node publishes nothing unsealed under it. Its realm is
+    /// `realm`, or else the prefix's first segment.
+    pub group: Option<String>,
+    /// The grants with which the node pulls the keys of `group` from its distributor.
+    pub grant: Option<PathBuf>,
     /// The file that lists members and organisations.
     pub sources: Option<PathBuf>,
     /// The keepalive interval.
@@ -60,6 +65,8 @@ impl Default for NodeConfig {
             realm: None,
             trust: Vec::new(),
             keys: None,
+            group: None,
+            grant: None,
             sources: None,
             probe_every: None,
             replication_factor: None,
@@ -116,8 +123,9 @@ impl NodeConfig {
 
     /// The settings of a node like that of `tidings sub`. It writes no file.
     ///
-    /// Its resolver holds the group keys and the sources. The node joins every group of the keys
-    /// file, so it refuses to publish there unsealed. `join_group` returns such a group's id.
+    /// Its resolver holds the group keys and the sources. The node joins `group` and every group of
+    /// the keys file, so it refuses to publish there unsealed. `join_group` returns such a group's
+    /// id. For a group with a grant, pass it the result of [`joined_group`](Self::joined_group).
     ///
     /// # Errors
     /// A file or an address cannot be used.
@@ -126,6 +134,7 @@ impl NodeConfig {
             Some(file) => load_key(file)?,
             None => generate_key().map_err(|error| FileError::new(error.to_string()))?,
         };
+        let group = self.joined_group(key.node_id())?;
         let mut settings = NodeSettings::new(key).configure(|config| self.core(config));
         let default = self.stations.is_empty().then_some(DEFAULT_ADDRESS);
         for address in self.stations.iter().map(String::as_str).chain(default) {
@@ -142,10 +151,28 @@ impl NodeConfig {
                 resolver = resolver.group(keys);
             }
         }
+        settings.groups.extend(group);
         if let Some(file) = &self.sources {
             resolver = SourcesFile::load(file)?.add_to(resolver);
         }
         Ok(settings.resolver(resolver))
+    }
+
+    /// The request that joins `group`, with the grants that `node` can use now.
+    ///
+    /// # Errors
+    /// The grant file cannot be read, or has no valid grant for `node`.
+    pub fn joined_group(&self, node: NodeId) -> Result<Option<Group>, FileError> {
+        let Some(prefix) = &self.group else {
+            return Ok(None);
+        };
+        let realm = RealmId::of_name(realm::name(self.realm.as_deref(), prefix));
+        let group = Group::new(realm, prefix);
+        let Some(file) = &self.grant else {
+            return Ok(Some(group));
+        };
+        let grants = signedfile::read_grants(file, node, Clock::start().now().wall)?;
+        Ok(Some(group.pull_keys().token(Token::new(grants.concat()))))
     }
 
     /// Reads and validates the table.
@@ -178,6 +205,16 @@ impl NodeConfig {
         self.keys = file_path(section, "keys", folder, context, |file| {
             load_group_keys(file)
         });
+        self.group = group(section, context);
+        self.grant = file_path(section, "grant", folder, context, |file| {
+            signedfile::read(file, signedfile::GRANT)
+        });
+        if self.grant.is_some() && self.group.is_none() {
+            context.report(
+                &section.key("grant"),
+                "a grant needs a group. add node.group",
+            );
+        }
         self.sources = file_path(section, "sources", folder, context, |file| {
             SourcesFile::load(file)
         });
@@ -230,6 +267,20 @@ fn set<C, T>(config: C, value: Option<T>, setter: fn(C, T) -> C) -> C {
     value.into_iter().fold(config, setter)
 }
 
+/// Reads and validates `group`.
+fn group(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String> {
+    let prefix = section.text("group", context)?;
+    match parse::prefix(&prefix) {
+        Ok(_) if prefix.contains('/') && !topic::is_system(&prefix) => {}
+        Ok(_) => context.report(
+            &section.key("group"),
+            "write at least two segments, such as demo/acme, without a leading _",
+        ),
+        Err(why) => context.report(&section.key("group"), why),
+    }
+    Some(prefix)
+}
+
 /// Reads and validates `realm`.
 fn realm(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String> {
     let name = section.text("realm", context)?;
@@ -275,18 +326,20 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, rotation) = (folder.path().join("group.keys"), Duration::from_secs(900));
         create_group_keys(file, "demo", "demo/acme", SealPolicy::Required, rotation).unwrap();
-        let config = load(folder.path(), "[node]\nkeys = 'group.keys'\n").unwrap();
-        let mut parts = config.publisher().unwrap().build().unwrap();
-        let mut publish = |topic| {
-            let request = Publish::new(RealmId::of_name("demo"), topic, "text").unwrap();
-            let published = parts.client.publish(parts.clock.now(), request);
-            published.map_err(|refused| refused.reason)
-        };
-        assert!(matches!(
-            publish("demo/acme/pay"),
-            Err(Refusal::GroupHeld { .. })
-        ));
-        assert!(publish("demo/other").is_ok());
+        for text in ["node.keys = 'group.keys'", "node.group = 'demo/acme'"] {
+            let config = load(folder.path(), text).unwrap();
+            let mut parts = config.publisher().unwrap().build().unwrap();
+            let mut publish = |topic| {
+                let request = Publish::new(RealmId::of_name("demo"), topic, "text").unwrap();
+                let published = parts.client.publish(parts.clock.now(), request);
+                published.map_err(|refused| refused.reason)
+            };
+            assert!(matches!(
+                publish("demo/acme/pay"),
+                Err(Refusal::GroupHeld { .. })
+            ));
+            assert!(publish("demo/other").is_ok());
+        }
     }
 
     #[test]

@@ -4,12 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
-use tidings::crypto::Profile;
-use tidings::grant::{Grant, MAX_GRANTS};
 use tidings::{Group, GroupId, NodeId, RealmId, Token, WallMs};
 use tidings_tokio::Node;
 use tokio::time::{Instant, sleep};
 
+use super::covers;
 use crate::files::signedfile;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::PullArgs;
@@ -46,7 +45,7 @@ impl PulledGroup {
                 "cannot use group {prefix:?}: {why}"
             )))
         };
-        if !format!("{name}/").starts_with(&format!("{prefix}/")) {
+        if !covers(prefix, name) {
             return refuse(&format!(
                 "it does not cover {name:?}. choose a prefix of that"
             ));
@@ -110,29 +109,7 @@ impl PulledGroup {
 
 /// Reads the grants that `node` can use now. Fails if there are none.
 fn read_token(file: &Path, node: NodeId) -> Result<Vec<u8>, Failure> {
-    let (mut grants, mut why) = (signedfile::read(file, signedfile::GRANT)?, String::new());
-    grants.retain(|bytes| {
-        why = match Grant::verify(bytes, Profile::ED25519, WallMs::new(format::now())) {
-            Ok(chain) if chain.grant.audience == node => return true,
-            Ok(chain) => format!(
-                "the grant is for node {}. use that node's --key",
-                chain.grant.audience
-            ),
-            Err(error) => error.to_string(),
-        };
-        false
-    });
-    match grants.len() {
-        0 => {}
-        1..=MAX_GRANTS => return Ok(grants.concat()),
-        count => {
-            why = format!("it has {count} valid grants for this node. keep at most {MAX_GRANTS}")
-        }
-    }
-    Err(Failure::usage(format!(
-        "cannot use {}: {why}",
-        file.display()
-    )))
+    Ok(signedfile::read_grants(file, node, WallMs::new(format::now()))?.concat())
 }
 
 /// A limited wait for the keys of a group.

@@ -5,31 +5,34 @@
 
 use std::path::Path;
 
-use super::textfile;
-use crate::terminal::exit::Failure;
+use tidings::crypto::Profile;
+use tidings::grant::{Grant, MAX_GRANTS};
+use tidings::{NodeId, WallMs};
 
-pub(crate) const RECORD: &str = "tidings-record-v1";
-pub(crate) const GRANT: &str = "tidings-grant-v1";
+use super::{FileError, textfile};
+
+pub const RECORD: &str = "tidings-record-v1";
+pub const GRANT: &str = "tidings-grant-v1";
 
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Formats one object as a line.
-pub(crate) fn line(tag: &str, object: &[u8]) -> String {
+pub fn line(tag: &str, object: &[u8]) -> String {
     format!("{tag} {}\n", base16ct::lower::encode_string(object))
 }
 
 /// Reads a file whose objects all have this tag.
-pub(crate) fn read(file: &Path, tag: &'static str) -> Result<Vec<Vec<u8>>, Failure> {
+pub fn read(file: &Path, tag: &'static str) -> Result<Vec<Vec<u8>>, FileError> {
     let objects = read_tagged(file, &[tag])?;
     Ok(objects.into_iter().map(|(_, object)| object).collect())
 }
 
 /// Reads a file with at least one object. Each must have one of `tags`.
-pub(crate) fn read_tagged(
+pub fn read_tagged(
     file: &Path,
     tags: &[&'static str],
-) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
-    let refuse = |why: &str| Failure::usage(format!("cannot use {}: {why}", file.display()));
+) -> Result<Vec<(&'static str, Vec<u8>)>, FileError> {
+    let refuse = |why: &str| FileError::new(format!("cannot use {}: {why}", file.display()));
     let text =
         textfile::read(file, MAX_BYTES).map_err(|error| refuse(&textfile::describe(&error)))?;
     let mut objects = Vec::new();
@@ -55,4 +58,31 @@ pub(crate) fn read_tagged(
         return Err(refuse("it is empty. ask the issuer for a new copy"));
     }
     Ok(objects)
+}
+
+/// Reads the grants that `node` can use now. Fails if there are none.
+pub fn read_grants(file: &Path, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>>, FileError> {
+    let (mut grants, mut why) = (read(file, GRANT)?, String::new());
+    grants.retain(|bytes| {
+        why = match Grant::verify(bytes, Profile::ED25519, now) {
+            Ok(chain) if chain.grant.audience == node => return true,
+            Ok(chain) => format!(
+                "the grant is for node {}. use that node's --key",
+                chain.grant.audience
+            ),
+            Err(error) => error.to_string(),
+        };
+        false
+    });
+    match grants.len() {
+        0 => {}
+        1..=MAX_GRANTS => return Ok(grants),
+        count => {
+            why = format!("it has {count} valid grants for this node. keep at most {MAX_GRANTS}")
+        }
+    }
+    Err(FileError::new(format!(
+        "cannot use {}: {why}",
+        file.display()
+    )))
 }
