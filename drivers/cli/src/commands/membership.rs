@@ -5,6 +5,7 @@ mod args;
 mod inspect;
 mod issue;
 mod issuer;
+mod lapses;
 mod renew;
 mod stations;
 
@@ -90,7 +91,10 @@ pub(crate) async fn org(command: OrgCommand) -> Result<Exit, Failure> {
 pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     match command {
         RecordCommand::Find(args) => inspect::find(args).await,
-        RecordCommand::List { file, json } => inspect::list(&Issuer::open(&file)?, json),
+        RecordCommand::List { file, grants, json } => match grants {
+            true => inspect::list_grants(&Issuer::open(&file)?, json),
+            false => inspect::list(&Issuer::open(&file)?, json),
+        },
         RecordCommand::Put { file, stations } => issue::put(&file, stations).await,
         RecordCommand::Renew(args) => renew::run(args).await,
         RecordCommand::Show { file, json } => inspect::show(&file, json),
@@ -110,6 +114,11 @@ fn print_grant(
     let end = now.saturating_add(args.life.as_millis() as u64);
     let grant = Grant::new(issuer.realm(), capability, args.node, now, end).sign(&issuer.key);
     let grant = grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))?;
+    if let Err(failure) = issuer.remember_grant(&grant) {
+        log(format_args!(
+            "warning: the grant is not listed, so no renewal will warn of its end: {failure}"
+        ));
+    }
     log(format_args!(
         "granted to {} until {}",
         args.node,

@@ -1,4 +1,4 @@
-//! A station's HTTP endpoint: `/metrics`, `/healthz` and `/status`.
+//! The HTTP endpoint of a station, with `/metrics`, `/healthz` and `/status`, or of a renewal.
 
 pub(crate) mod meanings;
 mod metrics;
@@ -20,6 +20,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
+use metrics::Metrics;
+pub(crate) use metrics::RenewalMetrics;
 use snapshot::{Observed, Snapshot};
 
 /// Further connections wait in the listener's backlog.
@@ -31,9 +34,17 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// A status, a content type and a body.
+type Page = (StatusCode, &'static str, String);
+
+/// What an endpoint serves.
+pub(crate) trait Pages: Send + Sync + 'static {
+    fn page(&self, path: &str) -> Page;
+}
+
 pub(crate) struct Monitor {
     listener: TcpListener,
-    pub(crate) address: SocketAddr,
+    address: SocketAddr,
 }
 
 impl Monitor {
@@ -50,7 +61,13 @@ impl Monitor {
         })
     }
 
-    pub(crate) async fn serve(self, observed: Observed) {
+    /// Logs the address, and serves `pages` in the background.
+    pub(crate) fn start(self, pages: impl Pages) {
+        log(format_args!("metrics on http://{}/metrics", self.address));
+        tokio::spawn(self.serve(Arc::new(pages)));
+    }
+
+    async fn serve(self, pages: Arc<dyn Pages>) {
         if !self.address.ip().is_loopback() {
             tracing::warn!(
                 target: "tidings",
@@ -58,23 +75,22 @@ impl Monitor {
                 self.address
             );
         }
-        let observed = Arc::new(observed);
         let mut connections = JoinSet::new();
         loop {
             if connections.len() == MAX_CONNECTIONS {
                 connections.join_next().await;
             }
             match self.listener.accept().await {
-                Ok((stream, _)) => _ = connections.spawn(answer(stream, observed.clone())),
+                Ok((stream, _)) => _ = connections.spawn(answer(stream, pages.clone())),
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             }
         }
     }
 }
 
-async fn answer(stream: TcpStream, observed: Arc<Observed>) {
+async fn answer(stream: TcpStream, pages: Arc<dyn Pages>) {
     let service =
-        service_fn(|request| std::future::ready(Ok::<_, Infallible>(route(&request, &observed))));
+        service_fn(|request| std::future::ready(Ok::<_, Infallible>(route(&request, &*pages))));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .half_close(true)
@@ -84,31 +100,10 @@ async fn answer(stream: TcpStream, observed: Arc<Observed>) {
     tokio::time::timeout(TIMEOUT, connection).await.ok();
 }
 
-fn route(request: &Request<Incoming>, observed: &Observed) -> Response<String> {
-    let snapshot = || Snapshot::of(observed);
-    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let (status, kind, body) = match request.uri().path() {
-        _ if !reads => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
-        "/metrics" => (
-            StatusCode::OK,
-            PROMETHEUS,
-            metrics::Metrics::of(&snapshot()).to_string(),
-        ),
-        "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
-        "/healthz" => match health(&observed.station.status()) {
-            Ok(()) if !observed.can_store_records() => (
-                StatusCode::SERVICE_UNAVAILABLE,
-                TEXT,
-                "cannot write the records\n".into(),
-            ),
-            Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
-            Err(cause) => (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n")),
-        },
-        _ => (
-            StatusCode::NOT_FOUND,
-            TEXT,
-            "try /metrics, /healthz or /status\n".into(),
-        ),
+fn route(request: &Request<Incoming>, pages: &dyn Pages) -> Response<String> {
+    let (status, kind, body) = match *request.method() {
+        Method::GET | Method::HEAD => pages.page(request.uri().path()),
+        _ => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
     };
     let mut response = Response::new(body);
     *response.status_mut() = status;
@@ -116,6 +111,45 @@ fn route(request: &Request<Incoming>, observed: &Observed) -> Response<String> {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     response
+}
+
+impl Pages for RenewalMetrics {
+    fn page(&self, path: &str) -> Page {
+        match path {
+            "/metrics" => (
+                StatusCode::OK,
+                PROMETHEUS,
+                Metrics::of_renewal(self).to_string(),
+            ),
+            _ => (StatusCode::NOT_FOUND, TEXT, "try /metrics\n".into()),
+        }
+    }
+}
+
+impl Pages for Observed {
+    fn page(&self, path: &str) -> Page {
+        let snapshot = || Snapshot::of(self);
+        let unavailable =
+            |cause: &str| (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n"));
+        match path {
+            "/metrics" => (
+                StatusCode::OK,
+                PROMETHEUS,
+                Metrics::of(&snapshot()).to_string(),
+            ),
+            "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
+            "/healthz" => match health(&self.station.status()) {
+                Ok(()) if !self.can_store_records() => unavailable("cannot write the records"),
+                Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
+                Err(cause) => unavailable(cause),
+            },
+            _ => (
+                StatusCode::NOT_FOUND,
+                TEXT,
+                "try /metrics, /healthz or /status\n".into(),
+            ),
+        }
+    }
 }
 
 fn health(status: &tidings::StationStatus) -> Result<(), &'static str> {

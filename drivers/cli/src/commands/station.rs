@@ -68,17 +68,13 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     open_files::raise_limit(settings.limits.links);
     let peer_ring_items = settings.limits.peer_ring_items as u64;
     if let Some(monitor) = monitor {
-        log(format_args!(
-            "metrics on http://{}/metrics",
-            monitor.address
-        ));
         let observed = Observed {
             station: Arc::clone(&station),
             started: Instant::now(),
             records: records.clone(),
             peer_ring_items,
         };
-        tokio::spawn(monitor.serve(observed));
+        monitor.start(observed);
     }
     // The station keeps running if standard output is closed.
     print(&format!(

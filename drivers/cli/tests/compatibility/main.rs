@@ -7,6 +7,8 @@
 //! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then
 //! revoked.
 //!
+//! `grants-v1/` holds that realm's list after a grant to `NODE`.
+//!
 //! `signed-v1/` holds the first format of `sub --json --signed`: single and batch signatures, a
 //! sealed fact, an anycast and a notice. `NODE` published the facts.
 //!
@@ -134,6 +136,14 @@ fn a_record_store_keeps_its_tombstone() {
         at,
     ]));
     assert!(log.contains("(withdrawn)"), "{log}");
+}
+
+#[test]
+fn an_issuers_list_keeps_its_grants() {
+    let key = Files::of("grants-v1").path("realm.key");
+    let listed = stdout(&run(&["record", "list", &key, "--grants"]));
+    let grant = format!("grant to {NODE} for prefix demo/acme/pay: ");
+    assert!(listed.starts_with(&grant), "{listed}");
 }
 
 #[test]

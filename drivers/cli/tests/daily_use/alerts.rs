@@ -18,6 +18,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsStationUnavailable", "up", "0x20"),
     ("TidingsStationUnavailable", "tidings_accepting", "0x20"),
     ("TidingsPeerDisconnected", "tidings_peer_connected", "0x20"),
+    ("TidingsGrantsEnding", "tidings_grants_ending", "1x20"),
     ("TidingsPeerBehind", "tidings_peer_backlog{", "40000x20"),
     (LOSS, "tidings_skips_total", RISING),
     (LOSS, "tidings_peer_holes_total", RISING),
@@ -97,6 +98,15 @@ fn backbone_series(site: &Site) -> Vec<(String, String)> {
     series
 }
 
+fn renewal_series(site: &Site) -> Vec<(String, String)> {
+    site.start("realm create demo realm.key").exits(0);
+    let renewal = site.start("record renew realm.key --every 1m --metrics 127.0.0.1:0 AT");
+    let renewal = renewal.awaits("/metrics");
+    let mut series = scrape(&between(&renewal.err(), "http://", "/metrics"));
+    series.retain(|(name, _)| name.starts_with("tidings_"));
+    series
+}
+
 /// A test for promtool: after 20 minutes of `series`, exactly the `alerts` fire.
 fn case(series: impl Iterator<Item = (String, String)>, alerts: &[&str]) -> Value {
     let input = series.map(|(series, values)| json!({ "series": series, "values": values }));
@@ -134,7 +144,7 @@ fn change(before: &[(String, String)], after: &[(String, String)], alerts: &[&st
 fn every_metric_and_label_of_a_rule_exists() {
     let (site, _station, http) = full_station();
     let backbone = backbone_series(&site);
-    let all = [scrape(&http), backbone.clone()].concat();
+    let all = [scrape(&http), renewal_series(&site), backbone.clone()].concat();
     let exists = |start: &str| {
         all.iter()
             .any(|(series, _)| format!("{series}{{").starts_with(start))
@@ -161,7 +171,7 @@ fn every_metric_and_label_of_a_rule_exists() {
 fn each_fault_fires_its_alert_and_a_healthy_station_fires_none() {
     let (site, _station, http) = full_station();
     let backbone = backbone_series(&site);
-    let all = [scrape(&http), backbone.clone()].concat();
+    let all = [scrape(&http), renewal_series(&site), backbone.clone()].concat();
     let with = |faulty: &str, values: &str| {
         let series = all.iter().map(|(series, value)| {
             let values = match series {

@@ -295,3 +295,19 @@ fn a_program_pulls_keys_with_the_grant_of_its_file() {
         .unwrap();
     wait_until(|| node.group(group).unwrap().policy.is_some());
 }
+
+#[test]
+fn a_member_warns_of_its_ending_grant_unless_the_file_has_a_successor() {
+    let org = Org::new();
+    let _distributor = org.distributor("--refusing demo/acme").awaits("is ready");
+    let line = |days| format!("tidings-grant-v1 {}\n", Realm::old_grant(&org.bob, days));
+    for (grants, warns) in [
+        (line(22), false),
+        (line(23), true),
+        (line(23) + &line(0), false),
+    ] {
+        org.realm.site.write("bob.grant", grants);
+        let log = org.member("bob", "pub demo/acme/a -m hello").exits(0).err();
+        assert_eq!(log.contains("a grant in bob.grant ends at"), warns, "{log}");
+    }
+}

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use tidings::crypto::SecretKey;
+use tidings::grant::{Capability, Grant};
 use tidings::record::{RecordDraft, Statement};
 use tidings::{NodeId, RealmId};
 use tidings_common::Clock;
@@ -77,6 +78,23 @@ impl Realm {
         let mut list: Value = self.site.read("realm.key.records").parse().unwrap();
         list["records"] = members.iter().map(entry).collect();
         self.site.write("realm.key.records", list.to_string());
+    }
+
+    /// A 30-day grant of `realm.key` for `demo/acme` that is `days` old, in hex.
+    pub(crate) fn old_grant(node: &str, days: u64) -> String {
+        let start = Clock::start().now().wall.saturating_sub(days * DAY_MS);
+        let (realm, node) = (RealmId::of_name("demo"), NodeId::from_hex(node).unwrap());
+        let capability = Capability::Subscribe {
+            prefix: "demo/acme",
+        };
+        let grant = Grant::new(
+            realm,
+            capability,
+            node,
+            start,
+            start.saturating_add(30 * DAY_MS),
+        );
+        base16ct::lower::encode_string(&grant.sign(&SecretKey::from_seed([7; 32])).unwrap())
     }
 }
 
@@ -404,4 +422,62 @@ fn a_station_that_cannot_store_a_revocation_is_unhealthy_until_it_has() {
     drop(station);
     let (_station, at) = realm.station("--data data");
     realm.find(4, &node(1), &at).logged("withdrawn");
+}
+
+#[test]
+fn a_renewal_warns_of_an_ending_grant_until_it_is_replaced_or_its_holder_revoked() {
+    let realm = Realm::new();
+    let mut list: Value = realm.site.read("realm.key.records").parse().unwrap();
+    let ages = [(1, 24), (2, 23), (3, 22), (4, 31)];
+    list["grants"] = ages
+        .map(|(number, days)| Realm::old_grant(&node(number), days))
+        .into();
+    realm.site.write("realm.key.records", list.to_string());
+    let renewal = realm
+        .site
+        .start("record renew realm.key --every 1s --metrics 127.0.0.1:0 AT");
+    let renewal = renewal.awaits("renewed 0");
+    let http = between(&renewal.err(), "http://", "/metrics");
+    let ending = |count| {
+        request(&http, "GET /metrics")
+            .1
+            .contains(&format!("\ntidings_grants_ending {count}"))
+    };
+    assert!(ending(2));
+
+    realm.run(0, &format!("realm grant realm.key {} demo/acme", node(1)));
+    wait_until(|| ending(1));
+    realm.run(0, &format!("realm revoke realm.key {} AT", node(2)));
+    wait_until(|| ending(0));
+    let warnings = [1, 2, 3, 4].map(|number| {
+        renewal
+            .err()
+            .matches(&format!("a grant to {}", node(number)))
+            .count()
+    });
+    assert_eq!(warnings, [1, 1, 0, 0]);
+    let listed = realm.run(0, "record list realm.key --grants --json").out();
+    let holders = listed
+        .lines()
+        .map(|line| line.parse::<Value>().unwrap()["node"].clone());
+    assert_eq!(holders.collect::<Vec<_>>(), [4, 2, 3, 1].map(node));
+}
+
+#[test]
+fn a_renewal_warns_of_an_interval_in_which_a_record_can_lapse() {
+    let realm = Realm::new();
+    let org = realm.run(0, "org create acme acme.key --realm demo").out();
+    realm.run(0, &format!("realm admit realm.key {org} AT"));
+    for (key, every, warns) in [
+        ("acme.key", "19m", false),
+        ("acme.key", "20m", true),
+        ("realm.key", "3h", false),
+        ("realm.key", "4h", true),
+    ] {
+        let renewal = realm
+            .site
+            .start(&format!("record renew {key} --every {every} AT"));
+        let log = renewal.awaits("renewed 0").err();
+        assert_eq!(log.contains("--every is too long"), warns, "{every}: {log}");
+    }
 }

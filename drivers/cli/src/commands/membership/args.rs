@@ -1,5 +1,6 @@
 //! The arguments of `tidings realm`, `tidings org` and `tidings record`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -128,6 +129,9 @@ pub(crate) enum RecordCommand {
         /// The key file of a realm or an organisation
         #[arg(value_parser = parse::path_flag())]
         file: PathBuf,
+        /// List the grants instead, with the latest for each node and scope
+        #[arg(long)]
+        grants: bool,
         /// Print one JSON object per record
         #[arg(long)]
         json: bool,
@@ -196,6 +200,9 @@ pub(crate) struct RenewArgs {
     /// Repeat at this interval until Ctrl-C, also through outages; 1m suits every type of record
     #[arg(long, value_name = "TIME", value_parser = parse_interval)]
     pub(super) every: Option<Duration>,
+    /// Serve /metrics with the number of grants that end soon, such as on 127.0.0.1:7402
+    #[arg(long, value_name = "HOST:PORT", requires = "every", value_parser = parse::socket_address)]
+    pub(super) metrics: Option<SocketAddr>,
     #[command(flatten)]
     pub(super) stations: StationsArgs,
 }

@@ -73,6 +73,17 @@ pub(super) fn list(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
     print_rows(rows, as_json)
 }
 
+/// Runs `tidings record list --grants`. The grant that ends first comes first.
+pub(super) fn list_grants(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
+    let grants = issuer.grants()?;
+    let mut rows: Vec<Row> = grants
+        .iter()
+        .filter_map(|bytes| grant_row(bytes).ok())
+        .collect();
+    rows.sort_by_key(|(_, json)| json["expires_at"].as_u64());
+    print_rows(rows, as_json)
+}
+
 /// Runs `tidings record show`.
 pub(super) fn show(file: &Path, as_json: bool) -> Result<Exit, Failure> {
     let objects = signedfile::read_tagged(file, &[signedfile::RECORD, signedfile::GRANT])?;

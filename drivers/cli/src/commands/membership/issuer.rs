@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidings::crypto::{Profile, SecretKey};
+use tidings::grant::Grant;
 use tidings::record::{Record, RecordDraft, RecordKey, key_id};
 use tidings::{RealmId, WallMs};
 use tidings_common::{StateFile, StateFileError};
@@ -20,6 +21,8 @@ use crate::terminal::format;
 
 const FORMAT: u64 = 1;
 const MAX_BYTES: u64 = 256 << 20;
+/// How long an expired grant stays listed.
+const EXPIRED_GRANT_MS: i64 = 30 * 86_400_000;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize, Serialize)]
@@ -30,6 +33,9 @@ struct ListFile {
     /// The id of the key that the list belongs to.
     key: String,
     records: Vec<ListEntry>,
+    /// Signed grants in hex. Release 0.1.1 ignores this field, and drops it when it writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    grants: Vec<String>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -80,7 +86,7 @@ impl Issuer {
             org,
             list,
         };
-        issuer.rewrite(|| Ok(Vec::new()))?;
+        issuer.rewrite(|| Ok((Vec::new(), Vec::new())))?;
         Ok(issuer)
     }
 
@@ -177,14 +183,38 @@ impl Issuer {
                 merge(&mut all, change.clone());
             }
             all.retain(|_, issued| issued.renew || now < issued.record.retain_until());
-            Ok(all.into_values().collect())
+            Ok((all.into_values().collect(), self.grants()?))
         })
     }
 
-    /// Replaces the list with the result of `records`, which runs under the lock.
+    /// Reads the listed grants. They only inform, so a damaged one must not block a revocation.
+    pub(super) fn grants(&self) -> Result<Vec<Vec<u8>>, Failure> {
+        let listed = read(&self.list)?.grants.into_iter();
+        Ok(listed
+            .filter_map(|hex| base16ct::mixed::decode_vec(hex).ok())
+            .collect())
+    }
+
+    /// Lists a grant in place of earlier ones for its node and scope. Drops those long expired.
+    pub(super) fn remember_grant(&self, bytes: &[u8]) -> Result<(), Failure> {
+        let new = Grant::decode_unverified(bytes).map_err(|error| unusable(&self.list, error))?;
+        self.rewrite(|| {
+            let mut grants = self.grants()?;
+            grants.retain(|old| {
+                Grant::decode_unverified(old).is_ok_and(|old| {
+                    (old.audience, old.capability) != (new.audience, new.capability)
+                        && new.not_before.since(old.expires_at) < EXPIRED_GRANT_MS
+                })
+            });
+            grants.push(bytes.to_vec());
+            Ok((self.issued()?.into_values().collect(), grants))
+        })
+    }
+
+    /// Replaces the list with the records and grants from `update`, which runs under the lock.
     fn rewrite(
         &self,
-        records: impl FnOnce() -> Result<Vec<Issued>, Failure>,
+        update: impl FnOnce() -> Result<(Vec<Issued>, Vec<Vec<u8>>), Failure>,
     ) -> Result<(), Failure> {
         let failed = |error: StateFileError| unusable(&self.list, error);
         let file = StateFile::new(&self.list).map_err(failed)?;
@@ -193,12 +223,17 @@ impl Issuer {
             renew: issued.renew,
             record: base16ct::lower::encode_string(issued.record.as_bytes()),
         };
+        let (records, grants) = update()?;
         let contents = ListFile {
             format: FORMAT,
             realm: self.realm_name.clone(),
             org: self.org.clone(),
             key: key_id(&self.key).to_string(),
-            records: records()?.iter().map(entry).collect(),
+            records: records.iter().map(entry).collect(),
+            grants: grants
+                .iter()
+                .map(|grant| base16ct::lower::encode_string(grant))
+                .collect(),
         };
         let text =
             serde_json::to_string_pretty(&contents).map_err(|error| unusable(&self.list, error))?;

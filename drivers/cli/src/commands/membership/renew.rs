@@ -5,7 +5,9 @@ use tidings::WallMs;
 use super::args::RenewArgs;
 use super::inspect;
 use super::issuer::{Issued, Issuer};
+use super::lapses::Lapses;
 use super::stations::Stations;
+use crate::commands::monitor::Monitor;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
@@ -21,13 +23,19 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     // A station needs an organisation's directory before its delegations.
     issuers.sort_by_key(|issuer| issuer.org.is_some());
     let stations = Stations::start(args.stations.load()?)?;
+    let mut lapses = Lapses::new(args.every);
+    if let Some(address) = args.metrics {
+        Monitor::bind(address)?.start(lapses.metrics());
+    }
     let rounds = Shutdown::cancels(async {
-        let mut exit = round(&issuers, &stations, true).await;
-        while let Some(every) = args.every {
+        let mut verbose = true;
+        loop {
+            lapses.check(&issuers);
+            let exit = round(&issuers, &stations, verbose).await;
+            let Some(every) = args.every else { break exit };
             tokio::time::sleep(every).await;
-            exit = round(&issuers, &stations, exit != Exit::Done).await;
+            verbose = exit != Exit::Done;
         }
-        exit
     });
     let on_signal = if args.every.is_some() {
         Exit::Done

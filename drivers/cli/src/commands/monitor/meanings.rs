@@ -28,6 +28,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "events" => "Publications sent to subscribers",
         "faults" => "Invalid and duplicate publications",
         "flushes" => "Batches of frames that were handed to links for writing",
+        "grants_ending" => "Grants in the last quarter of their life that have no successor",
         "kept_bytes" => "The size of the realm's store",
         "kept_commit_seconds" => "Time that the commits to the realm's store took",
         "kept_commits" => "Commits that stored entries",

@@ -4,7 +4,8 @@
 //! cannot add a series.
 
 use std::fmt;
-use std::sync::atomic::AtomicU64;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -19,7 +20,21 @@ type Labelled<M> = Family<[(&'static str, String); 1], M>;
 
 pub(super) struct Metrics(Registry);
 
+/// What `tidings record renew` reports.
+pub(crate) struct RenewalMetrics {
+    pub(crate) ending_grants: Arc<AtomicU64>,
+}
+
 impl Metrics {
+    pub(super) fn of_renewal(renewal: &RenewalMetrics) -> Self {
+        let mut metrics = Self(Registry::with_prefix("tidings"));
+        metrics.gauge(
+            "grants_ending",
+            renewal.ending_grants.load(Ordering::Relaxed),
+        );
+        metrics
+    }
+
     pub(super) fn of(station: &Snapshot) -> Self {
         let mut metrics = Self(Registry::with_prefix("tidings"));
         for (name, total) in &station.counters {

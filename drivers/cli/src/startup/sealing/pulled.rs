@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
+use tidings::grant::Grant;
 use tidings::{Group, GroupId, NodeId, RealmId, Token, WallMs};
+use tidings_common::files::FileError;
 use tidings_tokio::Node;
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +18,7 @@ use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
+use crate::values::grant::is_ending;
 
 /// The default of `--wait` for the first keys. It covers one pull that times out, and a retry.
 const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(20);
@@ -73,8 +76,9 @@ impl PulledGroup {
         args: &NodeArgs,
         prefix: &str,
     ) -> Result<GroupId, Failure> {
-        let token = read_token(&self.file, node.id())?;
-        let group = node::join_group(node, self.with_token(&token), prefix)?;
+        let grants = read_grants(&self.file, node.id())?;
+        let warned = self.warn_of_end(&grants);
+        let group = node::join_group(node, self.with_grants(&grants), prefix)?;
         node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
         let mut wait = KeyWait::new(args.wait.unwrap_or(FIRST_KEYS_TIMEOUT));
         while let Some(status) = node.group(group).filter(|status| status.policy.is_none()) {
@@ -82,34 +86,59 @@ impl PulledGroup {
         }
         // A pipe cannot be read twice.
         if self.file.is_file() {
-            tokio::spawn(self.clone().reload(node.clone(), token));
+            tokio::spawn(self.clone().reload(node.clone(), grants, warned));
         }
         Ok(group)
     }
 
-    fn with_token(&self, token: &[u8]) -> Group {
-        self.group.clone().token(Token::new(token.to_vec()))
+    fn with_grants(&self, grants: &[Vec<u8>]) -> Group {
+        self.group.clone().token(Token::new(grants.concat()))
     }
 
-    async fn reload(self, node: Node, token: Vec<u8>) {
-        let mut last = Ok(token);
+    async fn reload(self, node: Node, grants: Vec<Vec<u8>>, mut warned: bool) {
+        let mut last = Ok(grants);
         loop {
             sleep(RELOAD_INTERVAL).await;
-            let read = read_token(&self.file, node.id()).map_err(|failure| failure.to_string());
+            let read = read_grants(&self.file, node.id());
             match &read {
                 _ if read == last => {}
-                Ok(token) if node.join_group(self.with_token(token)).is_err() => return,
-                Ok(_) => log(format_args!("loaded the new {}", self.file.display())),
+                Ok(grants) if node.join_group(self.with_grants(grants)).is_err() => return,
+                Ok(_) => {
+                    log(format_args!("loaded the new {}", self.file.display()));
+                    warned = false;
+                }
                 Err(message) => log(message),
             }
+            warned = warned || read.as_ref().is_ok_and(|grants| self.warn_of_end(grants));
             last = read;
         }
     }
+
+    /// Warns if a grant ends soon and no other outlasts it. Returns whether it has warned.
+    fn warn_of_end(&self, grants: &[Vec<u8>]) -> bool {
+        let now = WallMs::new(format::now());
+        let grants = grants
+            .iter()
+            .filter_map(|bytes| Grant::decode_unverified(bytes).ok());
+        let lasts = |grant: &Grant<'_>| {
+            grants
+                .clone()
+                .any(|other| other.capability.covers(grant.capability) && !is_ending(&other, now))
+        };
+        let Some(grant) = grants.clone().find(|grant| !lasts(grant)) else {
+            return false;
+        };
+        log(format_args!(
+            "warning: a grant in {} ends at {}. ask its issuer for a new one, and replace the file",
+            self.file.display(),
+            format::utc(grant.expires_at.as_millis()),
+        ));
+        true
+    }
 }
 
-/// Reads the grants that `node` can use now. Fails if there are none.
-fn read_token(file: &Path, node: NodeId) -> Result<Vec<u8>, Failure> {
-    Ok(signedfile::read_grants(file, node, WallMs::new(format::now()))?.concat())
+fn read_grants(file: &Path, node: NodeId) -> Result<Vec<Vec<u8>>, FileError> {
+    signedfile::read_grants(file, node, WallMs::new(format::now()))
 }
 
 /// A limited wait for the keys of a group.
