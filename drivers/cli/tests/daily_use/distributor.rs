@@ -124,7 +124,7 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
         (
             4,
             "--group demo/acme --key bob.key --wait 3s",
-            "(no_distributor)",
+            "(no_distributor). check that one runs, and that its clock agrees",
         ),
     ] {
         org.start(

@@ -163,9 +163,16 @@ impl KeyWait {
         let (reason, waited) = (failed.unwrap_or(NoDistributor), self.start.elapsed());
         if matches!(reason, NotAMember | NotAuthorized) || waited >= self.limit {
             let code = reason.explain();
+            let advice = match reason {
+                NoDistributor => format!(
+                    "check that one runs, and that its clock agrees with this host's, which shows {}",
+                    format::utc(format::now())
+                ),
+                _ => code.advice.to_owned(),
+            };
             let message = format!(
-                "cannot get the group's keys: {} ({reason}). {}",
-                code.means, code.advice
+                "cannot get the group's keys: {} ({reason}). {advice}",
+                code.means
             );
             return Err(Failure::new(Exit::Refused, message));
         }
