@@ -127,6 +127,15 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
         .start_distributor(config, file)
         .map_err(|error| failure(path, &error))?;
     keyfile::log_identity(node.id(), Some(key));
+    for prefix in args
+        .refusing
+        .iter()
+        .filter(|prefix| prefix.split('/').count() > 2)
+    {
+        log(format_args!(
+            "warning: --refusing protects groups, not topics. a publisher with a wider --group can still seal topics under {prefix} for every member"
+        ));
+    }
     let running = async {
         node::connected(&node, &args.node).await?;
         watch(&mut distributor, path).await;

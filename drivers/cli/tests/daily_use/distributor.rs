@@ -137,6 +137,8 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
     org.distributor("--rotation 5s")
         .exits(2)
         .logged("--rotation must be 1 minute");
+    org.distributor("--refusing demo/acme/pay")
+        .awaits("protects groups, not topics");
     org.distributor("--refusing demo/other")
         .exits(2)
         .logged("second segment");
