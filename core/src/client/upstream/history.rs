@@ -134,7 +134,8 @@ impl UpstreamSubscription {
                 Decision::NotKept
             };
         }
-        if may_fall_back && !to.has_batches() {
+        // A kept log holds batch signatures. A backbone may have none.
+        if may_fall_back && !to.has_batches() && to.backbone().is_none() {
             return Decision::Plain;
         }
         let may_be_expired = start == History::Last || floor.saturating_add(SKEW_MS) < now.wall;

@@ -241,7 +241,8 @@ impl ExternalLog {
                 effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
             }
         }
-        if self.appends.bytes() == 0 {
+        // Only its own append shows a station that the log takes entries again.
+        if self.appends.bytes() == 0 && self.is_writable() {
             self.deadline = now.saturating_add(self.heartbeat);
         }
         effects

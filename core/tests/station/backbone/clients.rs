@@ -136,6 +136,7 @@ fn a_station_that_missed_a_rollback_learns_of_it_from_the_log() {
     let (_, resume) = cluster.read_and_commit();
     let committed = cluster.log.last;
     cluster.publish(30);
+    cluster.run(2000);
     cluster.log.roll_back(committed);
     for driver in cluster.drivers.iter_mut().flatten() {
         driver.next = None;

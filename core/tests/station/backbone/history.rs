@@ -1,7 +1,7 @@
 //! Subscriptions that start in the past of an external log.
 
 use tidings::backbone::{Event, Request};
-use tidings::{Duration, Item, RealmId, Sources, Start, Subscribe};
+use tidings::{Duration, Item, OnFull, RealmId, Sources, Start, Subscribe};
 
 use super::cluster::{BackboneCluster, PUBLISHER};
 use super::config;
@@ -86,7 +86,7 @@ fn live_traffic_follows_a_replay_without_a_hole_or_a_repeat() {
     let mut cluster = kept(1);
     cluster.run(2000);
     cluster.publish(100);
-    let reader = cluster.reader(&[2], open().history(Start::Oldest).queue_capacity(4));
+    let reader = cluster.reader(&[2], open().history(Start::Oldest).on_full(OnFull::Pause).queue_capacity(4));
     let mut items = Vec::new();
     for _ in 0..100 {
         cluster.publish(1);
@@ -134,6 +134,8 @@ fn a_station_that_starts_later_finds_the_last_values() {
     publish_on_topics(&mut cluster, 3, 100);
     cluster.run_in_steps(20 * MINUTE, 500);
     cluster.drivers[2] = late_driver;
+    // The station has had no log until now, and refuses subscriptions for a moment.
+    cluster.run(100);
     for station in [2, 1] {
         let reader = cluster.reader(&[station], last_values());
         cluster.run(30_000);

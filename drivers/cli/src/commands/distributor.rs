@@ -53,10 +53,10 @@ pub(crate) struct RunArgs {
     #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
     policy: Policy,
     /// Require the realm's grant for the groups under this prefix; repeatable
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     refusing: Vec<String>,
     /// Only count the pulls that --refusing would refuse; repeatable
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     counting: Vec<String>,
     /// The most groups; one member may create a quarter of them
     #[arg(long, value_name = "N", default_value_t = 1024)]
@@ -127,6 +127,15 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
         .start_distributor(config, file)
         .map_err(|error| failure(path, &error))?;
     keyfile::log_identity(node.id(), Some(key));
+    for prefix in args
+        .refusing
+        .iter()
+        .filter(|prefix| prefix.split('/').count() > 2)
+    {
+        log(format_args!(
+            "warning: --refusing protects groups, not topics. a publisher with a wider --group can still seal topics under {prefix} for every member"
+        ));
+    }
     let running = async {
         node::connected(&node, &args.node).await?;
         watch(&mut distributor, path).await;

@@ -60,6 +60,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         args: &args,
         realm,
         group,
+        pulls_keys: sealing.is_pulled(),
         ledger: &ledger,
         outbox: Outbox::new(&node, &args.node, &ledger),
         next_send: Instant::now(),
@@ -109,6 +110,7 @@ struct Sender<'a> {
     args: &'a PubArgs,
     realm: RealmId,
     group: Option<GroupId>,
+    pulls_keys: bool,
     ledger: &'a Ledger,
     outbox: Outbox<'a>,
     /// The earliest time at which `--rate` allows the next publication.
@@ -201,7 +203,7 @@ impl Sender<'_> {
 
     /// Sends a publication, and waits through an outage of the group's distributor.
     async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
-        if self.args.seal.pull.grant.is_none() {
+        if !self.pulls_keys {
             return Ok(self.outbox.send(request, self.current_line).await);
         }
         let mut wait = KeyWait::new(node::outage_timeout(&self.args.node));
@@ -218,12 +220,14 @@ impl Sender<'_> {
 
     /// Waits until `--rate` allows the next publication.
     async fn pace(&mut self) {
-        let Some(rate) = self.args.rate else { return };
+        let Some(interval) = self.args.interval else {
+            return;
+        };
         if self.next_send > Instant::now() {
             tokio::time::sleep_until(self.next_send).await;
         }
         let forfeited = self.next_send.elapsed().saturating_sub(MAX_CATCH_UP);
-        self.next_send += forfeited + Duration::from_secs(1) / rate;
+        self.next_send += forfeited + interval;
     }
 
     /// Skips the current record if `--on-invalid skip` allows that, and fails otherwise.

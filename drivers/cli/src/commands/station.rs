@@ -7,15 +7,17 @@ mod open_files;
 mod peers;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tidings::code::DiagnosticCode;
 use tidings::diagnostic::Diagnostic;
 use tidings_nats::Health;
 use tidings_tokio::{StationServer, TlsFaults};
+use tracing::Level;
 
 use super::monitor::Monitor;
-use super::monitor::snapshot::rejected_connections;
+use super::monitor::snapshot::{Observed, rejected_connections};
 use crate::files::keyfile;
 use crate::settings::station::DEFAULT_LISTEN;
 use crate::startup::node::counter;
@@ -24,7 +26,7 @@ use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::{log, log_event};
 pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
 use peers::PeerLog;
@@ -57,7 +59,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         ));
     }
     let (builder, backbone) = (builder.on_report(log_report), Health::default());
-    let Some(station) = start(&settings, builder, backbone.clone()).await? else {
+    let Some((station, records)) = start(&settings, builder, backbone.clone()).await? else {
         return Ok(Exit::Done);
     };
     let station = Arc::new(station);
@@ -66,12 +68,16 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     keyfile::log_identity(station.id(), key_file);
     #[cfg(unix)]
     open_files::raise_limit(settings.limits.links);
+    let peer_ring_items = settings.limits.peer_ring_items as u64;
     if let Some(monitor) = monitor {
-        log(format_args!(
-            "metrics on http://{}/metrics",
-            monitor.address
-        ));
-        tokio::spawn(monitor.serve(Arc::clone(&station), backbone));
+        let observed = Observed {
+            station: Arc::clone(&station),
+            started: Instant::now(),
+            records: records.clone(),
+            backbone,
+            peer_ring_items,
+        };
+        monitor.start(observed);
     }
     // The station keeps running if standard output is closed.
     print(&format!(
@@ -83,14 +89,23 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     ))?;
     let mut ticks = tokio::time::interval(LOG_INTERVAL);
     let mut logged = TlsFaults::default();
-    let mut peers = PeerLog::new(&settings.peers);
+    let mut peers = PeerLog::new(&settings.peers, peer_ring_items);
     let mut dead_letters = DeadLetterLog::default();
     while !Shutdown::is_requested() {
         Shutdown::cancels(ticks.tick()).await;
-        std::iter::from_fn(|| station.rejected_connections()).for_each(log);
+        for rejected in std::iter::from_fn(|| station.rejected_connections()) {
+            let fields = json!({
+                "code": "connection_rejected",
+                "reason": rejected.limit.text(),
+                "count": rejected.count,
+                "address": rejected.last.to_string(),
+            });
+            log_event(Level::WARN, rejected, fields);
+        }
         let faults = station.tls_faults();
         for (fault, total) in faults.iter() {
             log_repeated(
+                DiagnosticCode::HandshakeFailed,
                 "TLS handshake refused or failed",
                 total - logged.of(fault),
                 fault.text(),
@@ -105,6 +120,11 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
     log("closing");
     let totals = totals(&station);
     station.drain().await;
+    if records.is_some_and(|records| !records.is_writable()) {
+        log(
+            "warning: some records are not on disk, so a revoked member may return. run tidings record renew after the next start",
+        );
+    }
     log(totals);
     Ok(Exit::Done)
 }
@@ -113,7 +133,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
 /// 10 s.
 fn log_report(report: Diagnostic) {
     // The driver has logged the report already if its target is enabled.
-    if tracing::enabled!(target: "tidings::report", tracing::Level::WARN) {
+    if tracing::enabled!(target: "tidings::report", Level::WARN) {
         return;
     }
     let what = match report.code {
@@ -127,18 +147,21 @@ fn log_report(report: Diagnostic) {
         DiagnosticCode::NearLimit => "limit nearly reached",
         _ => return,
     };
-    log_repeated(what, report.count, report.reason);
+    log_repeated(report.code, what, report.count, report.reason);
 }
 
-fn log_repeated(what: &str, times: u64, reason: &str) {
-    match times {
-        0 => {}
-        1 => log(format_args!("{what}: {reason}")),
-        _ => log(format_args!(
-            "{what} {} times, most recently: {reason}",
-            count(times)
-        )),
-    }
+fn log_repeated(code: DiagnosticCode, what: &str, times: u64, reason: &str) {
+    let message = match times {
+        0 => return,
+        1 => format!("{what}: {reason}"),
+        _ => format!("{what} {} times, most recently: {reason}", count(times)),
+    };
+    let level = match code {
+        DiagnosticCode::DeliveryResumed => Level::INFO,
+        _ => Level::WARN,
+    };
+    let fields = json!({ "code": code.text(), "reason": reason, "count": times });
+    log_event(level, message, fields);
 }
 
 /// The address for nodes to use. `HOST` replaces an unspecified IP address.

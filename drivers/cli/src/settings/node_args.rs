@@ -24,7 +24,7 @@ pub(crate) struct NodeArgs {
     pub(crate) file: NodeConfig,
     /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
     /// tcp://127.0.0.1:7400]
-    #[arg(long = "station", value_name = "ADDRESS")]
+    #[arg(long = "station", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) stations: Vec<String>,
     /// The node's key file; publishing also needs FILE.epoch or --epochs [default: a temporary key]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
@@ -73,8 +73,7 @@ impl NodeArgs {
         if self.stations.is_empty() {
             self.stations.push(DEFAULT_LISTEN.to_owned());
         }
-        // A later key for the same realm replaces an earlier one.
-        self.trust = [&self.file.trust[..], &self.trust].concat();
+        self.trust = realm::override_trust(&self.file.trust, &self.trust)?;
         self.epochs = self.epochs.take().or_else(|| self.file.epochs.clone());
         self.key = self.key.take().or_else(|| self.file.key.clone());
         self.realm = self.realm.take().or_else(|| self.file.realm.clone());
@@ -91,6 +90,7 @@ impl NodeArgs {
         config.trust.clone_from(&self.trust);
         config.probe_every = self.probe.or(config.probe_every);
         (config.keys, config.sources) = (None, None);
+        (config.group, config.grant) = (None, None);
         config
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tidings_common::files::NodeConfig;
+use tidings_tokio::NodeBuilder;
 
 use crate::common::wait_until;
 use crate::membership::{Realm, follow_manual};
@@ -122,7 +124,7 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
         (
             4,
             "--group demo/acme --key bob.key --wait 3s",
-            "(no_distributor)",
+            "(no_distributor). check that one runs, and that its clock agrees",
         ),
     ] {
         org.start(
@@ -135,6 +137,8 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
     org.distributor("--rotation 5s")
         .exits(2)
         .logged("--rotation must be 1 minute");
+    org.distributor("--refusing demo/acme/pay")
+        .awaits("protects groups, not topics");
     org.distributor("--refusing demo/other")
         .exits(2)
         .logged("second segment");
@@ -229,4 +233,83 @@ fn a_member_reads_across_a_rotation_and_opens_no_period_after_its_revocation() {
     let (all, readable) = (opened(&alice), opened(&bob));
     let third = all.iter().position(|id| Some(id) == all.last()).unwrap();
     assert_eq!(readable, all[..third]);
+}
+
+#[test]
+fn a_node_whose_file_names_a_group_seals_or_refuses() {
+    let org = Org::new();
+    let site = &org.realm.site;
+    let _distributor = org.distributor("").awaits("is ready");
+    let text = "[node]\nkey = 'alice.key'\ngroup = 'demo/acme'\n";
+    site.write("no-grant.toml", text);
+    site.write("alice.toml", format!("{text}grant = 'alice.grant'"));
+    let outsider = org.start(0, "sub demo/** --from open").awaits("carried by");
+    let member = org.start(0, "sub demo/acme/a --from members --config alice.toml");
+    let member = member.awaits("carried by");
+    org.start(0, "pub demo/acme/a -m secret --config no-grant.toml")
+        .exits(2)
+        .logged("its keys are missing");
+    org.start(0, "pub demo/acme/a -m secret --config alice.toml")
+        .exits(0);
+    org.start(0, "pub demo/other -m public --config alice.toml")
+        .exits(0);
+    assert_eq!(member.awaits("secret").out(), "secret\n");
+    assert_eq!(
+        outsider.awaits("no_group").awaits("public").out(),
+        "public\n"
+    );
+    org.realm.run(0, "group keygen demo/acme/pay pay.keys");
+    org.start(
+        0,
+        "pub demo/acme/pay/a -m secret --config alice.toml --keys pay.keys",
+    )
+    .exits(0)
+    .logged("sealed for group demo/acme/pay");
+    for text in [
+        "grant = 'alice.grant'",
+        "group = 'demo'",
+        "group = 'demo/#'",
+    ] {
+        site.write("bad.toml", format!("node.{text}"));
+        org.realm.run(2, "config check bad.toml");
+    }
+}
+
+#[test]
+fn a_program_pulls_keys_with_the_grant_of_its_file() {
+    let org = Org::new();
+    let _distributor = org.distributor("").awaits("is ready");
+    let value = |flag: &str| flag.split_once('=').unwrap().1.to_owned();
+    let (trust, at) = (value(&org.realm.trust), value(&org.stations[0].1));
+    let text = format!(
+        "[node]\nstations = ['{at}']\ntrust = ['{trust}']\n\
+         key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'"
+    );
+    org.realm.site.write("alice.toml", text);
+    let config = NodeConfig::load(org.realm.site.folder.join("alice.toml")).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let node = NodeBuilder::from(config.publisher().unwrap())
+        .start()
+        .unwrap();
+    let group = node
+        .join_group(config.joined_group(node.id()).unwrap().unwrap())
+        .unwrap();
+    wait_until(|| node.group(group).unwrap().policy.is_some());
+}
+
+#[test]
+fn a_member_warns_of_its_ending_grant_unless_the_file_has_a_successor() {
+    let org = Org::new();
+    let _distributor = org.distributor("--refusing demo/acme").awaits("is ready");
+    let line = |days| format!("tidings-grant-v1 {}\n", Realm::old_grant(&org.bob, days));
+    for (grants, warns) in [
+        (line(22), false),
+        (line(23), true),
+        (line(23) + &line(0), false),
+    ] {
+        org.realm.site.write("bob.grant", grants);
+        let log = org.member("bob", "pub demo/acme/a -m hello").exits(0).err();
+        assert_eq!(log.contains("a grant in bob.grant ends at"), warns, "{log}");
+    }
 }

@@ -1,5 +1,7 @@
 //! `pub` publishes its input unchanged, or explains why it cannot.
 
+use std::time::{Duration, Instant};
+
 use crate::common::Station;
 use crate::site::{Site, utf16, windows};
 
@@ -111,4 +113,51 @@ fn an_invalid_line_stops_the_run_or_is_skipped_or_sent_as_bytes() {
         .exits(0)
         .logged("published 1:")
         .logged("skipped 1");
+}
+
+#[test]
+fn only_a_line_that_names_its_publisher_escapes_line_ends() {
+    let site = Site::new();
+    let id = site.keygen("node.key");
+    let [named, plain] = ["{publisher}:{payload}", "{topic}:{payload}"]
+        .map(|template| site.sub(&format!("--count 1 --format {template}")));
+    site.publish("--json --key node.key", r#""a\nb\rc\u2028d\u000be\t\\""#)
+        .exits(0);
+    assert_eq!(
+        named.exits(0).out(),
+        format!("{id}:a\\nb\\rc\\u2028d\\u000be\t\\\n")
+    );
+    assert_eq!(plain.exits(0).out(), "demo/a:a\nb\rc\u{2028}d\u{b}e\t\\\n");
+}
+
+#[test]
+fn a_rate_may_be_below_one_a_second() {
+    let (site, start) = (Site::new(), Instant::now());
+    site.publish("--rate 0.5", "a\nb\n")
+        .exits(0)
+        .logged("published 2:");
+    assert!(start.elapsed() >= Duration::from_millis(1900));
+    for bad in ["0", "0,5", "NaN", "inf", "1e-300"] {
+        site.publish(&format!("--rate {bad}"), "")
+            .exits(2)
+            .logged("--rate");
+    }
+}
+
+#[test]
+fn utf8_that_only_starts_like_utf16_is_published() {
+    let site = Site::new();
+    let long = "a\0".repeat(20) + "\n";
+    for input in [
+        "a\0b\0c\0\n",
+        "\0a\0b\n",
+        &long,
+        &long.repeat(2),
+        &long.repeat(2001),
+    ] {
+        let sub = site.sub(&format!("--count {}", input.lines().count()));
+        site.write("input", input);
+        site.start("pub demo/a input AT").exits(0);
+        assert_eq!(sub.exits(0).out(), input);
+    }
 }

@@ -4,9 +4,11 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod alerts;
 mod clocks;
 mod distributor;
 mod end_to_end;
+mod explain;
 mod files;
 mod first_steps;
 mod input;
@@ -14,6 +16,7 @@ mod membership;
 mod mesh;
 mod monitoring;
 mod positions;
+mod rules;
 mod signals;
 mod site;
 mod streams;

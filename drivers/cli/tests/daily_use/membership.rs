@@ -6,13 +6,15 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use tidings::crypto::SecretKey;
+use tidings::grant::{Capability, Grant};
 use tidings::record::{RecordDraft, Statement};
 use tidings::{NodeId, RealmId};
 use tidings_common::Clock;
 
 use crate::common::wait_until;
 use crate::mesh::{silent_peer, station};
-use crate::site::{Process, Site};
+use crate::monitoring::{between, request};
+use crate::site::{Process, Site, is_available};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -76,6 +78,23 @@ impl Realm {
         let mut list: Value = self.site.read("realm.key.records").parse().unwrap();
         list["records"] = members.iter().map(entry).collect();
         self.site.write("realm.key.records", list.to_string());
+    }
+
+    /// A 30-day grant of `realm.key` for `demo/acme` that is `days` old, in hex.
+    pub(crate) fn old_grant(node: &str, days: u64) -> String {
+        let start = Clock::start().now().wall.saturating_sub(days * DAY_MS);
+        let (realm, node) = (RealmId::of_name("demo"), NodeId::from_hex(node).unwrap());
+        let capability = Capability::Subscribe {
+            prefix: "demo/acme",
+        };
+        let grant = Grant::new(
+            realm,
+            capability,
+            node,
+            start,
+            start.saturating_add(30 * DAY_MS),
+        );
+        base16ct::lower::encode_string(&grant.sign(&SecretKey::from_seed([7; 32])).unwrap())
     }
 }
 
@@ -319,5 +338,146 @@ fn mistakes_name_the_next_step_and_issue_nothing() {
     }
     for key in ["realm.key", "acme.key"] {
         assert_eq!(realm.run(0, &format!("record list {key}")).out(), "");
+    }
+}
+
+#[test]
+fn a_revocation_goes_out_although_the_issuer_cannot_write_its_list() {
+    let realm = Realm::new();
+    realm.run(0, &format!("realm admit realm.key {} AT", nodes(2)));
+    // With a file size limit of zero, every write to a file fails. The pipe is not a file.
+    let full = |line: String| {
+        let script = format!("(trap \"\" XFSZ; ulimit -f 0; $T {line} 2>&1; echo exit $?) | cat");
+        realm
+            .site
+            .shell(&format!("sh -c '{script}'"))
+            .exits(0)
+            .out()
+    };
+    let revoked = full(format!("realm revoke realm.key {} $AT", node(0)));
+    for part in ["revoked at…stored at 1 of 1", "list lacks them", "exit 2"] {
+        assert!(shows(&revoked, part), "{revoked}");
+    }
+    let offline = full(format!("realm revoke realm.key {} --offline", node(1)));
+    assert!(
+        shows(&offline, "tidings-record-v1 ") && shows(&offline, "exit 2"),
+        "{offline}"
+    );
+    assert!(shows(
+        &full(format!("realm admit realm.key {} $AT", node(2))),
+        "exit 2"
+    ));
+    realm.find(4, &node(2), "AT").logged("not_found");
+    realm
+        .run(0, "record renew realm.key AT")
+        .logged("changed elsewhere");
+    realm.find(4, &node(0), "AT").logged("withdrawn");
+}
+
+#[test]
+fn a_station_that_cannot_store_a_revocation_is_unhealthy_until_it_has() {
+    if !is_available("prlimit --version") {
+        return;
+    }
+    let realm = Realm::new();
+    // The log goes through a pipe, because the limit below makes every write to a file fail.
+    let script = "trap \"\" XFSZ; mkfifo log; cat log >&2 & exec $T station --data data \
+                  --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0 2>log";
+    let station = realm.site.shell(&format!("sh -c '{script}'"));
+    let station = station.awaits("Ctrl-C").awaits("/metrics");
+    let at = format!(
+        "--station={}",
+        between(&station.out(), "listening on ", "\n")
+    );
+    let http = between(&station.err(), "http://", "/metrics");
+    let limit = |bytes| {
+        let id = station.running.0.id();
+        realm
+            .site
+            .shell(&format!("prlimit --pid {id} --fsize={bytes}:"))
+            .exits(0)
+    };
+    realm.run(0, &format!("realm admit realm.key {} {at}", node(1)));
+    assert_eq!(request(&http, "GET /healthz").0, 200);
+
+    limit("0");
+    realm
+        .run(4, &format!("realm revoke realm.key {} {at}", node(1)))
+        .logged("not_stored");
+    assert_eq!(
+        request(&http, "GET /healthz"),
+        (503, "cannot write the records\n".into())
+    );
+    assert!(
+        request(&http, "GET /metrics")
+            .1
+            .contains("\ntidings_records_writable 0")
+    );
+    realm
+        .run(2, "station --listen tcp://127.0.0.1:0 --data data")
+        .logged("another station uses it");
+
+    limit("unlimited");
+    wait_until(|| request(&http, "GET /healthz").0 == 200);
+    drop(station);
+    let (_station, at) = realm.station("--data data");
+    realm.find(4, &node(1), &at).logged("withdrawn");
+}
+
+#[test]
+fn a_renewal_warns_of_an_ending_grant_until_it_is_replaced_or_its_holder_revoked() {
+    let realm = Realm::new();
+    let mut list: Value = realm.site.read("realm.key.records").parse().unwrap();
+    let ages = [(1, 24), (2, 23), (3, 22), (4, 31)];
+    list["grants"] = ages
+        .map(|(number, days)| Realm::old_grant(&node(number), days))
+        .into();
+    realm.site.write("realm.key.records", list.to_string());
+    let renewal = realm
+        .site
+        .start("record renew realm.key --every 1s --metrics 127.0.0.1:0 AT");
+    let renewal = renewal.awaits("renewed 0");
+    let http = between(&renewal.err(), "http://", "/metrics");
+    let ending = |count| {
+        request(&http, "GET /metrics")
+            .1
+            .contains(&format!("\ntidings_grants_ending {count}"))
+    };
+    assert!(ending(2));
+
+    realm.run(0, &format!("realm grant realm.key {} demo/acme", node(1)));
+    wait_until(|| ending(1));
+    realm.run(0, &format!("realm revoke realm.key {} AT", node(2)));
+    wait_until(|| ending(0));
+    let warnings = [1, 2, 3, 4].map(|number| {
+        renewal
+            .err()
+            .matches(&format!("a grant to {}", node(number)))
+            .count()
+    });
+    assert_eq!(warnings, [1, 1, 0, 0]);
+    let listed = realm.run(0, "record list realm.key --grants --json").out();
+    let holders = listed
+        .lines()
+        .map(|line| line.parse::<Value>().unwrap()["node"].clone());
+    assert_eq!(holders.collect::<Vec<_>>(), [4, 2, 3, 1].map(node));
+}
+
+#[test]
+fn a_renewal_warns_of_an_interval_in_which_a_record_can_lapse() {
+    let realm = Realm::new();
+    let org = realm.run(0, "org create acme acme.key --realm demo").out();
+    realm.run(0, &format!("realm admit realm.key {org} AT"));
+    for (key, every, warns) in [
+        ("acme.key", "19m", false),
+        ("acme.key", "20m", true),
+        ("realm.key", "3h", false),
+        ("realm.key", "4h", true),
+    ] {
+        let renewal = realm
+            .site
+            .start(&format!("record renew {key} --every {every} AT"));
+        let log = renewal.awaits("renewed 0").err();
+        assert_eq!(log.contains("--every is too long"), warns, "{every}: {log}");
     }
 }

@@ -1,23 +1,37 @@
 //! Logs, the HTTP endpoint, `top`, and the generated manual.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
 
 use crate::common::numbers;
+use crate::mesh::silent_peer;
 use crate::site::{Process, Site, is_available};
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
 
-fn between(text: &str, start: &str, end: &str) -> String {
+pub(crate) fn between(text: &str, start: &str, end: &str) -> String {
     let (_, rest) = text.split_once(start).unwrap();
     rest.split_once(end).unwrap().0.to_owned()
 }
 
 /// Returns a site whose nodes use a monitored station, that station, and its HTTP address.
-fn monitored(flags: &str) -> (Site, Process, String) {
-    let mut site = Site::new();
+pub(crate) fn monitored(flags: &str) -> (Site, Process, String) {
+    monitored_at(Site::new(), flags)
+}
+
+/// Like [`monitored`], with a record store, the kept realm `kept`, and a peer that never answers.
+pub(crate) fn full_station() -> (Site, (Process, TcpListener), String) {
+    let site = Site::new();
+    let (listener, peer) = silent_peer(&site, "peer.key");
+    let peer = peer.replace("tls://", "tcp://");
+    let (site, station, http) =
+        monitored_at(site, &format!("--data data --keep kept --peer {peer}"));
+    (site, (station, listener), http)
+}
+
+pub(crate) fn monitored_at(mut site: Site, flags: &str) -> (Site, Process, String) {
     let station = site.start(&format!("{STATION} {flags}"));
     let station = station.awaits("Ctrl-C").awaits("/metrics");
     site.station.address = between(&station.out(), "listening on ", "\n");
@@ -26,7 +40,7 @@ fn monitored(flags: &str) -> (Site, Process, String) {
 }
 
 /// Returns the status code and the body.
-fn request(address: &str, line: &str) -> (u16, String) {
+pub(crate) fn request(address: &str, line: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream
         .write_all(format!("{line} HTTP/1.1\r\nHost: test\r\n\r\n").as_bytes())
@@ -74,16 +88,8 @@ fn counters_equal_the_ledgers() {
         "{top}"
     );
 
-    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/alerts.yml");
-    let text = std::fs::read_to_string(rules).unwrap();
-    for name in text.split(|c: char| !c.is_alphabetic() && c != '_') {
-        let needs_no_peer = name.starts_with("tidings_") && !name.contains("peer");
-        assert!(!needs_no_peer || metrics.contains(name), "{name}");
-    }
     if is_available("promtool --version") {
         site.shell("promtool check metrics").feed(metrics).exits(0);
-        site.shell(&format!("promtool check rules '{rules}'"))
-            .exits(0);
     }
 }
 
@@ -195,4 +201,36 @@ fn completions_and_man_pages_cover_subcommands() {
     assert!(script.contains("--metrics"));
     site.start("man pages").exits(0);
     assert!(site.read("pages/tidings-station.1").contains("metrics"));
+}
+
+#[test]
+fn a_station_logs_events_with_their_time_and_as_fields() {
+    let logs = ["text", "json"].map(|format| {
+        let (site, station, _) = monitored(&format!("--admit shut=none --log-format {format}"));
+        let id = site.keygen("node.key");
+        site.start("pub shut/a -m x AT").exits(4);
+        site.publish("--key node.key", "x").exits(0);
+        (
+            station.awaits("not_allowed").awaits("dead letters").err(),
+            id,
+        )
+    });
+    let line = |log: &str, part| {
+        log.lines()
+            .find(|line| line.contains(part))
+            .unwrap()
+            .to_owned()
+    };
+    let [(text, _), (json, id)] = logs;
+    let refusal = line(&text, "not_allowed");
+    let (time, message) = refusal.split_once(' ').unwrap();
+    humantime::parse_rfc3339(time).unwrap();
+    assert_eq!(message, "publication not admitted: not_allowed");
+    let refusal: Value = line(&json, "not_allowed").parse().unwrap();
+    assert_eq!(refusal["code"], "facts_dropped");
+    assert_eq!(refusal["reason"], "not_allowed");
+    assert_eq!(refusal["count"], 1);
+    let letter: Value = line(&json, "dead letters").parse().unwrap();
+    assert_eq!(letter["node"], id);
+    assert_eq!(letter["topic"], "demo/a");
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tidings::call::Call;
-use tidings::{Item, OnFull, Outcome, Publish, RealmId, Sources, Subscribe};
+use tidings::{Item, OnFull, Outcome, Publish, RealmId, Refusal, Sources, Subscribe};
 use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::time::{sleep, timeout};
 
@@ -31,9 +31,14 @@ async fn subscribe(node: &Node, filter: &str, on_full: OnFull) -> Subscription {
 async fn publish(node: &Node, numbers: Range<u64>) {
     let mut outcomes = Vec::new();
     for number in numbers {
-        node.ready_to_publish().await;
-        let request = Publish::new(realm(), "demo/a", &number).unwrap();
-        outcomes.push(node.try_publish(request).unwrap());
+        let request = || Publish::new(realm(), "demo/a", &number).unwrap();
+        loop {
+            match node.try_publish(request()) {
+                Ok(outcome) => break outcomes.push(outcome),
+                Err(refused) => assert_eq!(refused.reason, Refusal::WouldBlock),
+            }
+            node.ready_to_publish().await;
+        }
     }
     for outcome in outcomes {
         let outcome = outcome.await;

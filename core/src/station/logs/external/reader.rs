@@ -217,7 +217,7 @@ impl Reader {
                 Step::End => break,
             }
         }
-        if let Some(end) = self.replay_end.and(cache.end()) {
+        if let Some(end) = self.replay_end.and_then(|_| cache.end()) {
             self.write_milestones(to, end, u64::MAX, out);
         }
         (self.place, self.last_wanted, self.replayed, self.lag) = (None, 0, None, 0);

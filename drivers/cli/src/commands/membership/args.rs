@@ -1,5 +1,6 @@
 //! The arguments of `tidings realm`, `tidings org` and `tidings record`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ pub(crate) enum RealmCommand {
         #[command(flatten)]
         grant: GrantArgs,
         /// The grant covers the groups at or below this prefix, such as demo/acme/payroll
-        #[arg(value_parser = parse_prefix)]
+        #[arg(value_parser = parse::prefix)]
         prefix: String,
     },
 }
@@ -128,6 +129,9 @@ pub(crate) enum RecordCommand {
         /// The key file of a realm or an organisation
         #[arg(value_parser = parse::path_flag())]
         file: PathBuf,
+        /// List the grants instead, with the latest for each node and scope
+        #[arg(long)]
+        grants: bool,
         /// Print one JSON object per record
         #[arg(long)]
         json: bool,
@@ -196,6 +200,9 @@ pub(crate) struct RenewArgs {
     /// Repeat at this interval until Ctrl-C, also through outages; 1m suits every type of record
     #[arg(long, value_name = "TIME", value_parser = parse_interval)]
     pub(super) every: Option<Duration>,
+    /// Serve /metrics with the number of grants that end soon, such as on 127.0.0.1:7402
+    #[arg(long, value_name = "HOST:PORT", requires = "every", value_parser = parse::socket_address)]
+    pub(super) metrics: Option<SocketAddr>,
     #[command(flatten)]
     pub(super) stations: StationsArgs,
 }
@@ -216,7 +223,7 @@ pub(crate) struct StationsArgs {
     config: Option<PathBuf>,
     /// A station: tls://NODEID@HOST:PORT, or tcp://HOST:PORT on this host; repeatable [default:
     /// tcp://127.0.0.1:7400]
-    #[arg(long = "station", value_name = "ADDRESS")]
+    #[arg(long = "station", value_name = "ADDRESS", value_delimiter = ',')]
     stations: Vec<String>,
     /// How long to wait for a station [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
@@ -246,11 +253,6 @@ fn parse_org(name: &str) -> Result<String, String> {
         true => Ok(name.to_owned()),
         false => Err("an organisation's name is one segment of up to 255 bytes without =".into()),
     }
-}
-
-fn parse_prefix(prefix: &str) -> Result<String, String> {
-    topic::check_topic(prefix).map_err(|fault| fault.to_string())?;
-    Ok(prefix.to_owned())
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {

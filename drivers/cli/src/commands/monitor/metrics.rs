@@ -1,10 +1,11 @@
 //! A snapshot in the Prometheus text format.
 //!
-//! Label values are reason codes, table names, and configured peers and realms. Nodes cannot add a
-//! series.
+//! Label values are reason codes, table names, the version, and configured peers and realms. Nodes
+//! cannot add a series.
 
 use std::fmt;
-use std::sync::atomic::AtomicU64;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -12,13 +13,28 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
+use super::meanings::meaning;
 use super::snapshot::{Counts, Kept, Snapshot};
 
 type Labelled<M> = Family<[(&'static str, String); 1], M>;
 
 pub(super) struct Metrics(Registry);
 
+/// What `tidings record renew` reports.
+pub(crate) struct RenewalMetrics {
+    pub(crate) ending_grants: Arc<AtomicU64>,
+}
+
 impl Metrics {
+    pub(super) fn of_renewal(renewal: &RenewalMetrics) -> Self {
+        let mut metrics = Self(Registry::with_prefix("tidings"));
+        metrics.gauge(
+            "grants_ending",
+            renewal.ending_grants.load(Ordering::Relaxed),
+        );
+        metrics
+    }
+
     pub(super) fn of(station: &Snapshot) -> Self {
         let mut metrics = Self(Registry::with_prefix("tidings"));
         for (name, total) in &station.counters {
@@ -31,7 +47,11 @@ impl Metrics {
 
         let lag = station.topics.iter().map(|topic| topic.lag).max();
         metrics.gauge("max_lag", lag.unwrap_or(0));
+        metrics.gauges("build_info", "version", [(&station.version, 1)].into_iter());
         metrics.gauge("accepting", station.accepting.into());
+        if let Some(writable) = station.records_writable {
+            metrics.gauge("records_writable", writable.into());
+        }
         metrics.gauge("uptime_seconds", station.uptime_ms / 1000);
 
         let tables = || station.tables.iter();
@@ -47,6 +67,8 @@ impl Metrics {
         let backlog = peers().map(|peer| (&peer.id, peer.backlog));
         metrics.gauges("peer_connected", "peer", connected);
         metrics.gauges("peer_backlog", "peer", backlog);
+        let capacity = peers().map(|peer| (&peer.id, station.peer_ring_items));
+        metrics.gauges("peer_backlog_capacity", "peer", capacity);
         metrics.kept(&station.kept);
         metrics
     }
@@ -119,39 +141,10 @@ impl fmt::Display for Metrics {
     }
 }
 
+/// The core may gain a counter before this command has a text for it.
 fn help(name: &str) -> String {
-    let text = match name {
-        "accepting" => "1 unless the station is stopping or has lost its backbone",
-        "admitted" => "Publications that were verified and accepted",
-        "dead_letters" => "Anycast publications that reached no subscriber",
-        "dedup_full" => "Publications refused because the deduplication table was full",
-        "events" => "Publications sent to subscribers",
-        "faults" => "Invalid and duplicate publications",
-        "kept_bytes" => "The size of the realm's store",
-        "kept_commit_seconds" => "Time that the commits to the realm's store took",
-        "kept_commits" => "Commits that stored entries",
-        "kept_damaged_reads" => "Reads of the realm's store that met damage",
-        "kept_oldest_seconds" => "The age of the realm's oldest entry",
-        "kept_writable" => "1 unless the last commit to the realm's store failed",
-        "lingers_cut" => "Filters whose recording for absent subscribers ended early",
-        "max_lag" => "Publications of one topic that its slowest subscriber has not been sent",
-        "peer_backlog" => "Publications that wait to be sent to the peer",
-        "peer_connected" => "1 if the peer is connected",
-        "peer_holes" => "Gaps in the publications from peers",
-        "readers_cut_off" => "Subscribers that publishers stopped waiting for",
-        "reads_later" => "Long frames that waited for the read budget",
-        "record_holes" => "Unreadable messages in the backbone's record streams",
-        "records_rewritten" => "Records that the backbone had lost and the station wrote back",
-        "rejected_connections" => "Failed TLS handshakes and connections rejected at a limit",
-        "replayed" => "Publications replayed to returning subscribers",
-        "resumed" => "Subscriptions that resumed without a gap",
-        "skipped" => "Publications reported to subscribers as lost",
-        "skips" => "Losses reported to subscribers",
-        "table_bytes" => "Memory used by the table",
-        "table_capacity" => "The limit of the table",
-        "table_used" => "The part of the table's capacity that is in use",
-        "uptime_seconds" => "Time since the station started",
-        _ => return format!("Total of {}", name.replace('_', " ")),
-    };
-    text.to_owned()
+    meaning(name).map_or_else(
+        || format!("Total of {}", name.replace('_', " ")),
+        str::to_owned,
+    )
 }

@@ -2,11 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use tidings::store::KeptRealm;
 use tidings::{PeerStatus, StationLink};
+use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
 use crate::terminal::format;
@@ -17,18 +19,41 @@ const MAX_ROWS: usize = 1000;
 /// Totals since the station started, by name.
 pub(crate) type Counts = BTreeMap<String, u64>;
 
+/// A station, and what only its command knows about it.
+pub(crate) struct Observed {
+    pub(crate) station: Arc<StationServer>,
+    pub(crate) started: Instant,
+    /// `None` without a data folder.
+    pub(crate) records: Option<RecordStoreHealth>,
+    pub(crate) backbone: tidings_nats::Health,
+    pub(crate) peer_ring_items: u64,
+}
+
+impl Observed {
+    pub(super) fn can_store_records(&self) -> bool {
+        self.records
+            .as_ref()
+            .is_none_or(RecordStoreHealth::is_writable)
+    }
+}
+
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Snapshot {
     pub(crate) id: String,
     pub(crate) version: String,
     pub(crate) uptime_ms: u64,
     pub(crate) accepting: bool,
+    /// Whether the last write to the record store succeeded. `None` without a data folder.
+    pub(crate) records_writable: Option<bool>,
     pub(crate) counters: Counts,
     /// Invalid and duplicate publications.
     pub(crate) faults: Counts,
     pub(crate) rejected_connections: Counts,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) peers: Vec<Peer>,
+    /// The backlog at which a peer's ring overflows. A station of 0.1.1 does not send this field.
+    #[serde(default)]
+    pub(crate) peer_ring_items: u64,
     /// A station of 0.1.1 does not send this field.
     #[serde(default)]
     pub(crate) kept: Vec<Kept>,
@@ -95,7 +120,8 @@ pub(crate) struct Topic {
 }
 
 impl Snapshot {
-    pub(super) fn of(station: &StationServer, uptime: Duration) -> Self {
+    pub(super) fn of(observed: &Observed) -> Self {
+        let station = &*observed.station;
         let (mut status, io) = (station.status(), station.io());
         let traffic = [
             ("received_bytes", io.bytes_read),
@@ -109,8 +135,12 @@ impl Snapshot {
         Self {
             id: status.id.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            uptime_ms: uptime.as_millis() as u64,
+            uptime_ms: observed.started.elapsed().as_millis() as u64,
             accepting: status.accepting,
+            records_writable: observed
+                .records
+                .as_ref()
+                .map(RecordStoreHealth::is_writable),
             counters: counts(status.counters.into_iter().chain(traffic)),
             faults: counts(
                 status
@@ -121,6 +151,7 @@ impl Snapshot {
             rejected_connections: counts(rejected_connections(station)),
             tables: tables(station),
             peers: status.peers.iter().map(Peer::from).collect(),
+            peer_ring_items: observed.peer_ring_items,
             kept: status.kept.iter().map(Kept::from).collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
             links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),

@@ -1,25 +1,35 @@
-//! Tells the operator when a peer connects or fails.
+//! Tells the operator when a peer connects, fails or falls behind.
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
 use tidings::{NodeId, PeerStatus};
 use tidings_common::PeerAddress;
+use tracing::Level;
 
 use crate::commands::explain;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::log_event;
+
+/// The backlog at which a warning is logged, as a share of the peer's ring.
+const WARN_PERCENT: u64 = 40;
 
 /// Logs each change in the state of a peer.
 pub(super) struct PeerLog {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of connected peers that was logged last.
     connected: usize,
+    /// The capacity of each peer's ring.
+    ring_items: u64,
 }
 
 struct Peer {
-    /// The start of the node id, and the host and port.
-    name: String,
+    id: NodeId,
+    /// The host and port.
+    address: String,
     /// The state that was logged last.
     state: State,
+    /// Whether the present backlog has been logged.
+    is_behind: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,17 +40,25 @@ enum State {
 }
 
 impl PeerLog {
-    pub(super) fn new(addresses: &[String]) -> Self {
+    pub(super) fn new(addresses: &[String], ring_items: u64) -> Self {
         let peers = addresses.iter().filter_map(|text| {
             let id = PeerAddress::parse(text).ok()?.id();
             let (_, host) = text.trim().rsplit_once('@')?;
-            let name = format!("{:.8} at {host}", id.to_string());
-            let state = State::Connecting;
-            Some((id, Peer { name, state }))
+            let (address, state) = (host.to_owned(), State::Connecting);
+            Some((
+                id,
+                Peer {
+                    id,
+                    address,
+                    state,
+                    is_behind: false,
+                },
+            ))
         });
         Self {
             peers: peers.collect(),
             connected: 0,
+            ring_items,
         }
     }
 
@@ -48,12 +66,15 @@ impl PeerLog {
         for status in statuses {
             if let Some(peer) = self.peers.get_mut(&status.id) {
                 peer.update(status);
+                peer.check_backlog(status.backlog.saturating_mul(100) / self.ring_items.max(1));
             }
         }
         let connected = statuses.iter().filter(|peer| peer.connected).count();
         if std::mem::replace(&mut self.connected, connected) != connected {
             let all = statuses.len();
-            log(format_args!("connected to {connected} of {all} peers"));
+            let message = format!("connected to {connected} of {all} peers");
+            let fields = json!({ "code": "peers", "count": connected });
+            log_event(Level::INFO, message, fields);
         }
     }
 }
@@ -68,15 +89,37 @@ impl Peer {
         if std::mem::replace(&mut self.state, state) == state {
             return;
         }
-        let name = &self.name;
         match state {
-            State::Connecting => log(format_args!("peer {name} is reconnecting")),
-            State::Connected => log(format_args!("peer {name} is connected")),
-            State::Failed(reason) => log(format_args!(
-                "peer {name} is not connected: {reason}. {}",
-                advice(reason)
-            )),
+            State::Connecting => {
+                self.log(Level::INFO, "peer_reconnecting", None, "is reconnecting")
+            }
+            State::Connected => self.log(Level::INFO, "peer_connected", None, "is connected"),
+            State::Failed(reason) => {
+                let what = format!("is not connected: {reason}. {}", advice(reason));
+                self.log(Level::WARN, "peer_failed", Some(reason), &what);
+            }
         }
+    }
+
+    /// Warns once while there is time to act, and again after the backlog has halved.
+    fn check_backlog(&mut self, percent: u64) {
+        if percent >= WARN_PERCENT && !self.is_behind {
+            let what = format!(
+                "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise peer_ring_items"
+            );
+            self.log(Level::WARN, "near_limit", Some("peer_ring_items"), &what);
+        }
+        self.is_behind = percent >= WARN_PERCENT / if self.is_behind { 2 } else { 1 };
+    }
+
+    fn log(&self, level: Level, code: &str, reason: Option<&str>, what: &str) {
+        let (node, address) = (self.id.to_string(), &self.address);
+        let fields = json!({ "code": code, "reason": reason, "node": node, "address": address });
+        log_event(
+            level,
+            format_args!("peer {node:.8} at {address} {what}"),
+            fields,
+        );
     }
 }
 

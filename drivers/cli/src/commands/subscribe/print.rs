@@ -1,7 +1,7 @@
 //! Formats the facts and notices that `sub` prints. Times are shown in UTC.
 //!
 //! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
-//! lines unless `--json` is given.
+//! lines, unless the output is JSON or names the publisher.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use tidings_common::json;
 
 use super::args::SubArgs;
 use super::template::Template;
+use crate::commands::explain;
 use crate::terminal::format::{self, clock, count};
 use crate::terminal::stderr::log;
 use crate::values::payload;
@@ -203,7 +204,7 @@ fn sequence(of: &SequenceId) -> String {
 
 /// A code and the first clause of its meaning.
 fn means(text: &str, means: &str) -> String {
-    let short = means.split(';').next().unwrap_or_default();
+    let short = explain::plain(means).split(';').next().unwrap_or_default();
     format!("{text}: {short}")
 }
 
