@@ -31,6 +31,8 @@ fn a_paused_link_resumes_without_a_new_edge() {
     for n in 0..200 {
         assert_eq!(number(&fact(&mut facts)), n);
     }
+    // A driver retries the link when a reader finds its queue empty.
+    assert!(facts.next(Duration::ZERO).is_none());
     until("the link runs again", || station.has_pong());
 }
 
