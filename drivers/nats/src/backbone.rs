@@ -36,6 +36,7 @@ pub struct Backbone {
     replicas: Option<usize>,
     batch_signatures: bool,
     domain: Option<String>,
+    ages: BTreeMap<RealmId, Duration>,
     keep_bytes: Option<u64>,
     waits: bool,
     health: Health,
@@ -58,6 +59,7 @@ impl Backbone {
             replicas: None,
             batch_signatures: false,
             domain: None,
+            ages: BTreeMap::new(),
             keep_bytes: None,
             waits: false,
             health: Health::default(),
@@ -68,6 +70,14 @@ impl Backbone {
     pub fn realm(mut self, realm: RealmId) -> Self {
         self.realms.insert(realm);
         self
+    }
+
+    /// Adds a realm whose stream keeps its entries for `age`, and serves its history.
+    ///
+    /// The station also sets this age on an existing stream. It must be at least 1 s.
+    pub fn keep(mut self, realm: RealmId, age: Duration) -> Self {
+        self.ages.insert(realm, age);
+        self.realm(realm)
     }
 
     /// Names the backbone: 1 to 64 characters from `a`-`z`, `0`-`9` and `-`. Default `default`.
@@ -172,6 +182,8 @@ impl Backbone {
             "a backbone's name must have 1 to 64 characters from a-z, 0-9 and -"
         } else if self.replicas.is_some_and(|count| !(1..=5).contains(&count)) {
             "a backbone must have 1 to 5 replicas"
+        } else if self.ages.values().any(|age| *age < Duration::from_secs(1)) {
+            "a backbone must keep a realm for at least 1 s"
         } else if self.keep_bytes.is_some_and(|bytes| bytes < MIN_KEEP_BYTES) {
             "a backbone must keep at least 1 MiB of each realm"
         } else if self.domain.as_deref().is_some_and(|name| !is_token(name)) {
@@ -209,7 +221,8 @@ impl Backbone {
         let open = |wanted| Stream::open(&api, wanted, self.waits);
         let (mut logs, mut max_entry) = (BTreeMap::new(), usize::MAX);
         for realm in &self.realms {
-            let (stream, max_message) = open(layout.log(*realm)).await?;
+            let (stream, max_message) =
+                open(layout.log(*realm, self.ages.get(realm).copied())).await?;
             max_entry = max_entry.min(max_message);
             logs.insert(*realm, stream);
         }
@@ -219,10 +232,13 @@ impl Backbone {
         ];
 
         let station = station.configure(|config| {
-            config
-                .backbone(&layout.name, self.realms, max_entry)
-                .batch_signatures(self.batch_signatures)
-                .store_records(true)
+            let ages = self.ages.iter();
+            ages.fold(config, |config, (realm, age)| {
+                config.keep_on_backbone(*realm, *age)
+            })
+            .backbone(&layout.name, self.realms, max_entry)
+            .batch_signatures(self.batch_signatures)
+            .store_records(true)
         });
         let server = station.start().await.map_err(BackboneError::Station)?;
         let station = server.handle();

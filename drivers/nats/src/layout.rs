@@ -30,18 +30,22 @@ pub(crate) struct Layout {
 #[derive(Debug)]
 pub(crate) struct Wanted {
     pub(crate) config: Config,
+    /// The age that an existing stream must get too.
+    pub(crate) age: Option<Duration>,
     layout: Layout,
     holds_records: bool,
 }
 
 impl Layout {
-    pub(crate) fn log(&self, realm: RealmId) -> Wanted {
+    /// `age` is the one that the settings name.
+    pub(crate) fn log(&self, realm: RealmId, age: Option<Duration>) -> Wanted {
         let suffix = if self.batch_signatures {
             BATCH_SUFFIX
         } else {
             ""
         };
-        let mut log = self.stream(&format!("log.{realm}"), LOG_AGE, suffix);
+        let mut log = self.stream(&format!("log.{realm}"), age.unwrap_or(LOG_AGE), suffix);
+        log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;
         log
@@ -69,6 +73,7 @@ impl Layout {
         Wanted {
             config,
             layout: self.clone(),
+            age: None,
             holds_records: true,
         }
     }

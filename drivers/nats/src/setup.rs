@@ -1,5 +1,7 @@
 //! Finds or creates a stream, and brings it in line with the settings.
 
+use std::time::Duration;
+
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{Config, Info};
 use serde_json::{Value, json};
@@ -68,14 +70,23 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
     let Config {
         name, max_bytes, ..
     } = &wanted.config;
-    if *max_bytes <= 0 || *max_bytes == found.config.max_bytes {
+    let max_bytes = Some(*max_bytes).filter(|bytes| *bytes > 0 && *bytes != found.config.max_bytes);
+    let age = wanted.age.filter(|age| *age != found.config.max_age);
+    if max_bytes.is_none() && age.is_none() {
         return Ok(found);
     }
     // The typed configuration would drop the fields of newer servers.
     let info = api.request::<Value>(format!("STREAM.INFO.{name}"), &Value::Null);
     let mut config = info.await?["config"].clone();
     if let Some(fields) = config.as_object_mut() {
-        fields.insert("max_bytes".into(), json!(max_bytes));
+        fields.extend(max_bytes.map(|bytes| ("max_bytes".into(), json!(bytes))));
+        if let Some(age) = age {
+            let nanos = |time: Duration| json!(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+            // JetStream refuses a duplicate window that is longer than the age.
+            let window = found.config.duplicate_window.min(age);
+            fields.insert("max_age".into(), nanos(age));
+            fields.insert("duplicate_window".into(), nanos(window));
+        }
     }
     api.request(format!("STREAM.UPDATE.{name}"), &config).await
 }

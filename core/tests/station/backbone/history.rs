@@ -86,7 +86,13 @@ fn live_traffic_follows_a_replay_without_a_hole_or_a_repeat() {
     let mut cluster = kept(1);
     cluster.run(2000);
     cluster.publish(100);
-    let reader = cluster.reader(&[2], open().history(Start::Oldest).on_full(OnFull::Pause).queue_capacity(4));
+    let reader = cluster.reader(
+        &[2],
+        open()
+            .history(Start::Oldest)
+            .on_full(OnFull::Pause)
+            .queue_capacity(4),
+    );
     let mut items = Vec::new();
     for _ in 0..100 {
         cluster.publish(1);

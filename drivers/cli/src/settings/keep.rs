@@ -18,8 +18,8 @@ const MIN_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct KeepSettings {
-    /// Store a realm's publications in the --data folder, such as demo or demo=7d; repeatable
-    /// [default age: 24h]
+    /// Store a realm's publications in the --data folder or on the backbone, such as demo or
+    /// demo=7d; repeatable [default age: 24h]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     keep: Vec<Kept>,
     /// The size at which a kept realm removes its oldest entries [default: 4GiB, and no limit on

@@ -169,8 +169,6 @@ impl StationPart {
             None
         } else if !self.peers.is_empty() || self.mesh_name.is_some() {
             Some("a backbone replaces the mesh. remove the peers and the mesh name")
-        } else if !self.keep.is_empty() {
-            Some("a backbone stores the publications itself. remove the keep setting")
         } else {
             let data = self.admission.data.as_ref();
             data.map(|_| "a backbone stores the records itself. remove the data folder setting")

@@ -23,11 +23,9 @@ const KEY_FILE: &str = "station.key";
 /// Returns the station's key file. A station that keeps a realm needs a lasting node id, so without
 /// `--key` this creates a key in the data folder.
 pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failure> {
-    if settings.keep.is_empty() {
+    // The positions of a backbone do not depend on a station's id.
+    if settings.keep.is_empty() || settings.backbone.is_requested() {
         return Ok(settings.key.clone());
-    }
-    if let Some(why) = settings.backbone_conflict() {
-        return Err(Failure::usage(format!("cannot keep a realm: {why}")));
     }
     let folder = settings.admission.data.as_ref().ok_or_else(|| {
         Failure::usage("cannot keep a realm without a data folder. add --data DIR")
@@ -82,7 +80,7 @@ async fn start_on_backbone(
             "no server is named. add --backbone nats://HOST:PORT",
         ));
     }
-    if settings.realms.is_empty() {
+    if settings.realms.is_empty() && station.keep.is_empty() {
         return Err(refuse("no realm is named. add --backbone-realm NAME"));
     }
     if let Some(why) = station.backbone_conflict() {
@@ -92,6 +90,9 @@ async fn start_on_backbone(
         let mut backbone = settings.build()?.wait_for_nats(true).report_to(health);
         if let Some(bytes) = station.keep.bytes() {
             backbone = backbone.keep_bytes(bytes);
+        }
+        for (name, retention) in station.keep.realms() {
+            backbone = backbone.keep(RealmId::of_name(name), retention.age);
         }
         backbone.start(builder).await
     };

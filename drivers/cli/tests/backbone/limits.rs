@@ -190,9 +190,7 @@ async fn a_full_store_refuses_publications_and_serves_reads_until_it_has_room() 
         assert_eq!(read_until(&mut reader, "5").await, "resumed 3 4 5");
     }
 
-    drop(late);
-    nats.edit(&log_stream(), |config| config.max_bytes = 2 << 20)
-        .await;
+    let _limited = nats.station(&["--keep-bytes=2MiB"]);
     station.reports("200 OK");
     assert_eq!(publish_lines(&station, &[], "hello").0, 0);
 }

@@ -8,6 +8,7 @@ mod common;
 
 mod access;
 mod cluster;
+mod history;
 mod leaves;
 mod limits;
 mod nats;
