@@ -57,7 +57,7 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
         assert_eq!(number(&fact(&mut full)), n);
     }
     // A driver retries the link when a reader finds its queue empty.
-    assert!(full.next(Duration::ZERO).is_none());
+    assert!(paused.next(Duration::ZERO).is_none());
     until("the link runs again", || creditless.has_pong());
     drop((lonely, closed, streams, silent));
 }

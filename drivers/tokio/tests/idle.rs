@@ -67,7 +67,7 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
         assert_eq!(number(&fact(&mut full).await), n);
     }
     // A driver retries the link when a reader finds its queue empty.
-    let polled = tokio::time::timeout(Duration::from_millis(10), full.next());
+    let polled = tokio::time::timeout(Duration::from_millis(10), paused.next());
     assert!(polled.await.is_err());
     until("the link runs again", || creditless.has_pong());
     drop((lonely, closed, streams));
