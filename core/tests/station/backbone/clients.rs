@@ -143,6 +143,7 @@ fn a_station_that_missed_a_rollback_learns_of_it_from_the_log() {
     }
     cluster.run(10_000);
     cluster.drivers[2] = late_driver;
+    cluster.run(100);
     let (resumed, new) = (cluster.reader(&[2], resume), cluster.reader(&[2], open()));
     assert_eq!(words(&cluster.items(resumed)), ["resumed", "gap"]);
     assert_eq!(words(&cluster.items(new)), [""; 0]);
