@@ -6,7 +6,9 @@ use futures_util::{StreamExt, stream};
 use tidings::{Outcome, Publish, RealmId};
 use tidings_tokio::Node;
 
-use crate::checks::{assert_complete, kept, losses, publish, replay, start};
+use crate::checks::{
+    assert_complete, assert_no_loss_reported, kept, losses, publish, replay, start,
+};
 use crate::common::{folder, wait_until};
 use crate::party::Signal;
 use crate::pipeline::{Layout, Pipeline, Tally};
@@ -52,7 +54,9 @@ fn resume_after_three_days(is_sealed: bool) -> Option<Tally> {
     }
     pipeline.start_subscriber();
     publish(&mut pipeline, 400..500);
-    pipeline.output.wait_for(499);
+    for last in [199, 299, 399, 499] {
+        pipeline.output.wait_for(last);
+    }
     Some(pipeline.stop())
 }
 
@@ -67,7 +71,11 @@ fn a_subscriber_resumes_after_three_days_without_a_gap() {
 #[test]
 fn a_key_file_opens_what_was_sealed_three_days_ago() {
     if let Some(tally) = resume_after_three_days(true) {
-        assert_complete(&tally);
+        // Each run of `pub` is a publisher of its own, whose facts wait for their own key.
+        let mut numbers = tally.received.numbers.clone();
+        numbers.sort_by_key(|number| number / 100);
+        assert_eq!(numbers, Vec::from_iter(0..500));
+        assert_no_loss_reported(&tally);
         assert_eq!((tally.received.historic, tally.received.sealed), (300, 500));
     }
 }
