@@ -99,7 +99,8 @@ impl Site {
         let expected = format!("connected to {peers} of 2 peers");
         wait_until(|| {
             let log = fs::read_to_string(self.folder.join("log")).unwrap();
-            log.lines().rfind(|line| line.starts_with("connected to")) == Some(&expected)
+            let last = log.lines().rfind(|line| line.contains("connected to"));
+            last.is_some_and(|line| line.ends_with(&expected))
         });
     }
 
