@@ -14,7 +14,7 @@ mod verify;
 
 pub use keys::{KeyError, PublicKey, SecretKey, SignError, Signer};
 #[cfg(feature = "alloc")]
-pub(crate) use multi_hash::MultiHasher;
+pub(crate) use multi_hash::hash_all;
 pub use profile::Profile;
 pub use seal::{OpenError, PeriodKey, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey};
 #[cfg(feature = "aes-gcm")]

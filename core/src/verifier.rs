@@ -53,6 +53,10 @@ pub(crate) struct Verifier {
     /// Allocated with the first valid batch.
     roots: RootCache<Vec<RootSlot>>,
     paths: PathMemo,
+    /// The last invalid batch signature, and the last decoded key that is not cached. A short
+    /// forged run would otherwise cost a check for each member.
+    forged: Option<SignedRoot>,
+    stranger: Option<([u8; 32], Option<PublicKey>)>,
 }
 
 impl Verifier {
@@ -63,6 +67,8 @@ impl Verifier {
             keys,
             roots: RootCache::default(),
             paths: PathMemo::default(),
+            forged: None,
+            stranger: None,
         }
     }
 
@@ -88,12 +94,17 @@ impl Verifier {
         let Some(root) = self.signed_root(publication, hash) else {
             return self.verify_with(publication, |key| publication.verify(key));
         };
-        let known = self.has_root(&root);
-        self.verify_with(publication, |key| known || root.verify(key))?;
-        if !known {
-            self.cache_root(root);
+        if self.has_root(&root) {
+            return self.verify_with(publication, |_| true);
         }
-        Ok(())
+        let is_forged = self.forged == Some(root);
+        let verdict = self.verify_with(publication, |key| !is_forged && root.verify(key));
+        match verdict {
+            Ok(()) => self.cache_root(root),
+            Err(ObjectFault::SignatureInvalid) => self.forged = Some(root),
+            Err(_) => {}
+        }
+        verdict
     }
 
     /// Computes the root of a batch-signed publication, which is not verified yet.
@@ -136,15 +147,24 @@ impl Verifier {
             };
         }
         // WIRE.md section 6 requires checking the form before the id.
-        let key = PublicKey::decode(self.profile, publication.key)
-            .map_err(|_| ObjectFault::BadKeyForm)?;
+        self.stranger.take_if(|(bytes, _)| bytes != publication.key);
+        let decode = || {
+            (
+                *publication.key,
+                PublicKey::decode(self.profile, publication.key).ok(),
+            )
+        };
+        let (_, key) = self.stranger.get_or_insert_with(decode);
+        let key = key.as_ref().ok_or(ObjectFault::BadKeyForm)?;
         if key.node_id() != publication.publisher {
             return Err(ObjectFault::KeyIdMismatch);
         }
-        if !is_valid(&key) {
+        if !is_valid(key) {
             return Err(ObjectFault::SignatureInvalid);
         }
-        self.cache(key);
+        if let Some((_, Some(key))) = self.stranger.take() {
+            self.cache(key);
+        }
         Ok(())
     }
 

@@ -11,42 +11,38 @@ mod fields;
 mod frames;
 mod framing;
 mod freshness;
-#[cfg(feature = "alloc")]
-mod lookahead;
 pub mod object;
 #[cfg(feature = "alloc")]
 mod payload;
 #[cfg(feature = "alloc")]
 mod positions;
 mod publication;
+#[cfg(feature = "alloc")]
+mod run;
 
 pub use batch::{BatchProof, MAX_BATCH, MAX_BATCH_OVERHEAD, RootCache, RootSlot};
 #[cfg(feature = "alloc")]
 pub use batch::{BatchTree, SignedBatch};
 #[cfg(feature = "alloc")]
-pub(crate) use batch::{PathMemo, SignedRoot};
+pub(crate) use batch::{PathMemo, Proof, SignedRoot};
 pub(crate) use fields::MAX_UNREPORTED;
-#[cfg(feature = "alloc")]
-pub(crate) use frames::plain_event;
 pub use frames::{
     Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
     Goodbye, Hello, History, Interest, InterestAck, InterestEntries, InterestEntry, MAX_DETAIL,
-    Opener, Pace, Phase, Position, Progress, Publish, Published, PutRecord, RecordStored, Records,
-    Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, SubscribePaced, Subscribed, VERSION,
-    Via,
+    Opener, Pace, Phase, Position, Progress, Publish, Published, PublishedRun, PutRecord,
+    RecordStored, Records, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, SubscribePaced,
+    Subscribed, VERSION, Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,
     MIN_MAX_FRAME, PREFIX, next_frame,
 };
 #[cfg(feature = "alloc")]
-pub(crate) use framing::{EVENT_REST, EventStart, event_rest, whole_frame};
+pub(crate) use framing::{EVENT_REST, EventStart, event_rest, max_object};
 #[cfg(feature = "alloc")]
 pub use framing::{begin_frame, end_frame, event_head, publish_head};
 pub(crate) use freshness::Freshness;
 pub use freshness::SKEW_MS;
-#[cfg(feature = "alloc")]
-pub(crate) use lookahead::Lookahead;
 pub use object::Object;
 #[cfg(feature = "alloc")]
 pub(crate) use payload::from_checked;
@@ -57,6 +53,10 @@ pub use payload::{
 #[cfg(feature = "alloc")]
 pub use positions::{LanePosition, Positions, PositionsFault, StationPosition};
 pub use publication::{Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Publication, Sealed};
+#[cfg(feature = "alloc")]
+pub use run::Run;
+#[cfg(feature = "alloc")]
+pub(crate) use run::{Identity, RunWriter};
 
 #[doc(hidden)]
 pub use crate::deprecated::Split;

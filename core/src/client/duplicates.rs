@@ -22,7 +22,7 @@ use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::{Freshness, Lookahead, NUMBER_LIMIT, Object, Publication};
+use crate::wire::{Freshness, Identity, NUMBER_LIMIT, Object, Publication};
 
 /// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
 const BURST_TIME: Duration = Duration::from_secs(5);
@@ -97,23 +97,26 @@ impl Duplicates {
         }
     }
 
-    /// Rejects the copies that can be recognised without parsing the publication.
+    /// Loads the table's entries for publications that are about to be checked.
+    pub(super) fn prefetch<'a>(&self, key: &[u8; 32], next: impl Iterator<Item = Identity<'a>>) {
+        self.dedup.prefetch(key, next);
+    }
+
+    /// Rejects the copies that can be recognised without parsing the publication. `hash` is present
+    /// if it is known.
     #[inline]
     pub(super) fn check_unparsed(
         &self,
         freshness: Freshness,
         salt: Salt,
         object: &Object<'_>,
-        ahead: &mut Lookahead<'_>,
+        mut hash: Option<PublicationHash>,
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature_id()?;
         let signature = self.dedup.signature_key(key, &signature).salted(salt.0);
-        let (mut found, mut hash) = (self.dedup.expiry_by_signature(signature), None);
-        if found.is_none() && self.hash_first {
-            let hash = hash.insert(ahead.hash(object.tbs));
-            ahead
-                .neighbours()
-                .for_each(|next| self.dedup.prefetch_id(&salt.id(next)));
+        let mut found = self.dedup.expiry_by_signature(signature);
+        if found.is_none() && (self.hash_first || hash.is_some()) {
+            let hash = hash.get_or_insert_with(|| PublicationHash::of_tbs(object.tbs));
             found = self.dedup.expiry_by_id(&salt.id(hash));
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.

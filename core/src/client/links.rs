@@ -5,6 +5,8 @@ mod window;
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
@@ -19,7 +21,8 @@ use crate::link::dialler::{DialState, Dialler};
 use crate::link::{Binding, LinkSettings};
 use crate::rng::{Entropy, Seed};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, MAX_HEAD, Role, capability, publish_head};
+use crate::wire::capability::{self, RUNS};
+use crate::wire::{Frame, Role, Route, RunWriter, max_object, publish_head};
 use crate::{LinkId, StationRef, Ticket};
 
 #[derive(Debug)]
@@ -39,6 +42,25 @@ pub(super) struct ClientLink {
     queue: VecDeque<QueuedFrame>,
     /// The publications that the driver is writing, each with the byte count at which it ends.
     writing: VecDeque<(u64, Ticket)>,
+}
+
+impl ClientLink {
+    /// Moves as many queued publications as possible into a run, and completes it.
+    fn write_run<'a>(
+        &mut self,
+        out: &mut Vec<u8>,
+        (mut run, route): (RunWriter, Route),
+        signed: impl Fn(Ticket) -> Option<Signed<'a>>,
+    ) {
+        while let Some(&QueuedFrame::Publish(ticket, id)) = self.queue.front()
+            && signed(ticket)
+                .is_some_and(|next| next.route == route && run.push(out, id, next.object))
+        {
+            self.queue.pop_front();
+            self.writing.push_back((0, ticket));
+        }
+        run.finish(out);
+    }
 }
 
 impl PendingOutput for ClientLink {
@@ -70,7 +92,7 @@ impl Links {
         let signer = &config.signer.0;
         let batch = match config.batches {
             Batches::Off => 0,
-            Batches::Accept | Batches::Sign => capability::BATCH,
+            Batches::Accept | Batches::Sign => capability::BATCH | RUNS,
         };
         let resend = config.resend_for.map_or(0, |_| capability::RESEND);
         let settings = LinkSettings {
@@ -143,10 +165,10 @@ impl Links {
         Ok(false)
     }
 
-    /// The maximum length of an incoming frame. `None` during the handshake.
-    pub(super) fn max_frame(&self, link: LinkId) -> Option<u32> {
-        let link = &self.connections.get(link)?.link;
-        link.is_up().then(|| link.frame_cap())
+    /// Whether the handshake of a link is complete.
+    pub(super) fn is_established(&self, link: LinkId) -> bool {
+        let connection = self.connections.get(link);
+        connection.is_some_and(|connection| connection.link.is_up())
     }
 
     /// Ends a link and discards its queue. Returns `None` if the link had already ended.
@@ -232,7 +254,7 @@ impl Links {
         &mut self,
         link: LinkId,
         out: &mut Vec<u8>,
-        signed: impl FnOnce(Ticket) -> Option<Signed<'a>>,
+        signed: impl Fn(Ticket) -> Option<Signed<'a>>,
     ) -> Option<Transmit> {
         let connection = self.connections.get_mut(link)?;
         let (start, mut body) = (out.len(), None);
@@ -245,10 +267,23 @@ impl Links {
                 }
                 Some(QueuedFrame::Publish(ticket, id)) => {
                     let Signed { object, route } = signed(ticket)?;
-                    publish_head(out, id, route, object.len());
-                    link.handle_queued(out.len() - start + object.len());
-                    state.writing.push_back((link.queued(), ticket));
-                    body = Some(object.clone());
+                    let peer = link.peer().filter(|_| link.capabilities() & RUNS != 0);
+                    let max_len = peer.map(|peer| max_object(peer.max_frame));
+                    let first = state.writing.len();
+                    state.writing.push_back((0, ticket));
+                    match max_len
+                        .and_then(|max| RunWriter::publishes(out, (id, route), object, max))
+                    {
+                        Some(run) => state.write_run(out, (run, route), signed),
+                        None => {
+                            publish_head(out, id, route, object.len());
+                            body = Some(object.clone());
+                        }
+                    }
+                    link.handle_queued(out.len() - start + body.as_ref().map_or(0, Bytes::len));
+                    for (end, _) in state.writing.range_mut(first..) {
+                        *end = link.queued();
+                    }
                 }
                 None => {}
             }
@@ -360,7 +395,7 @@ impl PublishSink for Links {
                 is_overdue,
                 is_unresponsive: is_overdue || self.unresponsive.contains(&station),
                 unanswered: connection.state.unanswered.len(),
-                max_len: (connection.peer()?.max_frame as usize).saturating_sub(MAX_HEAD),
+                max_len: max_object(connection.peer()?.max_frame),
             })
         });
         loads.clear();

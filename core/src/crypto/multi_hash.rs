@@ -8,63 +8,40 @@ use crate::PublicationHash;
 /// The number of messages in one group.
 const WIDTH: usize = 4;
 
-/// Hashes one `tbs` per call, and keeps the hashes of the following ones for later calls.
-///
-/// A kept hash is found by the address and length of its input. The input stays borrowed, so it
-/// cannot have changed.
-#[derive(Debug, Default)]
-pub(crate) struct MultiHasher<'a> {
-    kept: heapless::Vec<(&'a [u8], PublicationHash), { WIDTH - 1 }>,
+type Group = heapless::Vec<PublicationHash, WIDTH>;
+
+/// Returns [`PublicationHash::of_tbs`] of each input.
+pub(crate) fn hash_all<'a>(
+    mut inputs: impl Iterator<Item = &'a [u8]> + Clone,
+) -> impl Iterator<Item = PublicationHash> {
+    let groups = core::iter::from_fn(move || {
+        let first = inputs.next()?;
+        let alone = || Group::from_array([PublicationHash::of_tbs(first)]);
+        let group = hash_group(first, inputs.clone()).unwrap_or_else(alone);
+        inputs.by_ref().take(group.len() - 1).for_each(drop);
+        Some(group)
+    });
+    groups.flatten()
 }
 
-impl<'a> MultiHasher<'a> {
-    /// Returns [`PublicationHash::of_tbs`]. `following` predicts the inputs of the next calls.
-    pub(crate) fn hash(
-        &mut self,
-        tbs: &[u8],
-        following: impl Iterator<Item = &'a [u8]>,
-    ) -> PublicationHash {
-        let kept = self
-            .kept
-            .iter()
-            .find(|(input, _)| core::ptr::eq(*input, tbs));
-        kept.map(|(_, hash)| *hash)
-            .or_else(|| self.hash_group(tbs, following))
-            .unwrap_or_else(|| PublicationHash::of_tbs(tbs))
-    }
+/// Hashes `first` with some of the inputs after it. Returns `None` if it is cheaper alone.
+#[cfg(avx2_hash)]
+fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
+    let simd = fearless_simd::Level::new().as_avx2()?;
+    // A group costs as much as hashing its longest member twice, so it needs three members of
+    // similar length.
+    let is_similar = |next: &&[u8]| next.len().abs_diff(first.len()) <= first.len() / 2;
+    let mut similar = following.take_while(is_similar);
+    let (second, third, fourth) = (similar.next()?, similar.next()?, similar.next());
+    let digests = avx2::digests(simd, [first, second, third, fourth.unwrap_or_default()]);
+    let mut group = Group::from_array(digests.map(PublicationHash::new));
+    group.truncate(WIDTH - usize::from(fourth.is_none()));
+    Some(group)
+}
 
-    /// The hashes that the last group computed in advance.
-    pub(crate) fn kept(&self) -> impl Iterator<Item = &PublicationHash> {
-        self.kept.iter().map(|(_, hash)| hash)
-    }
-
-    /// Returns `None` if hashing `first` alone is cheaper.
-    #[cfg(avx2_hash)]
-    fn hash_group(
-        &mut self,
-        first: &[u8],
-        following: impl Iterator<Item = &'a [u8]>,
-    ) -> Option<PublicationHash> {
-        let simd = fearless_simd::Level::new().as_avx2()?;
-        // A group costs as much as hashing its longest member twice, so it needs three members of
-        // similar length. This also limits the cost of a wrong prediction.
-        let is_similar = |next: &&[u8]| next.len().abs_diff(first.len()) <= first.len() / 2;
-        let mut similar = following.take_while(is_similar);
-        let others = [
-            similar.next()?,
-            similar.next()?,
-            similar.next().unwrap_or_default(),
-        ];
-        let digests = avx2::digests(simd, [first, others[0], others[1], others[2]]);
-        let [hash, hashes @ ..] = digests.map(PublicationHash::new);
-        self.kept = others.into_iter().zip(hashes).collect();
-        Some(hash)
-    }
-
-    #[cfg(not(avx2_hash))]
-    fn hash_group(&self, _: &[u8], _: impl Iterator<Item = &'a [u8]>) -> Option<PublicationHash> {
-        None
-    }
+#[cfg(not(avx2_hash))]
+fn hash_group<'a>(_: &[u8], _: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
+    None
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A [`Connection`] adds framing, a priority output queue and read pausing to a [`Link`].
 //! [`Connections`] holds all connections of one client or station, with their deadlines.
 
+mod runs;
 mod table;
 
 use alloc::vec::Vec;
@@ -15,7 +16,7 @@ use crate::crypto::Signer;
 use crate::error::LinkError;
 use crate::link::{HandshakeStep, Link, Peer};
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{Frame, FrameSplit, Goodbye, next_frame};
+use crate::wire::{Frame, FrameSplit, Goodbye, MAX_BATCH, PublishedRun, capability, next_frame};
 
 /// The largest capacity that an empty priority queue retains, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;
@@ -77,7 +78,11 @@ pub(crate) struct Connection<T> {
     pub(crate) state: T,
     /// Frames that precede all other output: the handshake, answers, probes and the `goodbye`.
     priority_out: Vec<u8>,
-    /// The number of answers in `priority_out`.
+    /// Acceptances that follow `priority_out`. Further ones may still join them.
+    accepted: Option<PublishedRun>,
+    /// How many frames of the run at the front of the input have been handled.
+    run_handled: u8,
+    /// The number of answers in `priority_out` and `accepted`.
     queued_answers: usize,
     /// Whether the driver has received `Ready` and has not drained the output yet.
     ready: bool,
@@ -103,6 +108,8 @@ impl<T> Connection<T> {
             link,
             state,
             priority_out: Vec::new(),
+            accepted: None,
+            run_handled: 0,
             queued_answers: 0,
             ready: false,
             was_established: false,
@@ -222,15 +229,55 @@ impl<T> Connection<T> {
     /// Queues an answer ahead of the owner's other output.
     pub(crate) fn answer(&mut self, frame: &Frame<'_>) {
         if !self.closed {
-            let before = self.priority_out.len();
-            frame.encode_framed(&mut self.priority_out);
-            self.link.handle_queued(self.priority_out.len() - before);
+            self.queue_accepted();
+            self.queue(frame);
             self.queued_answers += 1;
         }
     }
 
+    /// Queues the answer to a `publish` that is not refused.
+    #[inline]
+    pub(crate) fn accept_publish(&mut self, id: u64, subscribers: u64) {
+        if let Some(run) = &mut self.accepted
+            && (run.id + u64::from(run.count), run.subscribers) == (id, subscribers)
+            && usize::from(run.count) < MAX_BATCH
+            && self.link.capabilities() & capability::RUNS != 0
+        {
+            run.count += 1;
+        } else if !self.closed {
+            self.queue_accepted();
+            self.accepted = Some(PublishedRun {
+                id,
+                count: 1,
+                subscribers,
+            });
+            self.queued_answers += 1;
+        }
+    }
+
+    #[inline]
+    fn queue_accepted(&mut self) {
+        match self.accepted.take() {
+            Some(run) if run.count == 1 => self.queue(&Frame::Published(run.first())),
+            Some(run) => self.queue(&Frame::PublishedRun(run)),
+            None => {}
+        }
+    }
+
+    fn queue(&mut self, frame: &Frame<'_>) {
+        let before = self.priority_out.len();
+        frame.encode_framed(&mut self.priority_out);
+        self.link.handle_queued(self.priority_out.len() - before);
+    }
+
+    /// Whether the driver has written everything that was queued here.
+    pub(crate) fn is_written(&self) -> bool {
+        self.accepted.is_none() && self.link.written() == self.link.queued()
+    }
+
     /// Queues the handshake frames and probes that the link has ready.
     fn queue_link_frames(&mut self) {
+        self.queue_accepted();
         while self.link.poll_transmit(&mut self.priority_out) {}
     }
 
@@ -249,6 +296,7 @@ impl<T> Connection<T> {
     /// [`Link::handle_queued`].
     #[inline]
     pub(crate) fn take_priority(&mut self, out: &mut Vec<u8>) -> bool {
+        self.queue_accepted();
         if self.priority_out.is_empty() {
             return false;
         }
@@ -262,6 +310,7 @@ impl<T> Connection<T> {
 
     /// Marks the connection as closed and queues its last frame.
     fn close(&mut self, ending: Ending) {
+        self.queue_accepted();
         let detail = match ending {
             Ending::Local(_) => self.link.is_up().then_some(""),
             Ending::Error(error) => {
@@ -305,7 +354,8 @@ impl<T: PendingOutput> Connection<T> {
     /// Whether the driver needs a `Ready` for this connection. The caller must then queue one.
     #[inline]
     pub(crate) fn needs_ready(&mut self) -> bool {
-        let needed = !self.ready && (self.state.has_output() || !self.priority_out.is_empty());
+        let has_priority = self.accepted.is_some() || !self.priority_out.is_empty();
+        let needed = !self.ready && (has_priority || self.state.has_output());
         self.ready |= needed;
         needed
     }

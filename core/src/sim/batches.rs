@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::generate::{Draw, rng};
 use super::run::Run;
 use crate::Batches;
-use crate::wire::{Event, Frame, Object, Phase};
+use crate::wire::{Event, Frame, Object};
 
 /// One event in this many is preceded by a forged copy.
 const FORGE_EVERY: u64 = 3;
@@ -43,8 +43,8 @@ impl Run {
 }
 
 /// For some batch-signed events, returns a frame with a copy whose path is corrupted.
-pub(super) fn forged_copy(body: &[u8]) -> Option<Vec<u8>> {
-    let Ok(Frame::Event(event)) = Frame::decode(body, Phase::Established) else {
+pub(super) fn forged_copy(frame: &Frame<'_>) -> Option<Vec<u8>> {
+    let Frame::Event(event) = *frame else {
         return None;
     };
     if !event.offset.is_multiple_of(FORGE_EVERY)

@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::frame_log::Record;
+use super::frame_log::{FrameSummary, Record};
 use crate::pump::LinkIo;
 use crate::{Duration, Instant, Rng, StationRef};
 
@@ -80,6 +80,19 @@ pub(super) struct Pipe {
 }
 
 impl Pipe {
+    /// Records a written frame of `length` bytes, with a note for each frame that it stands for.
+    pub(super) fn record(&mut self, written: Instant, length: usize, notes: &[FrameSummary]) {
+        self.written += length as u64;
+        let end = self.written;
+        self.records
+            .extend((0..).zip(notes).map(|(member, &note)| Record {
+                end,
+                member,
+                written,
+                note,
+            }));
+    }
+
     /// Bytes that were sent and not read.
     pub(super) fn bytes(&self) -> usize {
         self.bytes

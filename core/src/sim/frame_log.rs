@@ -4,7 +4,9 @@ use super::group_keys::plain_of;
 use super::plan::Topics;
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use crate::crypto::Profile;
-use crate::wire::{Body, CreditLimits, Frame, Pace, Publication, ResumeOutcome, Subscribe};
+use crate::wire::{
+    Body, CreditLimits, Frame, MAX_MAX_FRAME, Pace, Publication, ResumeOutcome, Run, Subscribe,
+};
 use crate::{Instant, SubscriptionId, WallMs};
 
 /// The fields of a frame that the checkers need.
@@ -98,6 +100,8 @@ pub(super) struct Fact {
 pub(super) struct Record {
     /// The pipe's byte offset at the end of the frame.
     pub(super) end: u64,
+    /// The position in its run, or 0.
+    pub(super) member: u8,
     pub(super) written: Instant,
     pub(super) note: FrameSummary,
 }
@@ -130,11 +134,16 @@ pub(super) fn payload_of(number: u32, size: usize) -> alloc::vec::Vec<u8> {
     payload
 }
 
-/// Summarises a frame body.
-pub(super) fn summarize(body: &[u8], profile: Profile, topics: &Topics) -> FrameSummary {
-    let Ok(frame) = Frame::decode_with(body, u64::MAX) else {
-        return FrameSummary::Handshake;
-    };
+/// Decodes a body into its frame, or into those for which it stands. A handshake frame has none.
+pub(super) fn frames<'a>(body: &'a [u8], run: &'a mut Run) -> alloc::vec::Vec<Frame<'a>> {
+    match Frame::decode_with(body, u64::MAX) {
+        Ok(frame) if run.expand(&frame, MAX_MAX_FRAME) == Ok(true) => run.frames().collect(),
+        frame => frame.into_iter().collect(),
+    }
+}
+
+/// Summarises a frame that is not a run.
+pub(super) fn summarize(frame: Frame<'_>, profile: Profile, topics: &Topics) -> FrameSummary {
     let subscribe = |s: &Subscribe<'_>, paced| FrameSummary::Subscribe {
         id: s.id,
         filter: topics.filter_number(s.filter),

@@ -288,7 +288,7 @@ impl StationConfig {
         capability::RECORDS
             | capability::CALLS
             | bit(self.has_credit, capability::CREDIT)
-            | bit(self.batch_signatures, capability::BATCH)
+            | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
             | bit(
                 self.kept.len() + self.history.len() > 0,

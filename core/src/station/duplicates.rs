@@ -7,16 +7,17 @@
 //!   sequence. Fast streams therefore never fill it.
 //! - A full table also evicts entries in a contiguous range of numbers.
 
+use alloc::string::String;
 use core::num::NonZeroU64;
 
 use super::types::{SequenceKey, sequence_key};
-use crate::PublicationHash;
 use crate::collections::interner::{self, Interner};
 use crate::inbound::dedup::{DedupFull, EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
 use crate::limits::MemoryReport;
 use crate::rng::Rng;
 use crate::time::Now;
-use crate::wire::{Lookahead, NUMBER_LIMIT, Publication, Via};
+use crate::wire::{Identity, NUMBER_LIMIT, Publication, Via};
+use crate::{NodeId, PublicationHash, RealmId};
 
 /// The most sequences whose range is tracked.
 const MAX_SEQUENCES: usize = 1 << 16;
@@ -99,10 +100,32 @@ pub(super) struct Fingerprint {
     sequence: u32,
 }
 
+/// The key of the latest sequence, which saves a hash for most members of a run.
+#[derive(Debug, Default)]
+struct LastSequence {
+    fields: Option<(NodeId, RealmId, Option<u64>, bool)>,
+    topic: String,
+    key: SequenceKey,
+}
+
+impl LastSequence {
+    #[inline]
+    fn key_of(&mut self, next: &Publication<'_>) -> SequenceKey {
+        let fields = Some((next.publisher, next.realm, next.epoch, next.one));
+        if self.fields != fields || self.topic != next.topic {
+            (self.fields, self.key) = (fields, sequence_key(next));
+            self.topic.clear();
+            self.topic.push_str(next.topic);
+        }
+        self.key
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Duplicates {
     entries: HeapDedup,
     ranges: Interner<SequenceKey, AdmittedRange>,
+    last_sequence: LastSequence,
     inserted: u64,
 }
 
@@ -111,8 +134,18 @@ impl Duplicates {
         Self {
             entries: HeapDedup::with_capacity(capacity, SHARES, rng),
             ranges: Interner::new(MAX_SEQUENCES, rng),
+            last_sequence: LastSequence::default(),
             inserted: 0,
         }
+    }
+
+    /// Loads the table's entries for publications that are about to be checked.
+    pub(super) fn prefetch<'a>(
+        &self,
+        publisher: &[u8; 32],
+        next: impl Iterator<Item = Identity<'a>>,
+    ) {
+        self.entries.prefetch(publisher, next);
     }
 
     /// Looks up a publication.
@@ -123,7 +156,6 @@ impl Duplicates {
         &mut self,
         now: Now,
         publication: &Publication<'_>,
-        ahead: &mut Lookahead<'_>,
         verify: impl FnOnce(&PublicationHash) -> Result<(), E>,
     ) -> Result<Lookup, E> {
         let publisher = publication.publisher.as_bytes();
@@ -140,14 +172,14 @@ impl Duplicates {
         if let Some(entry) = self.entries.check_signature(signature) {
             return Ok(copy(entry));
         }
-        let hash = ahead.hash(publication.tbs);
+        let hash = publication.hash();
         if let Some(entry) = self.entries.check(&hash) {
             return Ok(copy(entry));
         }
         verify(&hash)?;
         // Without an epoch, a restart would look like a copy. Such sequences get no range.
         let sequence = publication.epoch.map_or(interner::NONE, |_| {
-            let key = sequence_key(publication);
+            let key = self.last_sequence.key_of(publication);
             self.ranges.tag(now, key, publication.expires_at())
         });
         if self.ranges.may_be_copy(sequence, publication.seq)

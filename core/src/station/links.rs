@@ -11,7 +11,7 @@ use self::read_budget::ReadBudget;
 use super::config::StationConfig;
 use super::cursor::Cursor;
 use super::round_robin::RoundRobin;
-use super::types::{CursorId, PeerLinks, Queue, Rejection};
+use super::types::{CursorId, EventReader, PeerLinks, Queue, Rejection};
 use crate::action::{Action, Intake, Transmit};
 use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
@@ -24,7 +24,7 @@ use crate::link::connection::{
 };
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, MAX_HEAD, Published, Role, Via, capability, event_head};
+use crate::wire::{Frame, Published, Role, Via, capability, event_head, max_object};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station's state for one link.
@@ -38,6 +38,8 @@ pub(super) struct LinkState {
     pub(super) last_log_id: u64,
     /// The longest object that fits into an event for this peer, in bytes.
     pub(super) max_object: usize,
+    /// Whether both ends have the capability `runs`.
+    has_runs: bool,
     /// The number of publications that have not been answered.
     pub(super) unanswered: usize,
     /// Queued anycast publications, each with the id of its subscription.
@@ -56,6 +58,15 @@ pub(super) struct LinkState {
     pub(super) feed_ready: bool,
     /// Why this side refused another station. The wire carries only a coarse code.
     refusal: Option<&'static str>,
+}
+
+impl LinkState {
+    pub(super) fn reader(&self) -> EventReader {
+        EventReader {
+            max_object: self.max_object,
+            has_runs: self.has_runs,
+        }
+    }
 }
 
 impl PendingOutput for LinkState {
@@ -188,7 +199,8 @@ impl Links {
             && connection.handshake(now, body, signer, admit)?
             && let Some(peer) = connection.peer()
         {
-            connection.state.max_object = (peer.max_frame as usize).saturating_sub(MAX_HEAD);
+            connection.state.max_object = max_object(peer.max_frame);
+            connection.state.has_runs = connection.link.capabilities() & capability::RUNS != 0;
         }
         Ok(())
     }
@@ -229,10 +241,13 @@ impl Links {
         }
     }
 
-    /// Completes a handled frame: returns its budget and records its request id.
-    pub(super) fn finish_frame(&mut self, link: LinkId, request_id: Option<u64>) {
+    /// Returns the budget of a frame that has been handled.
+    pub(super) fn finish_frame(&mut self, link: LinkId) {
         self.read_budget.release(link);
-        if let Some((state, id)) = self.state(link).zip(request_id) {
+    }
+
+    pub(super) fn use_request_id(&mut self, link: LinkId, id: u64) {
+        if let Some(state) = self.state(link) {
             state.last_request_id = id;
         }
     }
@@ -292,25 +307,22 @@ impl Links {
         id: u64,
         result: Result<u64, Rejection<PublishRefusal>>,
     ) {
-        self.cancel_publish(link);
-        // A peer closes its link on a code that it does not know.
-        let reason = result.err().map(|rejection| {
-            rejection
-                .reason
-                .for_peer(self.connections.capabilities(link))
-        });
-        let published = Published {
-            id,
-            outcome: match result {
-                Ok(0) => OutcomeCode::NoSubscriber,
-                Ok(_) => OutcomeCode::Routed,
-                Err(_) => OutcomeCode::Refused,
-            },
-            subscribers: result.unwrap_or(0),
-            reason,
-            limit: result.err().and_then(|rejection| rejection.limit),
+        let Some(connection) = self.connections.get_mut(link) else {
+            return;
         };
-        self.answer(link, &Frame::Published(published));
+        connection.state.unanswered -= 1;
+        match result {
+            Ok(subscribers) => connection.accept_publish(id, subscribers),
+            Err(Rejection { reason, limit }) => connection.answer(&Frame::Published(Published {
+                id,
+                outcome: OutcomeCode::Refused,
+                subscribers: 0,
+                // A peer closes its link on a code that it does not know.
+                reason: Some(reason.for_peer(connection.link.capabilities())),
+                limit,
+            })),
+        }
+        self.connections.mark_ready(link, &mut self.actions);
     }
 
     /// Checks the per-link limits for one more subscription.
@@ -474,7 +486,7 @@ impl Links {
     pub(super) fn is_flushed(&self, link: LinkId) -> bool {
         self.connections.get(link).is_some_and(|connection| {
             connection.is_live()
-                && connection.link.written() == connection.link.queued()
+                && connection.is_written()
                 && connection.state.anycasts.is_empty()
                 && connection.state.unanswered == 0
                 && !connection.state.feed_ready

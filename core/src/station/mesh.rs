@@ -25,7 +25,7 @@ use self::feed::Feed;
 use self::peer::Peer;
 use super::config::StationConfig;
 use super::status::PeerStatus;
-use super::types::{FilterKey, Hole, PeerLinks, SubscriberLag, Terms};
+use super::types::{EventReader, FilterKey, Hole, PeerLinks, SubscriberLag, Terms};
 use crate::action::Action;
 use crate::error::LinkError;
 use crate::limits::{MemoryReport, StationLimits};
@@ -320,16 +320,18 @@ impl Mesh {
         }
     }
 
-    /// Writes the next frame of a feed. Returns its publication, and whether more frames follow.
+    /// Writes the next frame of a feed. Returns the number of its events, the bytes that complete
+    /// it, and whether more frames follow.
     pub(super) fn write(
         &mut self,
         station: StationRef,
-        max_object: usize,
+        reader: EventReader,
         out: &mut Vec<u8>,
-    ) -> (Option<Bytes>, bool) {
+    ) -> (u64, Option<Bytes>, bool) {
         self.get_mut(station)
-            .map_or((None, false), |Peer { feed, .. }| {
-                (feed.write(max_object, out), feed.has_output())
+            .map_or((0, None, false), |Peer { feed, .. }| {
+                let (events, body) = feed.write(reader, out);
+                (events, body, feed.has_output())
             })
     }
 

@@ -228,3 +228,11 @@ pub struct RingWarning {
     /// The capacity of the ring, in publications.
     pub capacity: u64,
 }
+
+/// What the other end of a link can read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EventReader {
+    /// The longest object, and the most bytes of all objects in a run.
+    pub(super) max_object: usize,
+    pub(super) has_runs: bool,
+}

@@ -6,12 +6,16 @@
 #[cfg(feature = "alloc")]
 mod memo;
 #[cfg(feature = "alloc")]
+mod partial;
+#[cfg(feature = "alloc")]
 mod tree;
 
 use sha2::{Digest, Sha256};
 
 #[cfg(feature = "alloc")]
 pub(crate) use self::memo::PathMemo;
+#[cfg(feature = "alloc")]
+pub(super) use self::partial::PartialTree;
 #[cfg(feature = "alloc")]
 pub use self::tree::{BatchTree, SignedBatch};
 use super::object::BATCH_LABEL;
@@ -25,9 +29,17 @@ pub const MAX_BATCH: usize = 128;
 // The index, the count, the longest path, and one more byte for the head of `signature`.
 pub const MAX_BATCH_OVERHEAD: usize = 2 + MAX_PATH * size_of::<Node>() + 1;
 
-const MAX_PATH: usize = MAX_BATCH.ilog2() as usize;
+pub(super) const MAX_PATH: usize = MAX_BATCH.ilog2() as usize;
 
-type Node = [u8; 32];
+pub(super) type Node = [u8; 32];
+
+/// The hashes that the receiver of a run has computed for one member. Its signature is unchecked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Proof {
+    pub(crate) hash: PublicationHash,
+    /// The node to which the member's path leads.
+    pub(super) root: Node,
+}
 
 /// The place of a publication in its batch: well formed, not yet verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +58,7 @@ impl<'a> BatchProof<'a> {
         };
         let valid = is_batch_size(count.into())
             && index < count
-            && path.len() == siblings(index.into(), count.into()).count();
+            && path.len() == path_len(index.into(), count.into());
         valid.then_some(Self { index, count, path })
     }
 
@@ -95,6 +107,37 @@ impl<'a> BatchProof<'a> {
             key: *key,
             signature: *signature,
         }
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl<'a> BatchProof<'a> {
+    pub(super) fn new(index: u8, count: u8, path: &'a [Node]) -> Self {
+        Self { index, count, path }
+    }
+
+    pub(super) fn path(&self) -> &'a [Node] {
+        self.path
+    }
+
+    /// The nodes below the level `below` that cover earlier leaves, from left to right.
+    pub(super) fn left_of(&self, below: usize) -> impl Iterator<Item = (usize, &'a Node)> {
+        let nodes: heapless::Vec<_, MAX_PATH> = self.side(true, below).collect();
+        (0..nodes.len())
+            .rev()
+            .filter_map(move |at| nodes.get(at).copied())
+    }
+
+    /// The nodes below the level `below` that cover later leaves, from left to right.
+    pub(super) fn right_of(&self, below: usize) -> impl Iterator<Item = (usize, &'a Node)> {
+        self.side(false, below)
+    }
+
+    fn side(&self, is_left: bool, below: usize) -> impl Iterator<Item = (usize, &'a Node)> {
+        let steps = siblings(self.index.into(), self.count.into()).zip(self.path);
+        steps.filter_map(move |(sibling, node)| {
+            (sibling.is_left == is_left && sibling.level < below).then_some((sibling.level, node))
+        })
     }
 }
 
@@ -179,21 +222,24 @@ struct Sibling {
     /// The position among all nodes, which are numbered level by level from the leaves.
     #[cfg_attr(not(feature = "alloc"), expect(dead_code, reason = "for signing"))]
     position: usize,
+    #[cfg_attr(not(feature = "alloc"), expect(dead_code, reason = "for runs"))]
+    level: usize,
     is_left: bool,
 }
 
 /// Iterates over the path of leaf `index` in a tree of `width` leaves, from the leaf upwards.
 fn siblings(mut index: usize, mut width: usize) -> impl Iterator<Item = Sibling> {
-    let mut level_start = 0;
+    let (mut level, mut level_start) = (0, 0);
     core::iter::from_fn(move || {
         while width > 1 {
             let other = index ^ 1;
             // An odd last node has no sibling and moves up unchanged.
             let sibling = (other < width).then_some(Sibling {
                 position: level_start + other,
+                level,
                 is_left: other < index,
             });
-            level_start += width;
+            (level, level_start) = (level + 1, level_start + width);
             (index, width) = (index / 2, width.div_ceil(2));
             if sibling.is_some() {
                 return sibling;
@@ -203,7 +249,15 @@ fn siblings(mut index: usize, mut width: usize) -> impl Iterator<Item = Sibling>
     })
 }
 
-fn is_batch_size(count: usize) -> bool {
+/// The number of nodes in the path of leaf `index`, which is below `count`.
+#[inline]
+fn path_len(index: usize, count: usize) -> usize {
+    // Above the level at which it meets the last leaf, a leaf has only siblings on its left.
+    let below = usize::BITS - (index ^ (count - 1)).leading_zeros();
+    (below + (index >> below).count_ones()) as usize
+}
+
+pub(super) fn is_batch_size(count: usize) -> bool {
     (2..=MAX_BATCH).contains(&count)
 }
 

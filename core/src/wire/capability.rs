@@ -21,3 +21,5 @@ pub const RESEND: u64 = 1 << 6;
 pub const CREDIT: u64 = 1 << 7;
 /// Requests for the history of a kept realm, and the frames `replayed` and `checkpoint`.
 pub const HISTORY: u64 = 1 << 8;
+/// Frames that stand for several others: `publish_run`, `event_run` and `published_run`.
+pub const RUNS: u64 = 1 << 10;

@@ -1,5 +1,6 @@
 //! Type and range checks for frame fields.
 
+use super::batch::is_batch_size;
 use super::cbor::Value;
 use super::frames::{History, Pace, Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
@@ -56,6 +57,11 @@ pub(super) fn wall(value: Value<'_>) -> Option<WallMs> {
 
 pub(super) fn version_number(value: Value<'_>) -> Option<u8> {
     u8::try_from(id(value)?).ok()
+}
+
+pub(super) fn batch_size(value: Value<'_>) -> Option<u8> {
+    let count = u8::try_from(value.unsigned()?).ok()?;
+    is_batch_size(count.into()).then_some(count)
 }
 
 pub(super) fn max_frame(value: Value<'_>) -> Option<u32> {

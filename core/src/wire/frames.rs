@@ -15,10 +15,9 @@ use crate::{NodeId, RealmId, RunId, WallMs};
 
 #[cfg(feature = "alloc")]
 pub(super) use encode::{
-    event_entries, event_id, event_rest, position as write_position, publish_entries,
+    event_entries, event_id, event_rest, event_run_entries, position as write_position,
+    publish_entries, publish_run_entries,
 };
-#[cfg(feature = "alloc")]
-pub(crate) use frequent::{carried_object, plain_event};
 pub use interest::{InterestEntries, InterestEntry};
 pub use records::{FindRecords, PutRecord, RecordStored, Records};
 
@@ -287,6 +286,34 @@ pub struct Published {
     pub subscribers: u64,
 }
 
+/// Accepts several [`Publish`] frames with consecutive ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PublishedRun {
+    /// The first id.
+    pub id: u64,
+    /// The number of ids, from 2 to 128.
+    pub count: u8,
+    /// The number of matching subscriptions, which is the same for each.
+    pub subscribers: u64,
+}
+
+#[cfg(feature = "alloc")]
+impl PublishedRun {
+    /// The answer to the first id.
+    pub(crate) fn first(&self) -> Published {
+        Published {
+            id: self.id,
+            limit: None,
+            reason: None,
+            outcome: match self.subscribers {
+                0 => OutcomeCode::NoSubscriber,
+                _ => OutcomeCode::Routed,
+            },
+            subscribers: self.subscribers,
+        }
+    }
+}
+
 /// Carries a publication to a subscriber.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event<'a> {
@@ -453,6 +480,23 @@ pub enum Frame<'a> {
     CaughtUp(u64),
     /// The subscription with this id has been sent the history that it asked for.
     Replayed(u64),
+    /// Stands for events of one subscription. `publication` holds the encoded run.
+    EventRun(Event<'a>),
+    /// Stands for several `publish` frames. `publication` holds the encoded run.
+    PublishRun(Publish<'a>),
+    PublishedRun(PublishedRun),
+}
+
+#[cfg(feature = "alloc")]
+impl Frame<'_> {
+    /// Whether the frame stands for others.
+    #[inline]
+    pub(crate) fn is_run(&self) -> bool {
+        matches!(
+            self,
+            Self::EventRun(_) | Self::PublishRun(_) | Self::PublishedRun(_)
+        )
+    }
 }
 
 #[cfg(test)]

@@ -26,6 +26,12 @@ pub const MAX_MAX_FRAME: u32 = 0xff_ffff;
 /// publication.
 pub const MAX_HEAD: usize = 128;
 
+/// The longest object that fits into a frame for a peer with this `max_frame`.
+#[cfg(feature = "alloc")]
+pub(crate) fn max_object(max_frame: u32) -> usize {
+    (max_frame as usize).saturating_sub(MAX_HEAD)
+}
+
 /// The maximum number of bytes between an `event`'s id and its publication.
 #[cfg(feature = "alloc")]
 pub(crate) const EVENT_REST: usize = 65;
@@ -83,16 +89,6 @@ pub fn next_frame(buffered: &[u8], cap: u32) -> Result<FrameSplit<'_>, FrameFaul
         },
         None => FrameSplit::More(length - after.len()),
     })
-}
-
-/// Returns the first frame's body and the remaining bytes, if the frame is complete and within
-/// `cap`.
-#[cfg(feature = "alloc")]
-pub(crate) fn whole_frame(buffered: &[u8], cap: u32) -> Option<(&[u8], &[u8])> {
-    match next_frame(buffered, cap).ok()? {
-        FrameSplit::Frame { body, taken } => Some((body, buffered.get(taken..)?)),
-        FrameSplit::More(_) => None,
-    }
 }
 
 /// Reserves a length prefix in `out`. Append the body, then pass the returned mark to

@@ -74,7 +74,7 @@ impl<'a> Object<'a> {
     pub(crate) fn key_and_signature_id(&self) -> Result<(&'a [u8; 32], [u8; 64]), ObjectFault> {
         let key = self.key_bytes()?;
         let (signature, batch) = self.signature_parts()?;
-        Ok((key, signature_id(signature, batch)))
+        Ok((key, signature_id(signature, batch.map(|at| at.index()))))
     }
 
     #[inline]
@@ -157,10 +157,10 @@ impl<'a> Object<'a> {
 
 /// Mixes the leaf index into a signature that a whole batch shares.
 #[inline]
-pub(super) fn signature_id(signature: &[u8; 64], batch: Option<BatchProof<'_>>) -> [u8; 64] {
+pub(super) fn signature_id(signature: &[u8; 64], index: Option<u8>) -> [u8; 64] {
     let mut id = *signature;
     // The changed byte belongs to R, so the result cannot be another valid signature of the key.
-    id[0] ^= batch.map_or(0, |proof| proof.index() + 1);
+    id[0] ^= index.map_or(0, |index| index + 1);
     id
 }
 
@@ -180,6 +180,21 @@ pub(super) fn write_front<S: Sink + ?Sized>(out: &mut S, key: &[u8; 32], tbs_len
     let w = &mut Writer::new(out);
     w.map(3).text("key").bytes(key);
     w.text("tbs").bytes_head(tbs_len);
+}
+
+/// Appends the `signature` of a batch-signed object up to its path, which has `path_len` bytes.
+#[cfg(feature = "alloc")]
+#[inline]
+pub(super) fn write_batch_signature<S: Sink + ?Sized>(
+    out: &mut S,
+    signature: &[u8; 64],
+    [index, count]: [usize; 2],
+    path_len: usize,
+) {
+    let w = &mut Writer::new(out);
+    w.text("signature")
+        .bytes_head(signature.len() + 2 + path_len);
+    w.raw(signature).raw(&[index as u8, count as u8]);
 }
 
 /// Returns the length of an object whose `tbs` and `signature` have these lengths.

@@ -6,7 +6,7 @@ mod sealed;
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
 
-use super::batch::{BatchProof, RootCache, RootSlot, SignedRoot};
+use super::batch::{BatchProof, Proof, RootCache, RootSlot, SignedRoot};
 use super::cbor::{Counter, Sink, Writer};
 use super::freshness::{Freshness, SKEW_MS};
 use super::object::{Object, PUBLICATION_LABEL, object_len, signature_id};
@@ -84,6 +84,8 @@ pub struct Publication<'a> {
     pub body: Body<'a>,
     /// The slices of `tbs` that hold `realm` and `publisher`.
     pub(crate) ids: [&'a [u8; 32]; 2],
+    /// Present for a member of a run.
+    pub(crate) proof: Option<&'a Proof>,
     profile: Profile,
 }
 
@@ -157,8 +159,9 @@ impl<'a> Publication<'a> {
 
     /// Computes the root of a batch-signed publication from its `hash` and its own path.
     pub(crate) fn signed_root(&self, hash: &PublicationHash) -> Option<SignedRoot> {
-        let proof = self.batch?;
-        Some(proof.signed_root(self.key, self.raw_signature(), proof.root(hash)))
+        let place = self.batch?;
+        let root = self.proof.map_or_else(|| place.root(hash), |run| run.root);
+        Some(place.signed_root(self.key, self.raw_signature(), root))
     }
 
     /// Returns the 64 bytes of the signature. In a batch they sign the root, not `tbs`.
@@ -174,12 +177,13 @@ impl<'a> Publication<'a> {
     ///
     /// Unlike [`raw_signature`](Self::raw_signature), it differs within a batch.
     pub fn signature_id(&self) -> [u8; 64] {
-        signature_id(self.raw_signature(), self.batch)
+        signature_id(self.raw_signature(), self.batch.map(|at| at.index()))
     }
 
     /// Returns the publication's identity: SHA-384 of `tbs` as received.
     pub fn hash(&self) -> PublicationHash {
-        PublicationHash::of_tbs(self.tbs)
+        self.proof
+            .map_or_else(|| PublicationHash::of_tbs(self.tbs), |run| run.hash)
     }
 
     /// Returns the last valid time, including the tolerated clock skew.

@@ -19,7 +19,7 @@ fn reader(batches: Batches, verification: Verification) -> Node {
     Node::over(client, vec![far], open())
 }
 
-fn batch(seqs: RangeInclusive<u64>) -> Vec<Vec<u8>> {
+pub(crate) fn batch(seqs: RangeInclusive<u64>) -> Vec<Vec<u8>> {
     batch_made_at(0, seqs)
 }
 
@@ -49,7 +49,7 @@ fn send(node: &mut Node, objects: &[Vec<u8>]) {
 }
 
 /// Runs the open checks and returns their number.
-fn verify(node: &mut Node) -> usize {
+pub(crate) fn verify(node: &mut Node) -> usize {
     let jobs = asked(&mut node.client);
     for (ask, job) in &jobs {
         assert_eq!(

@@ -20,6 +20,7 @@ mod order;
 mod pump;
 mod refusals;
 mod resending;
+mod runs;
 mod signature_checks;
 mod sources;
 

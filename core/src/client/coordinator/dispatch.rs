@@ -17,7 +17,7 @@ use crate::link::dialler::DIAL_UNANSWERED;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::wire::{self, Event, Frame, Lookahead, Object, PREFIX, plain_event, whole_frame};
+use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 
 /// How often expired entries are removed, while there are any entries.
@@ -107,25 +107,45 @@ impl Client {
     ) -> Result<Intake, LinkError> {
         loop {
             let (pause, connections) = (self.pause(link), &mut self.links.connections);
-            let mut len = match connections.next_frame(self.now, link, pause.is_some(), input)? {
-                NextFrame::Frame { taken, .. } => taken,
-                NextFrame::More { .. } => return Ok(Intake::Open),
-                NextFrame::Stop(Intake::Paused) => return Ok(pause.unwrap_or(Intake::Paused)),
-                NextFrame::Stop(intake) => return Ok(intake),
-            };
-            let body = input.get(PREFIX..len).unwrap_or_default();
-            match self.links.max_frame(link) {
-                None => self.handle_handshake(link, body)?,
-                Some(max_frame) => match self.read_events(link, max_frame, input)? {
-                    0 => {
-                        let capabilities = self.links.connections.capabilities(link);
-                        self.handle_frame(link, &Frame::decode_with(body, capabilities)?)?;
-                    }
-                    read => len = read,
-                },
+            let (body, len) =
+                match connections.next_frame(self.now, link, pause.is_some(), input)? {
+                    NextFrame::Frame { body, taken } => (body, taken),
+                    NextFrame::More { .. } => return Ok(Intake::Open),
+                    NextFrame::Stop(Intake::Paused) => return Ok(pause.unwrap_or(Intake::Paused)),
+                    NextFrame::Stop(intake) => return Ok(intake),
+                };
+            if !self.links.is_established(link) {
+                self.handle_handshake(link, body)?;
+            } else {
+                let frame = Frame::decode_with(body, self.links.connections.capabilities(link))?;
+                if !frame.is_run() {
+                    self.handle_frame(link, &frame, None)?;
+                } else if !self.handle_run(link, &frame)? {
+                    continue;
+                }
             }
             input.advance(len);
         }
+    }
+
+    /// Handles the frames of a run until the link must pause. Returns whether it handled all.
+    fn handle_run(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<bool, LinkError> {
+        let mut run = self.links.connections.open_run(link, frame)?;
+        if let Some((key, members)) = run.pending() {
+            self.duplicates.prefetch(key, members);
+        }
+        while let Some((frame, proof)) = run.next().filter(|_| self.pause(link).is_none()) {
+            self.handle_frame(link, &frame, proof)?;
+            run.advance();
+        }
+        let is_finished = run.next().is_none();
+        self.links.connections.close_run(link, run);
+        Ok(is_finished)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn run_handled(&self, link: LinkId) -> u8 {
+        self.links.connections.run_handled(link)
     }
 
     /// Says how the link must pause if it feeds a full stream that credit does not protect.
@@ -158,33 +178,13 @@ impl Client {
         Ok(())
     }
 
-    /// Handles a run of events in their usual encoding, and returns its length in bytes.
-    fn read_events(&mut self, link: LinkId, max: u32, input: &[u8]) -> Result<usize, LinkError> {
-        // Consecutive events mostly belong to one subscription. No request has the id 0.
-        let (mut rest, mut request, mut upstream) = (input, 0, None);
-        let mut ahead = Lookahead::default();
-        while let Some((body, next)) = whole_frame(rest, max)
-            && let Some((event, object)) = plain_event(body)
-            && self.pause(link).is_none()
-        {
-            if event.id != request {
-                (request, upstream) = (event.id, self.find_upstream(link, event.id)?);
-            }
-            ahead.rest = next;
-            self.handle_event(link, upstream, &event, Ok(object), &mut ahead);
-            rest = next;
-        }
-        Ok(input.len() - rest.len())
-    }
-
     #[inline]
     fn handle_event(
         &mut self,
         link: LinkId,
         upstream: Option<UpstreamId>,
         event: &Event<'_>,
-        object: Result<Object<'_>, ObjectFault>,
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) {
         if upstream.is_none() && self.handle_call_frame(link, &Frame::Event(*event)) {
             return;
@@ -197,19 +197,25 @@ impl Client {
         self.drain_upstream();
         // Without an origin, the subscription has ended or has not been accepted yet.
         let origin = origin.ok_or(ObjectFault::Unmatched);
+        let object = Object::parse(event.publication);
         if let Err(fault) =
-            origin.and_then(|origin| self.receive(&object?, event.via, origin, ahead))
+            origin.and_then(|origin| self.receive((&object?, proof), event.via, origin))
         {
             self.reports.faults.add(fault);
         }
     }
 
-    fn handle_frame(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<(), LinkError> {
+    /// `proof` is present for a publication from a run.
+    fn handle_frame(
+        &mut self,
+        link: LinkId,
+        frame: &Frame<'_>,
+        proof: Option<&Proof>,
+    ) -> Result<(), LinkError> {
         match frame {
             Frame::Event(event) => {
                 let upstream = self.find_upstream(link, event.id)?;
-                let object = Object::parse(event.publication);
-                self.handle_event(link, upstream, event, object, &mut Lookahead::default());
+                self.handle_event(link, upstream, event, proof);
             }
             _ if self.handle_call_frame(link, frame) => {}
             Frame::Published(answer) => self.handle_published(link, answer)?,
@@ -492,6 +498,7 @@ impl Client {
         self.duplicates.sweep(self.now, SWEEP_BUDGET);
         self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
         self.checks.sweep();
+        self.links.connections.sweep();
         self.outbox.sweep();
         self.admission.sweep(self.now, SWEEP_BUDGET);
         self.sweep_at = None;

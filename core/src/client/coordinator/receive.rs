@@ -20,9 +20,11 @@ use crate::client::types::{
 };
 use crate::code::{DropReason, ObjectFault};
 use crate::delivery::{Delivery, PolicyCheck};
-use crate::wire::{Freshness, Lookahead, Object, Publication, Via, capability};
+use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId, WallMs};
 
+/// A received object, with its hashes if it came in a run.
+type Arrival<'a> = (&'a Object<'a>, Option<&'a Proof>);
 /// The subscriptions that may still get the current publication.
 type Readers = Vec<SubscriptionId>;
 /// Whether the current publication is up to date, and otherwise why not.
@@ -33,20 +35,18 @@ impl Client {
     #[inline]
     pub(super) fn receive(
         &mut self,
-        object: &Object<'_>,
+        (object, proof): Arrival<'_>,
         via: Via,
         origin: Origin,
-        ahead: &mut Lookahead<'_>,
     ) -> Result<(), ObjectFault> {
         // Most copies are recognised by their signature bytes, before anything is parsed.
-        let probe = self.duplicates.check_unparsed(
-            self.freshness(),
-            Salt::of(origin.scope),
-            object,
-            ahead,
-        )?;
+        let (freshness, salt) = (self.freshness(), Salt::of(origin.scope));
+        let hash = proof.map(|proof| proof.hash);
+        let probe = self
+            .duplicates
+            .check_unparsed(freshness, salt, object, hash)?;
         let mut readers = mem::take(&mut self.readers);
-        let result = self.check(object, &probe, via, origin, &mut readers);
+        let result = self.check((object, proof), &probe, via, origin, &mut readers);
         self.readers = readers;
         self.duplicates.hash_first = result.is_ok();
         result
@@ -67,13 +67,15 @@ impl Client {
     /// Runs the checks up to the signature, cheapest first.
     fn check(
         &mut self,
-        object: &Object<'_>,
+        (object, proof): Arrival<'_>,
         probe: &Probe,
         via: Via,
         origin: Origin,
         readers: &mut Readers,
     ) -> Result<(), ObjectFault> {
-        let publication = &Publication::of_object(object, self.config.signer.0.profile())?;
+        let mut publication = Publication::of_object(object, self.config.signer.0.profile())?;
+        publication.proof = proof;
+        let publication = &publication;
         let (publisher, is_batched) = (publication.publisher, publication.batch.is_some());
         if is_batched
             && !self

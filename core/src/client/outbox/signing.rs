@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::buffers::Buffers;
 use crate::client::types::Signed;
-use crate::crypto::{MultiHasher, Seal, SealError, SignError, Signer};
+use crate::crypto::{Seal, SealError, SignError, Signer, hash_all};
 use crate::time::{Duration, Instant};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH, Object, Route};
@@ -153,9 +153,7 @@ impl PendingBatch {
         if self.members.len() < 2 {
             return members().map(|tbs| sign_encoded(tbs, signer)).collect();
         }
-        let (mut hasher, mut rest) = (MultiHasher::default(), members());
-        let hashes = core::iter::from_fn(|| Some(hasher.hash(rest.next()?, rest.clone())));
-        let tree = BatchTree::new(hashes);
+        let tree = BatchTree::new(hash_all(members()));
         let batch = tree.ok_or(SignError)?.sign(signer)?;
         let lengths = members()
             .enumerate()

@@ -3,23 +3,13 @@ use alloc::vec::Vec;
 use super::*;
 use crate::Seed;
 
-/// Hashes `messages` in order with correct predictions, and compares each result with `sha2`.
-/// Returns how many calls looked at their prediction.
-fn check(messages: &[&[u8]]) -> usize {
-    let (mut hasher, mut computed) = (MultiHasher::default(), 0);
-    for (index, tbs) in messages.iter().enumerate() {
-        let mut looked = false;
-        let following = messages[index + 1..].iter().copied();
-        let hash = hasher.hash(tbs, following.inspect(|_| looked = true));
-        assert_eq!(
-            hash,
-            PublicationHash::of_tbs(tbs),
-            "{index}: {} bytes",
-            tbs.len()
-        );
-        computed += usize::from(looked);
-    }
-    computed
+fn check(messages: &[&[u8]]) {
+    let expected = messages.iter().map(|tbs| PublicationHash::of_tbs(tbs));
+    let lengths: Vec<_> = messages.iter().map(|tbs| tbs.len()).collect();
+    assert!(
+        hash_all(messages.iter().copied()).eq(expected),
+        "{lengths:?}"
+    );
 }
 
 fn noise(len: usize) -> Vec<u8> {
@@ -46,23 +36,19 @@ fn mixed_lengths_match_sha2() {
 }
 
 #[test]
-fn a_wrong_prediction_changes_no_hash() {
-    let (noise, mut hasher) = (noise(1200), MultiHasher::default());
-    // A prefix, an extension and a shifted copy of a predicted input, then two out of order.
-    for range in [0..300, 300..599, 300..601, 301..601, 900..1200, 300..600] {
-        let tbs = &noise[range];
-        let hash = hasher.hash(tbs, noise[300..].chunks(300));
-        assert_eq!(hash, PublicationHash::of_tbs(tbs));
-    }
-}
-
-#[test]
 #[cfg(avx2_hash)]
 fn only_similar_lengths_form_groups() {
     let noise = noise(4000);
-    let similar: Vec<_> = noise.chunks(500).collect();
-    let mixed = [100, 2000, 2001, 101].map(|len| &noise[..len]);
+    let group = |lengths: &[usize]| {
+        let following = lengths[1..].iter().map(|len| &noise[..*len]);
+        hash_group(&noise[..lengths[0]], following).map_or(1, |group| group.len())
+    };
+    let groups = [
+        &[500; 8][..],
+        &[500, 600, 400, 2000],
+        &[100, 2000, 2001, 101],
+    ]
+    .map(group);
     let has_avx2 = fearless_simd::Level::new().as_avx2().is_some();
-    let expected = if has_avx2 { (2, 3) } else { (0, 0) };
-    assert_eq!((check(&similar), check(&mixed)), expected);
+    assert_eq!(groups, if has_avx2 { [4, 3, 1] } else { [1; 3] });
 }

@@ -4,10 +4,11 @@ use super::quota::PublisherQuota;
 use super::{BY_ID, DedupFull, EntryRef, HeapDedup, NewEntry, SignatureKey};
 use crate::collections::TableKey;
 use crate::collections::growth::Growth;
-use crate::collections::hash_index::{HashKey, MAX_SLOTS, RawIndex};
+use crate::collections::hash_index::{MAX_SLOTS, RawIndex};
 use crate::id::PublicationHash;
 use crate::rng::Rng;
 use crate::time::{Now, WallMs};
+use crate::wire::{Identity, MAX_BATCH};
 
 impl HeapDedup {
     /// Creates a table for at most `capacity` entries, up to 2^24.
@@ -95,10 +96,21 @@ impl HeapDedup {
         Some(self.slot(self.check(id)?)?.until)
     }
 
-    /// Speeds up a later lookup of `id`.
-    pub(crate) fn prefetch_id(&self, id: &PublicationHash) {
-        let (way, hash) = (BY_ID, self.keyed_hash(id));
-        self.index.prefetch(HashKey { way, hash });
+    /// Speeds up the lookups of a publisher's next publications, by overlapping their cache misses.
+    pub(crate) fn prefetch<'a>(
+        &self,
+        publisher: &[u8; 32],
+        next: impl Iterator<Item = Identity<'a>>,
+    ) {
+        let keys = |(id, signature): Identity<'_>| {
+            let signature = self.signature_key(publisher, &signature);
+            self.hashes.both([id.prefix(), signature.0])
+        };
+        // The processor overlaps more loads if no other work lies between them.
+        let hashes: heapless::Vec<_, MAX_BATCH> = next.take(MAX_BATCH).map(keys).collect();
+        for hash in hashes.as_flattened() {
+            self.index.prefetch(*hash);
+        }
     }
 
     /// Speeds up a later removal of `entry`.

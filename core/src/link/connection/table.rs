@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 
+use super::runs::{OpenRun, Runs};
 use super::{Connection, Ending, NextFrame};
 use crate::action::{Action, Intake, Ready};
 use crate::code::CloseReason;
@@ -57,6 +58,7 @@ pub(crate) struct Connections<T> {
     max_answers: usize,
     table: Arena<LinkId, Connection<T>>,
     deadlines: Deadlines<LinkId>,
+    runs: Runs,
     counts: ConnectionCounts,
 }
 
@@ -70,6 +72,7 @@ impl<T: PendingOutput> Connections<T> {
             max_answers,
             table: Arena::default(),
             deadlines: Deadlines::default(),
+            runs: Runs::default(),
             counts: ConnectionCounts::default(),
         }
     }
@@ -173,6 +176,32 @@ impl<T: PendingOutput> Connections<T> {
         };
         let pause = pause || connection.queued_answers >= self.max_answers;
         connection.next_frame(now, pause, input)
+    }
+
+    /// Expands the run at the front of a link's input. [`close_run`](Self::close_run) must follow.
+    pub(crate) fn open_run(&mut self, link: LinkId, run: &Frame<'_>) -> Result<OpenRun, LinkError> {
+        let connection = self.table.get(link).ok_or(LinkError::UnexpectedFrame)?;
+        let (handled, max_frame) = (connection.run_handled, connection.link.frame_cap());
+        self.runs.open(link, (run, handled), max_frame)
+    }
+
+    /// Remembers how far a link has come in its run.
+    pub(crate) fn close_run(&mut self, link: LinkId, run: OpenRun) {
+        let handled = self.runs.close(link, run);
+        if let Some(connection) = self.table.get_mut(link) {
+            connection.run_handled = handled;
+        }
+    }
+
+    /// How many frames of the run at the front of a link's input have been handled.
+    #[cfg(feature = "sim")]
+    pub(crate) fn run_handled(&self, link: LinkId) -> u8 {
+        self.get(link).map_or(0, |found| found.run_handled)
+    }
+
+    /// Frees the buffers for runs.
+    pub(crate) fn sweep(&mut self) {
+        self.runs = Runs::default();
     }
 
     /// Handles a `ping` or a `pong`. Any other frame is counted as unknown.
@@ -307,7 +336,7 @@ impl<T: PendingOutput> Connections<T> {
         let each = self
             .iter()
             .map(|(_, one)| one.memory() + of_state(&one.state));
-        self.table.memory() + each.sum::<usize>()
+        self.table.memory() + self.runs.memory() + each.sum::<usize>()
     }
 }
 

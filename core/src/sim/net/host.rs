@@ -77,6 +77,15 @@ impl Host {
         Some(self.clock.true_time(mono?))
     }
 
+    /// How many frames of the run at the front of a link's input the machine has handled.
+    pub(super) fn run_handled(&self, link: crate::LinkId) -> u8 {
+        match &self.kind {
+            Some(Kind::Client(client)) => client.run_handled(link),
+            Some(Kind::Station(station)) => station.run_handled(link),
+            _ => 0,
+        }
+    }
+
     /// Takes the decisions that this host's station has made since the last call.
     pub(super) fn take_decisions(&mut self) -> Vec<Decision> {
         match &mut self.kind {

@@ -1,5 +1,6 @@
 //! The simulated driver: connects, writes, reads, closes and answers the machines' questions.
 
+use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{EventKind, Kind, Net, Observation};
@@ -9,9 +10,9 @@ use crate::pump::LinkIo;
 use crate::sim::Decision;
 use crate::sim::batches::forged_copy;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
-use crate::sim::frame_log::{FrameSummary, Record, summarize};
+use crate::sim::frame_log::{FrameSummary, frames, summarize};
 use crate::sim::lookups::LookupSubject;
-use crate::wire::{FrameSplit, next_frame};
+use crate::wire::{FrameSplit, Run, next_frame};
 use crate::{
     Answer, AskId, Binding, Duration, Intake, LinkError, LinkEvent, LinkId, Question, StationRef,
     VerifyJob,
@@ -347,54 +348,53 @@ impl Net {
             host.dirty = true;
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
-                let mut at = 0;
+                let (mut at, mut run) = (0, Run::default());
                 while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&bytes[at..], u32::MAX)
                 {
-                    let mut note = summarize(body, *profile, topics);
+                    let frames = frames(body, &mut run);
+                    let notes = frames.iter().map(|one| summarize(*one, *profile, topics));
+                    let mut notes: Vec<_> = notes.collect();
+                    if notes.is_empty() {
+                        notes.push(FrameSummary::Handshake);
+                    }
                     if let (
                         FrameSummary::Subscribe { id, reader, .. },
                         Some(Kind::Client(client)),
-                    ) = (&mut note, &host.kind)
+                    ) = (&mut notes[0], &host.kind)
                     {
                         *reader = client.reader_of(io.link(), *id);
                     }
-                    let conn = index;
+                    let wrote = |note| Observation::Wrote {
+                        conn: index,
+                        side,
+                        since,
+                        note,
+                    };
                     if vanishes {
                         // The machine expects an answer even though the ping is lost.
-                        if let FrameSummary::Ping(_) = note {
-                            self.seen.push(Observation::Wrote {
-                                conn,
-                                side,
-                                since,
-                                note,
-                            });
+                        if let FrameSummary::Ping(_) = notes[0] {
+                            self.seen.push(wrote(notes[0]));
                         }
                         at += taken;
                         continue;
                     }
-                    if matches!(note, FrameSummary::Event { .. }) && self.saboteur.drops_event() {
+                    if matches!(notes[0], FrameSummary::Event { .. }) && self.saboteur.drops_event()
+                    {
                         bytes.drain(at..at + taken);
                         continue;
                     }
-                    if self.forges
-                        && let Some(forged) = forged_copy(body)
-                    {
+                    let forged = frames
+                        .iter()
+                        .filter(|_| self.forges)
+                        .filter_map(forged_copy);
+                    for forged in forged.collect::<Vec<_>>() {
                         bytes.splice(at..at, forged.iter().copied());
                         at += forged.len();
-                        pipe.written += forged.len() as u64;
-                        let (end, written, note) = (pipe.written, self.now, FrameSummary::Forged);
-                        pipe.records.push_back(Record { end, written, note });
+                        pipe.record(self.now, forged.len(), &[FrameSummary::Forged]);
                     }
                     at += taken;
-                    pipe.written += taken as u64;
-                    let (end, written) = (pipe.written, self.now);
-                    pipe.records.push_back(Record { end, written, note });
-                    self.seen.push(Observation::Wrote {
-                        conn,
-                        side,
-                        since,
-                        note,
-                    });
+                    pipe.record(self.now, taken, &notes);
+                    self.seen.extend(notes.into_iter().map(wrote));
                 }
             }
             if vanishes {
@@ -459,8 +459,12 @@ impl Net {
         if let Ok(intake) = &intake {
             pipe.paused = *intake != Intake::Open;
         }
+        // A link can pause inside a run. Only the first unconsumed frame can be such a run.
+        let mut inside = None;
         while let Some(record) = pipe.records.front().copied()
-            && record.end <= pipe.taken
+            && (record.end <= pipe.taken
+                || *inside.get_or_insert(record.end) == record.end
+                    && record.member < host.run_handled(io.link()))
         {
             pipe.records.pop_front();
             match record.note {

@@ -9,7 +9,7 @@ use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
 use crate::station::types::{Origin, RealmIndex};
 use crate::time::Now;
-use crate::wire::{Lookahead, Publication, Via};
+use crate::wire::{Publication, Via};
 
 impl Station {
     /// Returns the next request to the [backbone](crate::backbone). No action announces one, so
@@ -126,9 +126,7 @@ impl Station {
             via: Via::Mesh,
             ..self.direct(publication.publisher, publication)
         };
-        let admitted = self
-            .admit(now, &input, &mut Lookahead::default())
-            .map_err(|refused| refused.reason)?;
+        let admitted = self.admit(now, &input).map_err(|refused| refused.reason)?;
         Ok(admitted.subscribers != Some(0))
     }
 }

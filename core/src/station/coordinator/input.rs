@@ -11,7 +11,7 @@ use crate::link::Peer;
 use crate::link::connection::{Ending, NextFrame};
 use crate::station::link_verifier::LinkVerifier;
 use crate::time::Now;
-use crate::wire::{Frame, Lookahead, Role};
+use crate::wire::{Frame, Proof, Role};
 use crate::{LinkId, NodeId};
 
 impl Station {
@@ -76,7 +76,6 @@ impl Station {
         input: &mut &[u8],
         mut verifier: Option<&mut LinkVerifier>,
     ) -> Result<Intake, LinkError> {
-        let mut ahead = Lookahead::default();
         loop {
             let (body, taken) = match self.links.next_frame(now, link, input)? {
                 NextFrame::Frame { body, taken } => (body, taken),
@@ -90,12 +89,18 @@ impl Station {
             };
             match self.links.peer(link) {
                 Some(peer) => {
-                    ahead.rest = &input[taken..];
+                    let capabilities = self.links.connections.capabilities(link);
+                    let frame = &Frame::decode_with(body, capabilities)?;
                     let verifier = verifier.as_deref_mut();
-                    match self.handle_frame(now, link, peer, body, verifier, &mut ahead)? {
-                        Intake::Open => {}
-                        deferred => return Ok(deferred),
+                    let intake = match frame.is_run() {
+                        true => self.handle_run(now, link, peer, frame)?,
+                        false => self.handle_frame(now, link, peer, (frame, None), verifier)?,
+                    };
+                    if intake != Intake::Open {
+                        self.links.pause(now, link);
+                        return Ok(intake);
                     }
+                    self.links.finish_frame(link);
                 }
                 None => self.handshake(now, link, body)?,
             }
@@ -124,17 +129,46 @@ impl Station {
         Ok(())
     }
 
-    /// Handles a frame on an established link. On `Later`, the frame stays in the buffer.
+    /// Handles the frames of a run until one must wait.
+    fn handle_run(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        peer: NodeId,
+        frame: &Frame<'_>,
+    ) -> Result<Intake, LinkError> {
+        let (mut run, mut intake) = (self.links.connections.open_run(link, frame)?, Intake::Open);
+        if let Some((key, members)) = run.pending() {
+            let publisher = NodeId::of_key(self.config.signer.0.profile().name(), key);
+            self.duplicates.prefetch(publisher.as_bytes(), members);
+        }
+        while let Some((frame, proof)) = run.next() {
+            intake = self.handle_frame(now, link, peer, (&frame, proof), None)?;
+            if intake != Intake::Open {
+                break;
+            }
+            run.advance();
+        }
+        self.links.connections.close_run(link, run);
+        Ok(intake)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn run_handled(&self, link: LinkId) -> u8 {
+        self.links.connections.run_handled(link)
+    }
+
+    /// Handles a frame on an established link. Unless the result is `Open`, it stays in the buffer.
+    ///
+    /// `proof` is present for a publication from a run.
     fn handle_frame(
         &mut self,
         now: Now,
         link: LinkId,
         peer: NodeId,
-        body: &[u8],
+        (frame, proof): (&Frame<'_>, Option<&Proof>),
         verifier: Option<&mut LinkVerifier>,
-        ahead: &mut Lookahead<'_>,
     ) -> Result<Intake, LinkError> {
-        let frame = &Frame::decode_with(body, self.links.connections.capabilities(link))?;
         let request_id = match frame {
             Frame::Publish(publish) => Some(publish.id),
             Frame::Subscribe(subscribe) => Some(subscribe.id),
@@ -154,23 +188,22 @@ impl Station {
             (Frame::PutRecord(put), _) => self.handle_put_record(now, link, put),
             (Frame::RecordStored(answer), Some(_)) => self.handle_record_stored(now, link, answer),
             (_, Some(station)) => {
-                intake = self.handle_peer_frame(now, link, station, frame, ahead)?
+                intake = self.handle_peer_frame(now, link, station, frame, proof)?
             }
             (Frame::Publish(publish), None) if self.leaves_unanswered(publish) => {}
             (Frame::Publish(publish), None) => {
                 let verified = verifier
                     .as_ref()
                     .is_some_and(|verifier| verifier.has_verified(publish));
-                intake = self.handle_publish(now, link, peer, publish, verified, ahead);
+                intake = self.handle_publish(now, link, peer, (publish, proof), verified);
                 if let Some(verifier) = verifier.filter(|_| intake == Intake::Open) {
                     verifier.finish(publish.id);
                 }
             }
             (_, None) => self.handle_node_frame(now, link, peer, frame)?,
         }
-        match intake {
-            Intake::Open => self.links.finish_frame(link, request_id),
-            _ => self.links.pause(now, link),
+        if let Some(id) = request_id.filter(|_| intake == Intake::Open) {
+            self.links.use_request_id(link, id);
         }
         Ok(intake)
     }

@@ -12,7 +12,7 @@ use crate::station::mesh::FEED_ID;
 use crate::station::types::{RealmIndex, Rejection};
 use crate::store::{Event, Request};
 use crate::time::Now;
-use crate::wire::{self, Frame, Lookahead, Refused, SubscribePaced, capability};
+use crate::wire::{self, Frame, Proof, Refused, SubscribePaced, capability};
 use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
 
 impl Station {
@@ -86,7 +86,7 @@ impl Station {
         link: LinkId,
         station: StationRef,
         frame: &Frame<'_>,
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) -> Option<Result<Intake, LinkError>> {
         if self.logs.kept.is_empty() || !self.has_history(link) {
             return None;
@@ -104,7 +104,7 @@ impl Station {
             | Frame::Replayed(id)
                 if id != FEED_ID =>
             {
-                return Some(self.read_log(now, (link, id), station, frame, ahead));
+                return Some(self.read_log(now, (link, id), station, frame, proof));
             }
             _ => return None,
         }
@@ -161,7 +161,7 @@ impl Station {
         (link, id): (LinkId, u64),
         station: StationRef,
         frame: &Frame<'_>,
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) -> Result<Intake, LinkError> {
         let connection = self.links.connections.get(link);
         let connection = connection.filter(|found| id <= found.state.last_log_id);
@@ -176,7 +176,7 @@ impl Station {
         };
         match (log.handle_peer_frame(now, peer, frame, sent_after)?, frame) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
-                let admitted = self.admit_entry(now, link, (peer, realm), floor, event, ahead);
+                let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
                 let Some(refusal) = admitted else {
                     return Ok(Intake::Later);
                 };
@@ -202,9 +202,9 @@ impl Station {
         (peer, realm): (NodeId, RealmId),
         floor: WallMs,
         event: &wire::Event<'_>,
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) -> Option<Result<(), PublishRefusal>> {
-        let publication = match self.parse(link, event.publication) {
+        let publication = match self.parse(link, event.publication, proof) {
             Ok(publication) if publication.realm == realm && !publication.one => publication,
             _ => return Some(Err(PublishRefusal::Malformed)),
         };
@@ -216,7 +216,7 @@ impl Station {
             return None;
         }
         let size = self.check_size(event.publication.len());
-        let admitted = size.and_then(|()| self.admit(now, &input, ahead));
+        let admitted = size.and_then(|()| self.admit(now, &input));
         Some(admitted.map(drop).map_err(|rejection| rejection.reason))
     }
 }

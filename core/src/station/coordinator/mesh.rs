@@ -17,7 +17,7 @@ use crate::station::types::{
 };
 use crate::time::Now;
 use crate::wire::capability::MESH;
-use crate::wire::{Frame, Lookahead, Publication, ResumeOutcome, Role, Via};
+use crate::wire::{Frame, Proof, Publication, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
 
 /// Checks that another station can act as a peer.
@@ -174,9 +174,9 @@ impl Station {
         link: LinkId,
         station: StationRef,
         frame: &Frame<'_>,
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) -> Result<Intake, LinkError> {
-        if let Some(result) = self.handle_log_frame(now, link, station, frame, ahead) {
+        if let Some(result) = self.handle_log_frame(now, link, station, frame, proof) {
             return result;
         }
         match frame {
@@ -201,7 +201,7 @@ impl Station {
                 self.update_mesh(now);
                 if let Frame::Event(event) = frame {
                     let intake =
-                        self.handle_peer_event(now, link, station, event.publication, ahead);
+                        self.handle_peer_event(now, link, station, event.publication, proof);
                     self.counts.peer_events_received += u64::from(intake == Some(Intake::Open));
                     return intake.ok_or(LinkError::UnexpectedFrame);
                 }
@@ -217,10 +217,10 @@ impl Station {
         link: LinkId,
         station: StationRef,
         object: &[u8],
-        ahead: &mut Lookahead<'_>,
+        proof: Option<&Proof>,
     ) -> Option<Intake> {
         use PublishRefusal::{BadKeyForm, KeyIdMismatch, QueueFull, SignatureInvalid};
-        let Ok(publication) = self.parse(link, object) else {
+        let Ok(publication) = self.parse(link, object, proof) else {
             self.mesh.get_mut(station)?.finish_event(false);
             return Some(Intake::Open);
         };
@@ -247,7 +247,7 @@ impl Station {
         self.backpressure.end_deferral(link);
         let admitted = self
             .check_size(object.len())
-            .and_then(|()| self.admit(now, &input, ahead));
+            .and_then(|()| self.admit(now, &input));
         let refusal = admitted.err().map(|rejection| rejection.reason);
         let (peer, publication) = (self.mesh.get_mut(station)?, &input.publication);
         if refusal == Some(QueueFull) && peer.defer_anycast(now.mono) {

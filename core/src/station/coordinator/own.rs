@@ -9,7 +9,7 @@ use crate::request::Publish;
 use crate::station::types::RealmIndex;
 use crate::time::Now;
 use crate::topic;
-use crate::wire::{self, Body, Draft, Lookahead, PayloadError, Publication};
+use crate::wire::{self, Body, Draft, PayloadError, Publication};
 
 impl Station {
     /// Publishes under the station's own identity, and returns the number of subscriptions reached.
@@ -73,7 +73,7 @@ impl Station {
             return Err(Refusal::WouldBlock);
         }
         let input = self.direct(self.id, publication);
-        let admitted = self.admit(now, &input, &mut Lookahead::default());
+        let admitted = self.admit(now, &input);
         let admitted = admitted.map_err(|rejection| match rejection.reason {
             PublishRefusal::NotAllowed => Refusal::NoStation,
             _ => Refusal::WouldBlock,

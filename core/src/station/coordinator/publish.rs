@@ -18,7 +18,7 @@ use crate::station::holds::Cause;
 use crate::station::logs::Slot;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
 use crate::time::Now;
-use crate::wire::{self, Frame, Freshness, Lookahead, Publication, Route, Via};
+use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
 use crate::{LinkId, NodeId, call};
 
 /// The result of admitting a publication.
@@ -36,9 +36,8 @@ impl Station {
         now: Now,
         link: LinkId,
         sender: NodeId,
-        frame: &wire::Publish<'_>,
+        (frame, proof): (&wire::Publish<'_>, Option<&Proof>),
         verified: bool,
-        ahead: &mut Lookahead<'_>,
     ) -> Intake {
         // A client widens its window for batches without knowing the station's limit. A refusal
         // could not hold a resending node's sequence, because the publication is not parsed yet.
@@ -47,11 +46,11 @@ impl Station {
         {
             return Intake::Paused;
         }
-        let checked = self.check_publish(now, link, sender, frame, verified);
+        let checked = self.check_publish(now, link, sender, (frame, proof), verified);
         let is_first = !self.parked.has_line(link);
         let wait = match &checked {
             Ok(input) if !is_first && self.must_follow(now, link, input) => Some(Wait::Line),
-            _ => self.try_publish(now, (link, frame.id), &checked, is_first, ahead),
+            _ => self.try_publish(now, (link, frame.id), &checked, is_first),
         };
         match wait.zip(checked.as_ref().ok()) {
             Some((wait, input)) => self.park(now, link, frame, input, wait),
@@ -68,7 +67,6 @@ impl Station {
         (link, id): Origin,
         checked: &Checked<Submission<'_>>,
         is_first: bool,
-        ahead: &mut Lookahead<'_>,
     ) -> Option<Wait> {
         let hold = checked
             .as_ref()
@@ -94,7 +92,7 @@ impl Station {
             None => checked.as_ref().map_err(|rejection| *rejection),
         };
         self.links.begin_publish(link);
-        let admitted = checked.and_then(|input| Ok((self.admit(now, input, ahead)?, input)));
+        let admitted = checked.and_then(|input| Ok((self.admit(now, input)?, input)));
         #[cfg(feature = "sim")]
         crate::sim::Decision::record(&mut self.decisions, (link, id), admitted.is_err());
         match admitted {
@@ -190,7 +188,7 @@ impl Station {
         now: Now,
         link: LinkId,
         sender: NodeId,
-        frame: &wire::Publish<'a>,
+        (frame, proof): (&wire::Publish<'a>, Option<&'a Proof>),
         verified: bool,
     ) -> Checked<Submission<'a>> {
         self.links.check_window(link)?;
@@ -204,7 +202,7 @@ impl Station {
             0
         };
         self.check_size(frame.publication.len().saturating_sub(path))?;
-        let publication = self.parse(link, frame.publication)?;
+        let publication = self.parse(link, frame.publication, proof)?;
         if publication.batch.is_none() {
             self.check_size(frame.publication.len())?;
         }
@@ -251,11 +249,19 @@ impl Station {
         Ok(())
     }
 
-    pub(super) fn parse<'a>(&mut self, link: LinkId, object: &'a [u8]) -> Checked<Publication<'a>> {
+    pub(super) fn parse<'a>(
+        &mut self,
+        link: LinkId,
+        object: &'a [u8],
+        proof: Option<&'a Proof>,
+    ) -> Checked<Publication<'a>> {
         Publication::parse(object, self.config.signer.0.profile())
-            .and_then(|publication| match publication.batch {
+            .and_then(|mut publication| match publication.batch {
                 Some(_) if !self.links.has_batches(link) => Err(ObjectFault::Malformed),
-                _ => Ok(publication),
+                _ => {
+                    publication.proof = proof;
+                    Ok(publication)
+                }
             })
             .map_err(|fault| self.count_fault(fault).into())
     }
@@ -268,15 +274,10 @@ impl Station {
     /// Verifies a publication, remembers it and routes it to its subscribers.
     ///
     /// A refused publication is not remembered, so its publisher can retry it.
-    pub(super) fn admit(
-        &mut self,
-        now: Now,
-        input: &Submission<'_>,
-        ahead: &mut Lookahead<'_>,
-    ) -> Checked<Admitted> {
+    pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
         let publication = &input.publication;
         let remote = input.active_peers().count() as u64;
-        let fingerprint = match self.verify(now, input, ahead)? {
+        let fingerprint = match self.verify(now, input)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
             // A log may hold a copy, but it must not miss an entry of a peer.
@@ -331,12 +332,7 @@ impl Station {
     /// Recognises a copy, and checks the signature and the dates of any other publication.
     ///
     /// `None` means that this station does not track the copies of the publication.
-    fn verify(
-        &mut self,
-        now: Now,
-        input: &Submission<'_>,
-        ahead: &mut Lookahead<'_>,
-    ) -> Checked<Option<Lookup>> {
+    fn verify(&mut self, now: Now, input: &Submission<'_>) -> Checked<Option<Lookup>> {
         let publication = &input.publication;
         let log = self
             .logs
@@ -366,16 +362,10 @@ impl Station {
             publication.check_dates(freshness.back_to(input.floor))
         };
         let lookup = match is_untracked {
-            true => {
-                let hash = publication
-                    .batch
-                    .is_some()
-                    .then(|| ahead.hash(publication.tbs));
-                verify(hash.as_ref()).map(|()| None)
-            }
+            true => verify(None).map(|()| None),
             false => self
                 .duplicates
-                .check(now, publication, ahead, |hash| verify(Some(hash)))
+                .check(now, publication, |hash| verify(Some(hash)))
                 .map(Some),
         };
         self.schedule_sweep(now);

@@ -109,6 +109,7 @@ impl Station {
         self.duplicates.sweep(now);
         self.fallback.sweep(now.wall);
         self.verifier.sweep();
+        self.links.connections.sweep();
         self.dead_letters.sweep(now.mono);
         self.sweep_deadline = None;
         if self.logs.rings.bytes() > 0

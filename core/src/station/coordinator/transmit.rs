@@ -17,6 +17,7 @@ impl Station {
     /// appends several events if `out` has spare capacity.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         self.links.poll_transmit(link, out, |state, out| {
+            let reader = state.reader();
             let mut on_read = |queue| {
                 let has_waiters =
                     self.backpressure.is_active(queue) || self.parked.waits_for(queue);
@@ -26,14 +27,14 @@ impl Station {
             };
             if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
                 on_read(Queue::Feed(peer));
-                let (body, more) = self.mesh.write(peer, state.max_object, out);
+                let (sent, body, more) = self.mesh.write(peer, reader, out);
                 state.feed_ready = more;
-                self.counts.peer_events_sent += u64::from(body.is_some());
+                self.counts.peer_events_sent += sent;
                 return body;
             }
             let turns = &mut state.turns;
             let (counts, verifier) = (&mut self.counts.output, &mut self.verifier);
-            let mut out = Output::new(self.now, state.max_object, out, counts, verifier);
+            let mut out = Output::new(self.now, reader, out, counts, verifier);
             while let Some(id) = turns.first().filter(|_| !out.is_full()) {
                 let cursor = self.subscriptions.get_mut(id);
                 let Some((log, cursor)) =
@@ -60,10 +61,11 @@ impl Station {
                 if (!written.has_more || cursor.is_starved) && !cursor.progress_due {
                     cursor.queued = false;
                     turns.pop();
-                } else if !keeps_turn {
+                } else if !keeps_turn && !out.is_in_run() {
                     turns.rotate();
                 }
             }
+            out.end_run();
             for fault in out.faults {
                 self.faults.add(fault);
                 self.reports

@@ -10,7 +10,7 @@ use crate::action::Intake;
 use crate::station::backpressure::Released;
 use crate::station::types::{PeerLinks, Queue, SubscriberLag};
 use crate::time::Now;
-use crate::wire::{self, Lookahead};
+use crate::wire;
 
 /// What a publication waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,11 +118,12 @@ impl Station {
     #[inline]
     pub(super) fn retry_parked(&mut self, now: Now) {
         while let Some((link, waiting)) = self.parked.pop_due() {
-            let (frame, ahead) = (waiting.frame(), &mut Lookahead::default());
+            let frame = waiting.frame();
             self.links.cancel_publish(link);
             let wait = self.links.peer(link).and_then(|sender| {
-                let checked = self.check_publish(now, link, sender, &frame, waiting.verified);
-                self.try_publish(now, (link, frame.id), &checked, true, ahead)
+                let checked =
+                    self.check_publish(now, link, sender, (&frame, None), waiting.verified);
+                self.try_publish(now, (link, frame.id), &checked, true)
             });
             match wait {
                 Some(wait) => {

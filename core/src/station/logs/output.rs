@@ -9,11 +9,12 @@ use crate::action::COPIED_BODY;
 use crate::code::{ObjectFault, SkipReason};
 use crate::credit::Credit;
 use crate::station::cursor::Cursor;
+use crate::station::types::EventReader;
 use crate::time::{Duration, Now};
 use crate::verifier::Verifier;
 use crate::wire::{
-    Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Position, Progress, Skipped, Via,
-    event_head,
+    Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Position, Progress, RunWriter,
+    Skipped, Via, event_head,
 };
 
 /// The most bytes that one call appends. This amortises the lookup of the link.
@@ -52,7 +53,11 @@ pub(in crate::station) struct Output<'a> {
     pub(in crate::station) is_alone: bool,
     /// The credit of the subscription whose turn it is. Its log writes no event without any.
     pub(in crate::station) credit: Credit,
-    pub(super) bytes: &'a mut Vec<u8>,
+    /// Whether batch-signed publications travel in runs.
+    pub(super) has_runs: bool,
+    bytes: &'a mut Vec<u8>,
+    /// The unfinished frame at the end of `bytes`, with its subscription's id and its `via`.
+    run: Option<((u64, Via), RunWriter)>,
     /// No frame may be written after this is set.
     pub(in crate::station) shared: Option<Bytes>,
     pub(super) counts: &'a mut OutputCounts,
@@ -69,7 +74,7 @@ impl<'a> Output<'a> {
     #[inline]
     pub(in crate::station) fn new(
         now: Now,
-        max_object: usize,
+        reader: EventReader,
         bytes: &'a mut Vec<u8>,
         counts: &'a mut OutputCounts,
         verifier: &'a mut Verifier,
@@ -78,7 +83,9 @@ impl<'a> Output<'a> {
         let room = bytes.capacity() - before;
         Self {
             now,
-            max_object,
+            max_object: reader.max_object,
+            has_runs: reader.has_runs,
+            run: None,
             is_alone: false,
             credit: Credit::UNLIMITED,
             bytes,
@@ -94,26 +101,71 @@ impl<'a> Output<'a> {
     /// Whether the next frame must wait for the next call.
     #[inline]
     pub(in crate::station) fn is_full(&self) -> bool {
-        self.shared.is_some()
-            || self.bytes.len() + MAX_COPIED > self.end && self.bytes.len() > self.before
+        let finished = self
+            .run
+            .as_ref()
+            .map_or(self.bytes.len(), |(_, run)| run.start());
+        self.shared.is_some() || finished + MAX_COPIED > self.end && finished > self.before
+    }
+
+    /// Whether the subscription whose turn it is may write another event.
+    #[inline]
+    pub(super) fn has_room(&self) -> bool {
+        !self.is_full() && self.credit.is_left()
     }
 
     pub(super) fn fits(&self, bytes: usize) -> bool {
         self.shared.is_none() && self.bytes.len() + bytes <= self.end
     }
 
-    /// Writes an event with a copy of `object`.
+    /// Whether the last event has begun or continued a run that can take more.
+    pub(in crate::station) fn is_in_run(&self) -> bool {
+        self.run.is_some()
+    }
+
+    /// Completes the current run. The caller must do that before it uses the bytes.
+    #[inline]
+    pub(in crate::station) fn end_run(&mut self) {
+        if self.run.is_some()
+            && let Some((_, run)) = self.run.take()
+        {
+            run.finish(self.bytes);
+        }
+    }
+
+    /// The buffer, at the end of a frame.
+    #[inline]
+    pub(super) fn frames(&mut self) -> &mut Vec<u8> {
+        self.end_run();
+        self.bytes
+    }
+
+    /// Writes an event with a copy of `object`, which must be valid.
     pub(super) fn event(&mut self, cursor: &Cursor, via: Via, offset: u64, object: &[u8]) {
-        event_head(self.bytes, cursor.id, via, offset, object.len());
-        self.bytes.extend_from_slice(object);
         self.count_events(1, object.len());
+        let stream = (cursor.id, via);
+        let run = self.run.as_mut().filter(|(of, _)| *of == stream);
+        if !run.is_some_and(|(_, run)| run.push(self.bytes, offset, object)) {
+            self.end_run();
+            let head = (cursor.id, via, offset);
+            let begin = || RunWriter::events(self.bytes, head, object, self.max_object);
+            self.run = self.has_runs.then(begin).flatten().map(|run| (stream, run));
+        }
+        match &self.run {
+            Some((_, run)) if run.is_full(self.bytes) => self.end_run(),
+            Some(_) => {}
+            None => {
+                event_head(self.bytes, cursor.id, via, offset, object.len());
+                self.bytes.extend_from_slice(object);
+            }
+        }
     }
 
     /// Writes an event whose part after the id is already encoded. A long one is shared.
     /// `length` is that of its publication.
     #[inline(always)]
     pub(super) fn encoded_event(&mut self, start: &EventStart, rest: &Bytes, length: usize) {
-        start.put(self.bytes, rest.len());
+        start.put(self.frames(), rest.len());
         if rest.len() > COPIED_BODY {
             self.shared = Some(rest.clone());
         } else {
@@ -139,7 +191,7 @@ impl<'a> Output<'a> {
             reason: loss.reason,
             peer: None,
         };
-        Frame::Skipped(skipped).encode_framed(self.bytes);
+        Frame::Skipped(skipped).encode_framed(self.frames());
         self.counts.skips += 1;
         self.counts.skipped += loss.count;
     }
@@ -164,7 +216,7 @@ impl<'a> Output<'a> {
             reason: SkipReason::PeerInterrupted,
             peer: Some(peer),
         };
-        Frame::Skipped(skipped).encode_framed(self.bytes);
+        Frame::Skipped(skipped).encode_framed(self.frames());
     }
 
     /// Says that the subscriber has everything up to `offset`, and everything older than `behind`.
@@ -175,22 +227,22 @@ impl<'a> Output<'a> {
             offset,
             behind_ms: millis_rounded_up(behind),
         };
-        Frame::Progress(progress).encode_framed(self.bytes);
+        Frame::Progress(progress).encode_framed(self.frames());
     }
 
     #[cold]
     pub(in crate::station) fn caught_up(&mut self, cursor: &Cursor) {
-        Frame::CaughtUp(cursor.id).encode_framed(self.bytes);
+        Frame::CaughtUp(cursor.id).encode_framed(self.frames());
     }
 
     #[cold]
     pub(super) fn replayed(&mut self, cursor: &Cursor) {
-        Frame::Replayed(cursor.id).encode_framed(self.bytes);
+        Frame::Replayed(cursor.id).encode_framed(self.frames());
     }
 
     pub(super) fn checkpoint(&mut self, cursor: &Cursor, position: Position) {
         let id = cursor.id;
-        Frame::Checkpoint(Checkpoint { id, position }).encode_framed(self.bytes);
+        Frame::Checkpoint(Checkpoint { id, position }).encode_framed(self.frames());
     }
 }
 

@@ -11,7 +11,10 @@ use crate::RunId;
 use crate::error::LinkError;
 use crate::limits::StationLimits;
 use crate::ring::HeapRing;
-use crate::wire::{Frame, Position, Progress, ResumeOutcome, Subscribed, Via, event_head};
+use crate::station::types::EventReader;
+use crate::wire::{
+    Frame, Position, Progress, ResumeOutcome, RunWriter, Subscribed, Via, event_head,
+};
 
 #[derive(Debug)]
 struct Entry {
@@ -114,30 +117,58 @@ impl Feed {
         Ok(())
     }
 
-    /// Writes the next frame. For an event, it returns the publication that completes the frame.
-    pub(super) fn write(&mut self, max_object: usize, out: &mut Vec<u8>) -> Option<Bytes> {
-        let sending = self.sending.as_mut()?;
+    /// Writes the next frame. Returns the number of its events, and the bytes that complete it.
+    pub(super) fn write(&mut self, reader: EventReader, out: &mut Vec<u8>) -> (u64, Option<Bytes>) {
         self.sent = self.sent.max(self.ring.start());
-        while sending
-            .sync_after
-            .take_if(|after| *after <= self.sent)
-            .is_none()
-        {
-            let object = &self.ring.get(self.sent)?.object;
-            self.sent += 1;
-            sending.live |= self.sent == self.ring.end();
-            if object.len() <= max_object {
-                event_head(out, FEED_ID, Via::Mesh, self.sent, object.len());
-                return Some(object.clone());
+        while let Some(object) = self.next().cloned() {
+            self.advance();
+            if object.len() > reader.max_object {
+                continue;
             }
+            let (first, head) = (self.sent, (FEED_ID, Via::Mesh, self.sent));
+            let begin = || RunWriter::events(out, head, &object, reader.max_object);
+            let Some(mut run) = reader.has_runs.then(begin).flatten() else {
+                event_head(out, FEED_ID, Via::Mesh, self.sent, object.len());
+                return (1, Some(object));
+            };
+            while self
+                .next()
+                .is_some_and(|next| run.push(out, self.sent + 1, next))
+            {
+                self.advance();
+            }
+            run.finish(out);
+            return (self.sent + 1 - first, None);
         }
-        let progress = Progress {
-            id: FEED_ID,
-            offset: self.sent,
-            behind_ms: 0,
-        };
-        Frame::Progress(progress).encode_framed(out);
-        None
+        let sync_after = self
+            .sending
+            .as_mut()
+            .and_then(|link| link.sync_after.take());
+        if sync_after.is_some() {
+            let progress = Progress {
+                id: FEED_ID,
+                offset: self.sent,
+                behind_ms: 0,
+            };
+            Frame::Progress(progress).encode_framed(out);
+        }
+        (0, None)
+    }
+
+    /// The next publication to send, unless the answer to a `feed_sync` comes first.
+    fn next(&self) -> Option<&Bytes> {
+        let sync_after = self.sending.as_ref()?.sync_after;
+        let entry = self.ring.get(self.sent)?;
+        sync_after
+            .is_none_or(|after| after > self.sent)
+            .then_some(&entry.object)
+    }
+
+    fn advance(&mut self) {
+        self.sent += 1;
+        if let Some(sending) = &mut self.sending {
+            sending.live |= self.sent == self.ring.end();
+        }
     }
 
     pub(super) fn has_output(&self) -> bool {

@@ -6,8 +6,8 @@ use crate::wire::Publication;
 
 /// The inputs and the result of the last hash at each step of a path.
 ///
-/// A batch that arrives in order costs about one node hash per publication. A result is reused only
-/// for identical inputs, so unverified paths cannot change a root.
+/// Outside a run, a batch in order then costs about one node hash per member. A result is reused
+/// only for identical inputs, so unverified paths cannot change a root.
 #[derive(Debug, Default)]
 pub(crate) struct PathMemo([Option<[Node; 3]>; MAX_PATH]);
 
@@ -18,6 +18,9 @@ impl PathMemo {
         publication: &Publication<'_>,
         hash: &PublicationHash,
     ) -> Option<SignedRoot> {
+        if publication.proof.is_some() {
+            return publication.signed_root(hash);
+        }
         let proof = publication.batch?;
         let root = proof.root_with(hash, |step, left, right| match self.0.get_mut(step) {
             Some(Some([a, b, known])) if a == left && b == right => *known,

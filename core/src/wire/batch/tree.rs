@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::{Node, is_batch_size, leaf, parent, siblings, signed_message};
 use crate::PublicationHash;
 use crate::crypto::{SignError, Signer};
-use crate::wire::cbor::{Sink, Writer};
-use crate::wire::object::{BATCH_LABEL, object_len, sign_tbs, write_front};
+use crate::wire::cbor::Sink;
+use crate::wire::object::{BATCH_LABEL, object_len, sign_tbs, write_batch_signature, write_front};
 
 /// The Merkle tree over a batch of publications.
 #[derive(Clone, Debug)]
@@ -68,21 +68,20 @@ impl SignedBatch {
     /// `tbs`.
     pub fn write_object<S: Sink + ?Sized>(&self, index: usize, tbs: &[u8], out: &mut S) {
         write_front(out, &self.key, tbs.len());
-        let w = &mut Writer::new(out);
-        w.raw(tbs);
-        w.text("signature").bytes_head(self.signature_len(index));
-        w.raw(&self.signature).raw(&[index as u8, self.tree.count]);
+        out.put(tbs);
+        let place = [index, self.tree.count.into()];
+        write_batch_signature(out, &self.signature, place, self.path_len(index));
         for node in self.tree.path(index) {
-            w.raw(node);
+            out.put(node);
         }
     }
 
     /// Returns the number of bytes that [`write_object`](Self::write_object) appends.
     pub fn object_len(&self, index: usize, tbs_len: usize) -> usize {
-        object_len(tbs_len, self.signature_len(index))
+        object_len(tbs_len, self.signature.len() + 2 + self.path_len(index))
     }
 
-    fn signature_len(&self, index: usize) -> usize {
-        self.signature.len() + 2 + self.tree.path(index).count() * size_of::<Node>()
+    fn path_len(&self, index: usize) -> usize {
+        self.tree.path(index).count() * size_of::<Node>()
     }
 }

@@ -14,6 +14,18 @@ pub(crate) struct Strict<'a> {
 }
 
 impl<'a> Strict<'a> {
+    #[cfg(feature = "alloc")]
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        Self { rest: bytes }
+    }
+
+    /// The number of unread bytes.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.rest.len()
+    }
+
     /// Reads a number below 2^53.
     #[inline]
     pub(crate) fn uint(&mut self) -> Option<u64> {
@@ -39,7 +51,13 @@ impl<'a> Strict<'a> {
 
     #[inline]
     pub(crate) fn text(&mut self) -> Option<&'a str> {
-        core::str::from_utf8(self.string(TEXT)?).ok()
+        core::str::from_utf8(self.unchecked_text()?).ok()
+    }
+
+    /// Reads the bytes of a text, which may not be UTF-8.
+    #[inline]
+    pub(crate) fn unchecked_text(&mut self) -> Option<&'a [u8]> {
+        self.string(TEXT)
     }
 
     /// Consumes the next value if it equals `text`, which must be shorter than 24 bytes.

@@ -3,14 +3,15 @@
 use super::{
     Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
     Goodbye, Hello, Interest, InterestAck, InterestEntries, Opener, Phase, Progress, Publish,
-    Published, PutRecord, RecordStored, Records, Refused, Skipped, Subscribe, SubscribePaced,
-    Subscribed, VERSION, frequent,
+    Published, PublishedRun, PutRecord, RecordStored, Records, Refused, Skipped, Subscribe,
+    SubscribePaced, Subscribed, VERSION, frequent,
 };
 use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS};
+use crate::wire::NUMBER_LIMIT;
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS, RUNS};
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
 
@@ -131,6 +132,9 @@ fn established<'a>(
         "credit" if has(CREDIT) => credit(entries),
         "caught_up" if has(CREDIT) => only_id(entries).map(Frame::CaughtUp),
         "replayed" if has(HISTORY) => only_id(entries).map(Frame::Replayed),
+        "event_run" if has(RUNS) => event_run(entries),
+        "publish_run" if has(RUNS) => publish_run(entries),
+        "published_run" if has(RUNS) => published_run(entries),
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
@@ -347,6 +351,49 @@ fn event(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         offset: required(offset)?,
         publication: required(publication)?,
     }))
+}
+
+fn event_run(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        via: b"via" => read::via,
+        offset: b"offset" => read::uint,
+        run: b"publications" => Value::bytes,
+    );
+    Ok(Frame::EventRun(Event {
+        id: required(id)?,
+        via: required(via)?,
+        offset: required(offset)?,
+        publication: required(run)?,
+    }))
+}
+
+fn publish_run(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        route: b"route" => read::route,
+        run: b"publications" => Value::bytes,
+    );
+    Ok(Frame::PublishRun(Publish {
+        id: required(id)?,
+        route: required(route)?,
+        publication: required(run)?,
+    }))
+}
+
+fn published_run(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        count: b"count" => read::batch_size,
+        subscribers: b"subscribers" => read::uint,
+    );
+    let frame = PublishedRun {
+        id: required(id)?,
+        count: required(count)?,
+        subscribers: required(subscribers)?,
+    };
+    require(frame.id + u64::from(frame.count) <= NUMBER_LIMIT)?;
+    Ok(Frame::PublishedRun(frame))
 }
 
 fn progress(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {

@@ -20,6 +20,7 @@ impl Frame<'_> {
             Self::Connect(_) => "connect",
             Self::Credit(_) => "credit",
             Self::Event(_) => "event",
+            Self::EventRun(_) => "event_run",
             Self::FeedOpen(_) => "feed_open",
             Self::FeedSync(_) => "feed_sync",
             Self::FindRecords(_) => "find_records",
@@ -36,6 +37,8 @@ impl Frame<'_> {
             Self::Progress(_) => "progress",
             Self::Publish(_) => "publish",
             Self::Published(_) => "published",
+            Self::PublishedRun(_) => "published_run",
+            Self::PublishRun(_) => "publish_run",
             Self::PutRecord(_) => "put_record",
             Self::RecordStored(_) => "record_stored",
             Self::Records(_) => "records",
@@ -105,6 +108,20 @@ impl Frame<'_> {
             Self::Event(frame) => {
                 event_entries(out, frame.id, frame.via, frame.offset);
                 out.put(frame.publication);
+            }
+            Self::EventRun(frame) => {
+                event_run_entries(out, frame.id, frame.via, frame.offset);
+                Writer::new(out).bytes(frame.publication);
+            }
+            Self::PublishRun(frame) => {
+                publish_run_entries(out, frame.id, frame.route);
+                Writer::new(out).bytes(frame.publication);
+            }
+            Self::PublishedRun(frame) => {
+                w.map(5).text("id").unsigned(frame.id);
+                w.text("count").unsigned(frame.count.into());
+                base(w, self.frame_type());
+                w.text("subscribers").unsigned(frame.subscribers);
             }
             Self::Progress(frame) => {
                 w.map(5).text("id").unsigned(frame.id);
@@ -416,4 +433,28 @@ pub(in crate::wire) fn publish_entries<S: Sink + ?Sized>(out: &mut S, id: u64, r
     w.text("route").text(route.text());
     base(w, "publish");
     w.text("publication");
+}
+
+/// Writes an `event_run` up to the value of `publications`.
+pub(in crate::wire) fn event_run_entries<S: Sink + ?Sized>(
+    out: &mut S,
+    id: u64,
+    via: Via,
+    offset: u64,
+) {
+    event_id(out, id);
+    let w = &mut Writer::new(out);
+    w.text("via").text(via.text());
+    w.text("offset").unsigned(offset);
+    base(w, "event_run");
+    w.text("publications");
+}
+
+/// Writes a `publish_run` up to the value of `publications`.
+pub(in crate::wire) fn publish_run_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route) {
+    let w = &mut Writer::new(out);
+    w.map(5).text("id").unsigned(id);
+    w.text("route").text(route.text());
+    base(w, "publish_run");
+    w.text("publications");
 }

@@ -8,48 +8,36 @@ use crate::wire::Object;
 use crate::wire::cbor::{Fields, Strict};
 
 pub(super) fn decode(body: &[u8]) -> Option<Frame<'_>> {
-    publish(body)
-        .map(|(frame, _)| Frame::Publish(frame))
+    event(body)
+        .map(Frame::Event)
+        .or_else(|| publish(body).map(Frame::Publish))
         .or_else(|| published(body).map(Frame::Published))
-        .or_else(|| plain_event(body).map(|(event, _)| Frame::Event(event)))
 }
 
-/// Decodes an `event` whose publication has the shape of a signed object.
-pub(crate) fn plain_event(body: &[u8]) -> Option<(Event<'_>, Object<'_>)> {
+fn event(body: &[u8]) -> Option<Event<'_>> {
     let mut fields = Fields::new(body)?;
     let id = fields.required("id", Strict::id)?;
     let via = fields.required("via", either([Via::Direct, Via::Mesh], Via::text))?;
     let offset = fields.required("offset", Strict::uint)?;
     version_and_type(&mut fields, "event")?;
-    let object = publication(fields)?;
-    let event = Event {
+    Some(Event {
         id,
         via,
         offset,
-        publication: object.bytes,
-    };
-    Some((event, object))
+        publication: publication(fields)?,
+    })
 }
 
-fn publish(body: &[u8]) -> Option<(Publish<'_>, Object<'_>)> {
+fn publish(body: &[u8]) -> Option<Publish<'_>> {
     let mut fields = Fields::new(body)?;
     let id = fields.required("id", Strict::id)?;
     let route = fields.required("route", either([Route::All, Route::One], Route::text))?;
     version_and_type(&mut fields, "publish")?;
-    let object = publication(fields)?;
-    let frame = Publish {
+    Some(Publish {
         id,
         route,
-        publication: object.bytes,
-    };
-    Some((frame, object))
-}
-
-/// Returns the signed object in an `event` or a `publish`.
-#[cfg(feature = "alloc")]
-pub(crate) fn carried_object(body: &[u8]) -> Option<Object<'_>> {
-    let in_event = plain_event(body).map(|(_, object)| object);
-    in_event.or_else(|| publish(body).map(|(_, object)| object))
+        publication: publication(fields)?,
+    })
 }
 
 /// Decodes a `published` that is not a refusal.
@@ -78,12 +66,12 @@ fn version_and_type(fields: &mut Fields<'_>, frame_type: &str) -> Option<()> {
     (version == u64::from(VERSION)).then_some(())
 }
 
-/// Reads the last field of a frame.
+/// Reads the last field of a frame, if it has the shape of a signed object.
 #[inline]
-fn publication(mut fields: Fields<'_>) -> Option<Object<'_>> {
+fn publication(mut fields: Fields<'_>) -> Option<&[u8]> {
     let bytes = fields.required("publication", |value| Some(value.remainder()))?;
     fields.finish()?;
-    Object::parse(bytes).ok()
+    Object::parse(bytes).ok().map(|_| bytes)
 }
 
 /// Returns a reader for the text of one of two codes.

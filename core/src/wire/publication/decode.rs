@@ -12,17 +12,17 @@ impl<'a> Publication<'a> {
     /// Like [`Publication::parse`], for an object that is already split.
     pub(crate) fn of_object(object: &Object<'a>, profile: Profile) -> Result<Self, ObjectFault> {
         match Self::read(object, object.key_bytes()?, profile) {
-            Some((publication, alg)) if alg == profile.alg() => Ok(publication),
-            Some(_) => Err(ObjectFault::AlgMismatch),
-            None => Err(ObjectFault::Malformed),
+            Some((publication, alg)) if alg == profile.alg().as_bytes() => Ok(publication),
+            Some((_, alg)) if core::str::from_utf8(alg).is_ok() => Err(ObjectFault::AlgMismatch),
+            _ => Err(ObjectFault::Malformed),
         }
     }
 
-    /// Returns a well-formed publication and its `alg`.
-    fn read(object: &Object<'a>, key: &'a [u8; 32], profile: Profile) -> Option<(Self, &'a str)> {
+    /// Returns a well-formed publication and its `alg`, which may not be UTF-8.
+    fn read(object: &Object<'a>, key: &'a [u8; 32], profile: Profile) -> Option<(Self, &'a [u8])> {
         let (signature, batch) = object.signature_parts().ok()?;
         let mut fields = Fields::new(object.tbs)?;
-        let alg = fields.required("alg", Strict::text)?;
+        let alg = fields.required("alg", Strict::unchecked_text)?;
         let one = fields.optional("one", |value| value.uint().filter(|one| *one == 1))?;
         let seq = fields.required("seq", Strict::id)?;
         let epoch = fields.optional("epoch", Strict::id)?;
@@ -56,6 +56,7 @@ impl<'a> Publication<'a> {
             one: one.is_some(),
             body,
             ids: [realm, publisher],
+            proof: None,
             profile,
         };
         Some((publication, alg))

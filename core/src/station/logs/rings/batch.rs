@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::topic_log::{LogEntry, ReaderOffset};
 use crate::ring::HeapRing;
+use crate::station::cursor::Cursor;
 use crate::station::logs::output::Output;
 use crate::station::types::TopicId;
 use crate::time::{Now, WallMs};
@@ -64,13 +65,14 @@ impl Batch {
 
     /// Shares the frames if the subscription has the same id. Otherwise copies and patches them.
     fn write(&self, start: &EventStart, out: &mut Output<'_>) {
+        let bytes = out.frames();
         if *start == self.start {
             out.shared = Some(self.frames.clone());
             return;
         }
-        let before = out.bytes.len();
-        out.bytes.extend_from_slice(&self.frames);
-        start.put_right(&mut out.bytes[before..]);
+        let before = bytes.len();
+        bytes.extend_from_slice(&self.frames);
+        start.put_right(&mut bytes[before..]);
     }
 
     /// Stores `frames`, which encode the publications at `positions`.
@@ -111,10 +113,23 @@ impl BatchCache {
         &mut self,
         id: TopicId,
         (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
-        start: &EventStart,
+        cursor: &Cursor,
         until: u64,
         out: &mut Output<'_>,
     ) -> (u64, Option<u64>) {
+        let (start, mut events) = (&cursor.start, 0);
+        while out.has_runs
+            && let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
+            && entry.batch_signed
+            && (events == 0 || entry.offset < until && out.is_in_run() && out.has_room())
+        {
+            out.event(cursor, entry.via, entry.offset, entry.object());
+            reader.advance(entry);
+            events += 1;
+        }
+        if events > 0 {
+            return (events, reader.next_offset(ring));
+        }
         if out.is_alone && ring.lag(reader.next) >= MIN_BATCH {
             return self.write_many(id, (reader, ring), start, until, out);
         }
@@ -148,9 +163,9 @@ impl BatchCache {
             reader.advance_to(batch.to, batch.horizon);
             return (batch.to - key.from, reader.next_offset(ring));
         }
-        let (before, mut events) = (out.bytes.len(), 0);
+        let (before, mut events) = (out.frames().len(), 0);
         while let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
-            && (events == 0 || entry.offset < until && !out.is_full() && out.credit.is_left())
+            && (events == 0 || entry.offset < until && out.has_room())
         {
             out.encoded_event(start, &entry.rest, entry.length as usize);
             reader.advance(entry);
@@ -160,7 +175,7 @@ impl BatchCache {
             return (0, None);
         }
         if events >= MIN_BATCH && out.shared.is_none() {
-            let frames = out.bytes.get(before..).unwrap_or_default();
+            let frames = out.frames().get(before..).unwrap_or_default();
             self.record(ring, key, reader.next, start, frames);
         }
         (events, reader.next_offset(ring))

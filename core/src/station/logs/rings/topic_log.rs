@@ -30,6 +30,7 @@ pub(super) struct LogEntry {
     /// The length of the publication object, in bytes.
     pub(super) length: u32,
     pub(super) batch_signed: bool,
+    pub(super) via: Via,
     pub(super) offset: u64,
     pub(super) admitted: Now,
     /// Neither this entry nor a later one entered the mesh before this time. Without peers, it
@@ -51,11 +52,17 @@ impl LogEntry {
             rest: buffers.encode(via, offset, publication.bytes),
             length: publication.bytes.len() as u32,
             batch_signed: publication.batch.is_some(),
+            via,
             offset,
             admitted,
             horizon,
             expires_at: publication.expires_at(),
         }
+    }
+
+    #[inline]
+    pub(super) fn object(&self) -> &[u8] {
+        &self.rest[self.rest.len() - self.length as usize..]
     }
 
     #[inline]

@@ -1,0 +1,152 @@
+//! Runs between a publisher, stations and subscribers.
+
+use tidings::code::ObjectFault;
+use tidings::sim::{FAKE_PROFILE, Net};
+use tidings::wire::cbor::Writer;
+use tidings::wire::{Event, Frame, Object, Publication, Via, capability};
+use tidings::{
+    Batches, ClientConfig, Intake, Item, LinkError, OnFull, Outcome, Sources, StationConfig,
+    StationLimits, StationRef, Subscribe, Verification,
+};
+
+use crate::batch_verifying::{batch, verify};
+use crate::common::pubsub::{facts, notices, publish_on, subscribe};
+use crate::common::{self, Far, Node, at, ms, open, realm, secs, signer};
+
+/// A subscriber whose two stations send runs, and know no credit.
+fn reader(verification: Verification, request: Subscribe) -> Node {
+    let config = ClientConfig::new(signer(1)).batches(Batches::Accept);
+    let config = config.verification(verification);
+    let mut client = common::client(config.station(None).station(None));
+    let links = [0, 1].map(|n| {
+        let station = signer(100 + u64::from(n));
+        Far::answer_as(&mut client, at(0), station, StationRef(n), |settings| {
+            settings.capabilities = capability::BATCH | capability::RUNS;
+        })
+    });
+    Node::over(client, links.into(), request)
+}
+
+/// Encodes an `event_run` in which each member has a single part.
+fn run_of(offset: u64, objects: &[Vec<u8>]) -> Vec<u8> {
+    let (mut run, mut frame) = (Vec::new(), Vec::new());
+    let w = &mut Writer::new(&mut run);
+    for (index, object) in objects.iter().enumerate() {
+        let object = Object::parse(object).expect("an object");
+        if index == 0 {
+            w.bytes(object.key).bytes(&object.signature[..64]);
+            w.unsigned(object.signature[65].into()).unsigned(0);
+        } else {
+            w.unsigned(0).unsigned(1);
+        }
+        w.unsigned(1).bytes(object.tbs);
+    }
+    let event = Event {
+        id: 1,
+        via: Via::Direct,
+        offset,
+        publication: &run,
+    };
+    Frame::EventRun(event).encode_framed(&mut frame);
+    frame
+}
+
+fn send(node: &mut Node, link: usize, bytes: &[u8]) -> Result<Intake, LinkError> {
+    node.links[link].append(&mut node.client, at(0), bytes)
+}
+
+#[test]
+fn a_forged_run_delivers_nothing_and_suppresses_nothing() {
+    for verification in [Verification::Here, Verification::Asked] {
+        let (mut node, genuine) = (reader(verification, open()), batch(1..=4));
+        let mut forged = genuine.clone();
+        forged[2] = batch(5..=8).remove(2);
+        assert_eq!(send(&mut node, 0, &run_of(1, &forged)), Ok(Intake::Open));
+        assert_eq!(send(&mut node, 1, &run_of(1, &genuine)), Ok(Intake::Open));
+        assert!(verify(&mut node) <= 2);
+        assert_eq!(node.words(), ["1", "2", "3", "4"]);
+        let rejected = [ObjectFault::SignatureInvalid, ObjectFault::Duplicate];
+        assert_eq!(
+            rejected.map(|fault| node.faults(fault)).iter().sum::<u64>(),
+            4
+        );
+    }
+}
+
+#[test]
+fn a_run_with_a_missing_member_ends_its_link_before_any_delivery() {
+    let mut node = reader(Verification::Here, open());
+    let short = run_of(1, &batch(1..=4)[..3]);
+    assert_eq!(send(&mut node, 0, &short), Err(LinkError::BadField));
+    assert_eq!(facts(&common::items(&mut node.client, node.stream)), []);
+}
+
+#[test]
+fn links_that_pause_inside_their_runs_continue_at_the_next_member() {
+    let request = open().on_full(OnFull::Pause).queue_capacity(2);
+    let mut node = reader(Verification::Here, request);
+    let mut inputs = [run_of(1, &batch(1..=40)), run_of(1, &batch(1..=50))];
+    let (mut words, mut pauses) = (Vec::new(), 0);
+    for link in (0..200).map(|turn| turn % 2) {
+        let intake = send(&mut node, link, &std::mem::take(&mut inputs[link]));
+        pauses += u32::from(intake.expect("a valid run") != Intake::Open);
+        words.extend(node.words());
+    }
+    let expected: Vec<_> = (1..=50).map(|seq: u32| seq.to_string()).collect();
+    assert_eq!((words, pauses > 10), (expected, true));
+    assert_eq!(node.faults(ObjectFault::Duplicate), 40);
+}
+
+fn crosses_a_station(publish_window: usize) {
+    let (mut net, mut limits) = (Net::new(9), StationLimits::default());
+    limits.publish_window = publish_window;
+    let config = StationConfig::new(signer(100)).batch_signatures(true);
+    let stations = [net.station(config.limits(limits))];
+    let node = |key| ClientConfig::new(signer(key)).batches(Batches::Sign);
+    let publisher = net.client(node(1), &stations);
+    let readers = ["weather/*", "weather/0", "weather/1"].map(|filter| {
+        let reader = net.client(node(2), &stations);
+        let request = Subscribe::new(realm(), filter, Sources::Open);
+        (reader, subscribe(&mut net, reader, request))
+    });
+    net.run_for(secs(2));
+    for number in 0..600 {
+        let topic = format!("weather/{}", number % 3);
+        publish_on(&mut net, publisher, &topic, number).expect("room");
+        if number % 200 == 199 {
+            net.run_for(ms(500));
+        }
+    }
+    net.run_for(secs(3));
+    for ((reader, stream), topic) in readers.into_iter().zip([None, Some(0), Some(1)]) {
+        let items = net.items(reader, stream);
+        let mut numbers = facts(&items);
+        numbers.sort_by_key(|number| number % 3);
+        let topics = (0..3).filter(|each| topic.is_none_or(|only| only == *each));
+        assert!(
+            numbers
+                .into_iter()
+                .eq(topics.flat_map(|first| (first..600).step_by(3)))
+        );
+        assert_eq!(notices(&items), []);
+        for item in &items {
+            let Item::Fact(fact) = item else {
+                continue;
+            };
+            let alone = Publication::open(fact.bytes(), FAKE_PROFILE);
+            assert!(alone.is_ok_and(|(publication, _)| publication.batch.is_some()));
+        }
+    }
+    let routed = |(_, outcome): &&(_, Outcome)| matches!(outcome, Outcome::Routed { .. });
+    assert_eq!(net.settled(publisher).iter().filter(routed).count(), 600);
+}
+
+#[test]
+fn each_subscriber_gets_its_members_with_paths_that_verify_alone() {
+    crosses_a_station(1024);
+}
+
+#[test]
+fn a_station_pauses_inside_a_run_that_exceeds_its_window() {
+    crosses_a_station(1);
+}
