@@ -10,6 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
+RUNS = 1024
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -25,6 +26,9 @@ HISTORY_CODES = ("closed_10.3_not_kept", "closed_10.4_not_stored")
 EXAMPLES: dict[str, tuple[int, Json]] = {
     "sign_singly": (4, {"id": 2}),
     "interest_single": (4, {"add": [bytes(16)], "remove": [], "to_version": 2, "from_version": 1}),
+    "publish_run": (RUNS, {"id": 2, "route": "all", "publications": b"checked later"}),
+    "event_run": (RUNS, {"id": 1, "via": "mesh", "offset": 9, "publications": b"checked later"}),
+    "published_run": (RUNS, {"id": 2, "count": 100, "subscribers": 1}),
     "put_record": (8, {"id": 3, "record": b"checked later"}),
     "record_stored": (8, {"id": 3, "reason": "superseded"}),
     "find_records": (8, {"id": 4, "key": bytes(range(32))}),
@@ -46,8 +50,8 @@ def family() -> Family:
     for kind, (bit, fields) in EXAMPLES.items():
         body, invalid = enc(frame(kind, **fields)), enc(frame(kind, x=1))
         # An entry has no bit above 5 unless its frame needs one, so that fewer can be omitted.
-        all_bits = 63 if bit < CREDIT else 511
-        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT}.get(bit, 63 ^ bit)
+        all_bits = 63 if bit < CREDIT else 511 | bit
+        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT, RUNS: 63}.get(bit, 63 ^ bit)
         f.accept(kind, given(bit, "open", body), known=True)
         f.accept(f"{kind}_with_all_bits", given(all_bits, "open", body), known=True)
         f.accept(f"{kind}_without_its_bit", given(without, "open", body), known=False)

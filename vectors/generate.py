@@ -24,6 +24,7 @@ import gen_order
 import gen_records
 import gen_resume
 import gen_rfc
+import gen_runs
 import gen_seal
 import gen_seal_limits
 import gen_sources
@@ -39,6 +40,7 @@ FAMILIES = (
     gen_seal.family,
     gen_keys.family,
     gen_batches.family,
+    gen_runs.family,
     gen_records.family,
     gen_grants.family,
     gen_calls.family,

@@ -14,6 +14,7 @@ import model_hub
 import model_keys
 import model_records
 import model_resume
+import model_runs
 import model_frames as frames
 import model_links
 import model_mesh
@@ -181,6 +182,7 @@ FAMILIES = {
     "seal_limits": model_seal_limits.family,
     "keys": model_keys.family,
     "batches": model_batches.family,
+    "runs": model_runs.family,
     "records": model_records.family,
     "grants": model_grants.family,
     "calls": model_calls.family,

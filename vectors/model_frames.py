@@ -188,6 +188,14 @@ FRAMES = {
     "feed_open": {"mesh": (NO, bytes_of("mesh_bytes")), "resume": (NO, is_position)},
     "feed_sync": {"offset": (YES, uint)},
     "sign_singly": {"id": (YES, an_id)},
+    "publish_run": {"id": (YES, an_id), "route": (YES, choice("all", "one")), "publications": (YES, lambda v: type(v) is bytes)},
+    "event_run": {
+        "id": (YES, an_id),
+        "via": (YES, choice("direct", "mesh")),
+        "offset": (YES, uint),
+        "publications": (YES, lambda v: type(v) is bytes),
+    },
+    "published_run": {"id": (YES, an_id), "count": (YES, lambda v: is_uint(v, K.batches_min, K.batches_max)), "subscribers": (YES, uint)},
     "put_record": {"id": (YES, an_id), "record": (YES, lambda v: type(v) is bytes)},
     "record_stored": {"id": (YES, an_id), "reason": (NO, one_of("10.17"))},
     "find_records": {"id": (YES, an_id), "key": (YES, bytes_of("id_bytes"))},
@@ -215,6 +223,7 @@ FRAMES = {
 FRAMES["interest_single"] = dict(FRAMES["interest"])
 
 CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "replayed": 256}
+CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 
@@ -230,6 +239,8 @@ def tied(kind, body):
         if ("reason" in body) != refused or "limit" in body and not refused:
             return False
         return body["subscribers"] == 0 or body["outcome"] == "routed"
+    if kind == "published_run":
+        return is_uint(body["id"] + body["count"] - 1)
     if kind == "skipped":
         return body["from"] >= body["to"] and ("peer" in body) == (body["reason"] == "peer_interrupted")
     return True

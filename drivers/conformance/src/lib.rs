@@ -62,6 +62,7 @@ families![
     ("rfc/rfc8032", wire::objects::signature),
     ("rfc/rfc8949", wire::cbor::run),
     ("ring", traces::ring::run),
+    ("runs", wire::runs::run),
     ("seal", wire::seal::run),
     ("seal_limits", wire::seal::item_limit),
     ("sources", traces::sources::run),

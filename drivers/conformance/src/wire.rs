@@ -13,5 +13,6 @@ pub(crate) mod keys;
 pub(crate) mod objects;
 pub(crate) mod positions;
 pub(crate) mod records;
+pub(crate) mod runs;
 pub(crate) mod seal;
 pub(crate) mod topics;

@@ -108,6 +108,16 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "id": frame.id, "via": frame.via.text(), "offset": frame.offset,
             "publication": object(frame.publication),
         }),
+        Frame::EventRun(frame) => json!({
+            "id": frame.id, "via": frame.via.text(), "offset": frame.offset,
+            "publications": hex(frame.publication),
+        }),
+        Frame::PublishRun(frame) => json!({
+            "id": frame.id, "route": frame.route.text(), "publications": hex(frame.publication),
+        }),
+        Frame::PublishedRun(frame) => json!({
+            "id": frame.id, "count": frame.count, "subscribers": frame.subscribers,
+        }),
         Frame::Progress(frame) => json!({
             "id": frame.id, "offset": frame.offset, "behind_ms": frame.behind_ms,
         }),
