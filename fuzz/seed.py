@@ -47,6 +47,8 @@ def frame():
         else:
             for phase in entry["phase"].split("|"):
                 yield stream(phase, [data])
+    for entry in entries("runs"):
+        yield stream("open", [bytes.fromhex(entry["hex"])])
     for entry in entries("links"):
         bodies = [bytes.fromhex(step["hex"]) for step in entry["steps"] if "hex" in step]
         yield stream("open", bodies, bytes([7]))

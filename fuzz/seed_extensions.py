@@ -32,6 +32,9 @@ def batch() -> Iterator[bytes]:
                 (2, 2, 0, 0, 0),
             ]
             yield bytes([receiver, 5, 3 if change else 126]) + b"".join(map(bytes, steps))
+        for change in range(16):
+            runs = [(0, 1, 13, 0b1101, change), (4, 0, 13, 0xFF, 0), (1, 120, 13, 0xB7, change)]
+            yield bytes([receiver, 5, 126]) + b"".join(map(bytes, runs))
 
 
 def record() -> Iterator[bytes]:

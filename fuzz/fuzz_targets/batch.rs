@@ -1,4 +1,5 @@
-//! Genuine and altered members of several batches arrive in any order. Checks that:
+//! Genuine and altered members of several batches arrive in any order, alone or in runs.
+//! Checks that:
 //!
 //! - exactly the unchanged objects verify, without a cache and with a cache in any state;
 //! - a client or a station delivers each genuine publication once, whatever came before it.
@@ -23,6 +24,8 @@ use tidings_fuzz::draft::{node, realm};
 use tidings_fuzz::receiver::{Receiver, TOPIC};
 
 const PUBLISHER: u64 = 1;
+/// The change that sends a run.
+const RUN: u8 = 13;
 
 fuzz_target!(|data: &[u8]| {
     let [mode, first, second, steps @ ..] = data else {
@@ -47,19 +50,26 @@ fuzz_target!(|data: &[u8]| {
     let mut cache = RootCache::new(vec![RootSlot::EMPTY; usize::from(mode >> 6)]);
     let mut genuine = BTreeSet::new();
     for &[flags, index, change, a, b] in steps.as_chunks().0.iter().take(48) {
-        let bytes = alter(pick(flags, index), pick(a, b), change, a, b);
-        let set = sets.iter().position(|set| set.contains(&bytes));
-        verify(&bytes, set.is_some(), &mut cache);
-        receiver.offer(&bytes);
-        // Publications that arrive in one read are hashed together.
+        let objects = match change % 16 {
+            RUN => receiver.offer_run(&altered_run(&sets[usize::from(flags % 2)], index, a, b)),
+            _ => {
+                let bytes = alter(pick(flags, index), pick(a, b), change, a, b);
+                receiver.offer(&bytes);
+                vec![bytes]
+            }
+        };
+        for bytes in objects {
+            let set = sets.iter().position(|set| set.contains(&bytes));
+            verify(&bytes, set.is_some(), &mut cache);
+            if matches!(set, Some(0..3)) {
+                genuine.insert(bytes);
+            }
+        }
         if change & 0x30 == 0 {
             receiver.exchange();
         }
         if flags & 4 != 0 {
             receiver.answer(usize::from(flags >> 3));
-        }
-        if matches!(set, Some(0..3)) {
-            genuine.insert(bytes);
         }
     }
     let seq = |bytes: &Vec<u8>| Publication::open(bytes, FAKE_PROFILE).unwrap().0.seq;
@@ -85,6 +95,47 @@ fn verify(bytes: &[u8], unchanged: bool, cache: &mut RootCache<Vec<RootSlot>>) {
     let cached = Publication::parse(bytes, FAKE_PROFILE)
         .is_ok_and(|parsed| parsed.verify_cached(&key, &parsed.hash(), cache));
     assert_eq!(cached, unchanged);
+}
+
+/// Encodes up to eight members from the index `first` on. The bits of `carried` choose them.
+fn altered_run(batch: &[Vec<u8>], first: u8, carried: u8, change: u8) -> Vec<u8> {
+    let objects: Vec<_> = batch
+        .iter()
+        .map(|one| Object::parse(one).unwrap())
+        .collect();
+    let first = usize::from(first) % batch.len();
+    let is_carried = |index: usize| {
+        index
+            .checked_sub(first)
+            .is_some_and(|bit| bit < 8 && carried >> bit & 1 == 1)
+    };
+    let leaves = objects.iter().enumerate();
+    let mut leaves: Vec<_> = leaves
+        .map(|(index, one)| (one.tbs, is_carried(index)))
+        .collect();
+    let (other, mut foreign) = ((first + 1) % batch.len(), Vec::new());
+    draft(200).encode_tbs(FAKE_PROFILE, &mut foreign);
+    match change % 8 {
+        1 => leaves[first].0 = &foreign,
+        2 => _ = leaves.remove(first),
+        3 => leaves.insert(first, leaves[first]),
+        4 => leaves[other] = leaves[first],
+        5 => leaves.swap(first, other),
+        _ => {}
+    }
+    let count = if change & 8 == 0 {
+        leaves.len()
+    } else {
+        batch.len()
+    };
+    let (key, signature) = (objects[0].key, &objects[0].signature[..64]);
+    let mut run = tidings_fuzz::batch::run(key, signature, count, &leaves);
+    if change % 8 == 6 {
+        // The key stays, because the checks need a valid one.
+        let at = 34 + (first * 251 + usize::from(change)) % (run.len() - 34);
+        run[at] ^= 1;
+    }
+    run
 }
 
 fn alter(own: Object<'_>, other: Object<'_>, change: u8, a: u8, b: u8) -> Vec<u8> {

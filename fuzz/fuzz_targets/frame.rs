@@ -1,5 +1,5 @@
 //! Framing does not depend on how input is split, and CBOR faults take precedence. Accepted frames
-//! encode to the same bytes.
+//! encode to the same bytes, and a run expands to no more than the limit.
 //!
 //! Input: the phase, the number of chunk lengths, the lengths, then the stream.
 
@@ -8,7 +8,8 @@
 use libfuzzer_sys::fuzz_target;
 use tidings::LinkError;
 use tidings::wire::{
-    DEFAULT_MAX_FRAME, Frame, FrameFault, FrameSplit, HANDSHAKE_CAP, Phase, next_frame,
+    DEFAULT_MAX_FRAME, Event, Frame, FrameFault, FrameSplit, HANDSHAKE_CAP, Object, Phase, Publish,
+    Run, next_frame,
 };
 use tidings_fuzz::{cbor, cuts};
 
@@ -82,6 +83,7 @@ fn check(body: &[u8], phase: Phase, decoded: Result<Frame<'_>, LinkError>) {
         Err(LinkError::Cbor(fault)) => panic!("{fault} in bytes that keep the rule"),
         Err(_) => return,
     };
+    check_run(&frame);
     let mut framed = Vec::new();
     frame.encode_framed(&mut framed);
     assert_eq!(framed[4..], *body, "a frame has one encoding");
@@ -94,4 +96,21 @@ fn check(body: &[u8], phase: Phase, decoded: Result<Frame<'_>, LinkError>) {
         .encode_framed_slice(&mut slice)
         .expect_err("one byte is missing");
     assert_eq!(short.needed, framed.len());
+}
+
+fn check_run(frame: &Frame<'_>) {
+    const LIMIT: u32 = 4096;
+    let mut run = Run::default();
+    let is_run = run.expand(frame, LIMIT) == Ok(true);
+    assert_eq!(run.frames().next().is_some(), is_run);
+    let mut bytes = 0;
+    for member in run.frames() {
+        if let Frame::Event(Event { publication, .. })
+        | Frame::Publish(Publish { publication, .. }) = member
+        {
+            Object::parse(publication).expect("a member is an object");
+            bytes += publication.len();
+        }
+    }
+    assert!(bytes <= LIMIT as usize && run.frames().count() <= 128);
 }

@@ -8,7 +8,7 @@ use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::capability::MESH;
 use tidings::wire::{
     Event, Frame, FrameSplit, MAX_MAX_FRAME, Position, Published, Refused, ResumeOutcome, Role,
-    Skipped, SubscribePaced, Subscribed, next_frame,
+    Run, Skipped, SubscribePaced, Subscribed, next_frame,
 };
 use tidings::{Binding, Intake, LinkId, Now};
 
@@ -120,7 +120,11 @@ impl PeerLink {
             if self.peer.is_up() {
                 let frame = Frame::decode_with(body, self.peer.capabilities())
                     .expect("a machine writes frames");
-                shown(&frame, &mut self.replies);
+                let mut run = Run::default();
+                match run.expand(&frame, MAX_MAX_FRAME).expect("a valid run") {
+                    true => run.frames().for_each(|one| shown(&one, &mut self.replies)),
+                    false => shown(&frame, &mut self.replies),
+                }
             } else {
                 let signer = fake_signer(key_of(at));
                 match self.peer.handle_frame(now, body, &signer) {

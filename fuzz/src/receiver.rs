@@ -1,8 +1,8 @@
 //! A client or a station with one link, which delivers the publications that it accepts.
 
 use tidings::sim::{START, entropy, fake_signer};
-use tidings::wire::capability::BATCH;
-use tidings::wire::{self, Event, Frame, Publish, Role, Route, Via};
+use tidings::wire::capability::{BATCH, RUNS};
+use tidings::wire::{self, Event, Frame, Publish, Role, Route, Run, Via};
 use tidings::{
     Action, Answer, AskId, Batches, Binding, Client, ClientConfig, Instant, Item, LinkEvent, Now,
     Question, Seed, Sources, Station, StationConfig, StationRef, Subscribe, SubscriptionId, Turn,
@@ -81,7 +81,7 @@ impl Receiver {
             .unwrap();
         let mut receiver = Self {
             subject,
-            link: PeerLink::new(id, 1, 0, role, BATCH, dialled.is_some(), BEGIN),
+            link: PeerLink::new(id, 1, 0, role, BATCH | RUNS, dialled.is_some(), BEGIN),
             now: BEGIN,
             subscription,
             verdicts: Vec::new(),
@@ -94,21 +94,54 @@ impl Receiver {
 
     /// Adds a publication to the input of the next [`exchange`](Self::exchange).
     pub fn offer(&mut self, publication: &[u8]) {
+        self.frame(publication)
+            .encode_framed(&mut self.link.replies);
         self.sent += 1;
-        let frame = match self.subject {
+    }
+
+    /// Like [`offer`](Self::offer) for an encoded run, and returns the objects that it stands for.
+    /// A run that would end the link is left out.
+    pub fn offer_run(&mut self, encoded: &[u8]) -> Vec<Vec<u8>> {
+        let frame = match self.frame(encoded) {
+            Frame::Event(first) => Frame::EventRun(first),
+            Frame::Publish(first) => Frame::PublishRun(first),
+            other => other,
+        };
+        let mut run = Run::default();
+        if run.expand(&frame, wire::DEFAULT_MAX_FRAME).is_err() {
+            return Vec::new();
+        }
+        let members = run.frames().map(|one| match one {
+            Frame::Event(event) => (event.offset, event.publication.to_vec()),
+            Frame::Publish(publish) => (publish.id - 1, publish.publication.to_vec()),
+            other => panic!("{other:?} is no member"),
+        });
+        let (numbers, objects): (Vec<_>, Vec<_>) = members.unzip();
+        if !(self.sent + 1..)
+            .zip(numbers)
+            .all(|(next, number)| next == number)
+        {
+            return Vec::new();
+        }
+        frame.encode_framed(&mut self.link.replies);
+        self.sent += objects.len() as u64;
+        objects
+    }
+
+    fn frame<'a>(&self, publication: &'a [u8]) -> Frame<'a> {
+        match self.subject {
             Subject::Client(_) => Frame::Event(Event {
                 id: 1,
                 via: Via::Direct,
-                offset: self.sent,
+                offset: self.sent + 1,
                 publication,
             }),
             Subject::Station(_) => Frame::Publish(Publish {
-                id: 1 + self.sent,
+                id: self.sent + 2,
                 route: Route::All,
                 publication,
             }),
-        };
-        frame.encode_framed(&mut self.link.replies);
+        }
     }
 
     /// Finishes one of the pending signature checks.
