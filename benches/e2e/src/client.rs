@@ -8,12 +8,29 @@ pub(crate) mod pipes;
 
 use crate::Result;
 use crate::job::Job;
+use crate::load::Load;
 use crate::message::Ledger;
 
 pub(crate) const REALM: &str = "bench";
 const TOPIC: &str = "bench/load/data";
-/// The most unacknowledged messages per publisher, for every system.
-pub(crate) const WINDOW: usize = 1024;
+
+/// The topics of a load. Several topics lie below `name`.
+fn topics(name: &str, separator: char, load: Load) -> Vec<String> {
+    match load.topics {
+        1 => vec![name.to_owned()],
+        all => (0..all)
+            .map(|at| format!("{name}{separator}{at}"))
+            .collect(),
+    }
+}
+
+/// The filter for those topics. The wildcard is the same in tidings and NATS.
+fn filter(name: &str, separator: char, load: Load) -> String {
+    match load.topics {
+        1 => name.to_owned(),
+        _ => format!("{name}{separator}*"),
+    }
+}
 
 pub(crate) trait Publisher: Sized {
     async fn connect(job: &Job) -> Result<Self>;

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::sync::mpsc::{Receiver, channel};
 
-use crate::client::WINDOW;
 use crate::load::System;
+use crate::load::WINDOW;
 use crate::suite::commands::{Commands, Tidings};
 use crate::suite::pipeline::{Layout, Pipeline, Tally};
 use crate::suite::scripts::{self, Fault};

@@ -280,10 +280,9 @@ impl<'a> Site<'a> {
     }
 }
 
-/// A ledger checks the order of each publisher. Here, each topic takes a publisher's place.
 fn load() -> Load {
     Load {
-        publishers: TOPICS as usize,
+        topics: TOPICS as usize,
         ..LoadName::Small.load()
     }
 }

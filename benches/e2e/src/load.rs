@@ -3,6 +3,9 @@
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+/// The usual number of unacknowledged messages per publisher, for every system.
+pub(crate) const WINDOW: usize = 1024;
+
 /// A server and its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 pub(crate) enum System {
@@ -11,6 +14,7 @@ pub(crate) enum System {
     Sealed,
     Mio,
     Pipes,
+    Kept,
     Backbone,
     Baseline,
     Jetstream,
@@ -27,6 +31,7 @@ impl System {
             Self::Sealed => "tidings, sealed",
             Self::Mio => "tidings, mio nodes",
             Self::Pipes => "tidings pub and sub",
+            Self::Kept => "tidings, kept realm",
             Self::Backbone => "tidings, backbone",
             Self::Baseline => "tidings, baseline station",
             Self::Jetstream => "JetStream",
@@ -59,6 +64,10 @@ pub(crate) struct Load {
     pub(crate) publishers: usize,
     /// Processes that each receive every message.
     pub(crate) subscribers: usize,
+    /// The topics on which a publisher takes turns.
+    pub(crate) topics: usize,
+    /// The most unacknowledged messages per publisher.
+    pub(crate) window: usize,
     /// Messages per second in total. `None` means full speed.
     pub(crate) rate: Option<u32>,
 }
@@ -77,8 +86,13 @@ impl Load {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LoadName {
     Small,
+    Tiny,
     Fanout,
+    Crowd,
+    Topics,
     Large,
+    Kept,
+    Awaited,
     Latency,
     Many,
     Soak,
@@ -86,10 +100,15 @@ pub(crate) enum LoadName {
 
 impl LoadName {
     /// The loads that the peers carry too.
-    pub(crate) const COMPARED: [Self; 5] = [
+    pub(crate) const COMPARED: [Self; 10] = [
         Self::Small,
+        Self::Tiny,
         Self::Fanout,
+        Self::Crowd,
+        Self::Topics,
         Self::Large,
+        Self::Kept,
+        Self::Awaited,
         Self::Latency,
         Self::Many,
     ];
@@ -97,8 +116,13 @@ impl LoadName {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Small => "256 B, one subscriber",
+            Self::Tiny => "16 B, one subscriber",
             Self::Fanout => "256 B, eight subscribers",
+            Self::Crowd => "256 B, eighty subscribers",
+            Self::Topics => "256 B, 1,000 topics",
             Self::Large => "4 KiB, one subscriber",
+            Self::Kept => "256 B, kept on disk",
+            Self::Awaited => "Awaiting each publication",
             Self::Latency => "1,000 messages per second",
             Self::Many => "1,000 slow publishers",
             Self::Soak => "A long run",
@@ -106,41 +130,49 @@ impl LoadName {
     }
 
     pub(crate) fn load(self) -> Load {
-        let (count, size, publishers, subscribers, rate) = match self {
-            Self::Small => (150_000, 256, 1, 1, None),
-            Self::Fanout => (50_000, 256, 1, 8, None),
-            Self::Large => (40_000, 4096, 1, 1, None),
-            Self::Latency => (2000, 256, 1, 1, Some(1000)),
-            Self::Many => (6000, 256, 1000, 1, Some(2000)),
-            Self::Soak => (20_000_000, 256, 1, 1, None),
+        let mut load = Load {
+            count: 150_000,
+            size: 256,
+            publishers: 1,
+            subscribers: 1,
+            topics: 1,
+            window: WINDOW,
+            rate: None,
         };
-        Load {
-            count,
-            size,
-            publishers,
-            subscribers,
-            rate,
+        match self {
+            Self::Small | Self::Kept => {}
+            Self::Tiny => load.size = 16,
+            Self::Fanout => (load.count, load.subscribers) = (50_000, 8),
+            Self::Crowd => (load.count, load.subscribers) = (20_000, 80),
+            Self::Topics => load.topics = 1000,
+            Self::Large => (load.count, load.size) = (40_000, 4096),
+            Self::Awaited => (load.count, load.window) = (4000, 1),
+            Self::Latency => (load.count, load.rate) = (2000, Some(1000)),
+            Self::Many => (load.count, load.publishers, load.rate) = (6000, 1000, Some(2000)),
+            Self::Soak => load.count = 20_000_000,
         }
+        load
     }
 
     pub(crate) fn systems(self) -> &'static [System] {
         use System::*;
         match self {
             Self::Small => &[
-                Tidings,
-                Tls,
-                Sealed,
-                Mio,
-                Pipes,
-                Backbone,
-                Jetstream,
-                JetstreamFile,
-                Nats,
-                Mosquitto,
+                Tidings, Tls, Sealed, Mio, Pipes, Backbone, Jetstream, Nats, Mosquitto,
             ],
             Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats, Mosquitto],
+            Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],
+            Self::Kept => &[Kept, JetstreamFile],
             Self::Many => &[Tidings, Baseline, Jetstream, Nats, Mosquitto],
             Self::Soak => &[Tidings],
+        }
+    }
+
+    /// The system by whose figures the others are divided.
+    pub(crate) fn peer(self) -> System {
+        match self {
+            Self::Kept => System::JetstreamFile,
+            _ => System::Jetstream,
         }
     }
 

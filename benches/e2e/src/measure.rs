@@ -7,7 +7,7 @@ use crate::Result;
 use crate::job::{Finished, Job, Role};
 use crate::load::{Load, System};
 use crate::message::now;
-use crate::process::{Process, STARTUP, cpu, peak_memory};
+use crate::process::{Process, STARTUP, cpu, peak_memory, tcp_bytes};
 use crate::server::{Programs, Servers};
 
 /// How often the servers' memory is read.
@@ -20,6 +20,8 @@ const PROGRESS_TICKS: usize = 40;
 pub(crate) struct Sample {
     /// Microseconds per message at the publishers, the servers and the subscribers.
     pub(crate) cpu: [f64; 3],
+    /// TCP payload per message: from the publishers, to the publishers, and to one subscriber.
+    pub(crate) bytes: [f64; 3],
     pub(crate) per_second: f64,
     /// The median and the 99th percentile, in milliseconds.
     pub(crate) latency: [f64; 2],
@@ -79,7 +81,11 @@ fn transfer(load: Load, servers: &[u32], mut workers: Vec<Worker>) -> Result<Sam
     let clients: Vec<u32> = workers.iter().map(|worker| worker.measured).collect();
     let (subscribers, publisher) = clients.split_at(load.subscribers);
     let read_cpu = || Result::Ok([cpu(publisher)?, cpu(servers)?, cpu(subscribers)?]);
-    let (before, start) = (read_cpu()?, now());
+    let read_bytes = || {
+        let ([up, back], [_, down]) = (tcp_bytes(publisher)?, tcp_bytes(subscribers)?);
+        Result::Ok([up, back, down / load.subscribers as f64])
+    };
+    let (sent_before, before, start) = (read_bytes()?, read_cpu()?, now());
     let deadline = start + STARTUP + Duration::from_millis(load.count);
     workers[load.subscribers].process.signal()?;
 
@@ -101,7 +107,9 @@ fn transfer(load: Load, servers: &[u32], mut workers: Vec<Worker>) -> Result<Sam
         all.latency = all.latency.max(finished.latency);
     }
     let (after, count) = (read_cpu()?, load.count as f64);
+    let sent = read_bytes()?;
     Ok(Sample {
+        bytes: std::array::from_fn(|way| (sent[way] - sent_before[way]) / count),
         cpu: std::array::from_fn(|party| (after[party] - before[party]) / count),
         per_second: count / (all.at - start).as_secs_f64(),
         latency: all.latency.map(|latency| latency.as_secs_f64() * 1000.0),

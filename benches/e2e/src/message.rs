@@ -22,6 +22,8 @@ pub(crate) fn now() -> Duration {
 pub(crate) fn payload(number: u64, filler: &str) -> String {
     let mut text = String::with_capacity(filler.len());
     write!(text, "{number} {} ", now().as_micros()).expect("a string accepts any text");
+    // A short payload ends inside the time, which only a fixed rate needs.
+    text.truncate(filler.len());
     text.push_str(&filler[text.len()..]);
     text
 }
@@ -29,7 +31,7 @@ pub(crate) fn payload(number: u64, filler: &str) -> String {
 /// What one subscriber has received.
 pub(crate) struct Ledger {
     load: Load,
-    /// The next number of each publisher.
+    /// The next number of each publisher and topic.
     expected: Vec<u64>,
     /// Recorded only at a fixed rate. At full speed, latency measures queues.
     latencies: Vec<Duration>,
@@ -39,12 +41,12 @@ impl Ledger {
     pub(crate) fn new(load: Load) -> Self {
         Self {
             load,
-            expected: (0..load.publishers as u64).collect(),
+            expected: (0..(load.publishers * load.topics) as u64).collect(),
             latencies: Vec::new(),
         }
     }
 
-    /// Fails unless `payload` is the next message of its publisher.
+    /// Fails unless `payload` is the next message of its publisher and topic.
     pub(crate) fn record(&mut self, payload: &[u8]) -> Result<()> {
         if payload.len() != self.load.size {
             return Err(format!("received {} of {} bytes", payload.len(), self.load.size).into());
@@ -52,12 +54,12 @@ impl Ledger {
         let mut fields = payload.split(|byte| *byte == b' ');
         let mut field =
             || -> Result<u64> { Ok(str::from_utf8(fields.next().unwrap_or_default())?.parse()?) };
-        let (number, publishers) = (field()?, self.load.publishers as u64);
-        let expected = &mut self.expected[(number % publishers) as usize];
+        let (number, sequences) = (field()?, self.expected.len() as u64);
+        let expected = &mut self.expected[(number % sequences) as usize];
         if number != *expected {
             return Err(format!("received message {number} in place of {expected}").into());
         }
-        *expected += publishers;
+        *expected += sequences;
         if self.load.rate.is_some() {
             self.latencies.push(now() - Duration::from_micros(field()?));
         }

@@ -86,6 +86,24 @@ pub(crate) fn peak_memory(processes: &[u32]) -> Result<f64> {
     Ok(kib / 1024.0)
 }
 
+/// The bytes that the open TCP connections of these processes have delivered and received.
+pub(crate) fn tcp_bytes(processes: &[u32]) -> Result<[f64; 2]> {
+    let listing = Command::new("ss").arg("-HtinpO").output();
+    let listing = listing.map_err(|error| format!("cannot run ss: {error}. install iproute2"))?;
+    let owners: Vec<_> = processes.iter().map(|id| format!("pid={id},")).collect();
+    let mut bytes = [0.0; 2];
+    for socket in String::from_utf8_lossy(&listing.stdout).lines() {
+        if owners.iter().any(|owner| socket.contains(owner)) {
+            for (sum, key) in bytes.iter_mut().zip(["bytes_acked:", "bytes_received:"]) {
+                *sum += socket
+                    .split_once(key)
+                    .map_or(Ok(0.0), |(_, rest)| first_number(rest))?;
+            }
+        }
+    }
+    Ok(bytes)
+}
+
 fn first_number(text: &str) -> Result<f64> {
     Ok(text.split_whitespace().next().unwrap_or_default().parse()?)
 }

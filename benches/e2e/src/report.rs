@@ -67,6 +67,8 @@ impl Table {
                 number(0, &|sample| sample.per_second / 1000.0),
             ));
         }
+        let bytes = [0, 1, 2].map(|way| number(usize::from(way == 1), &|sample| sample.bytes[way]));
+        cells.push(("Bytes up, back and down", bytes.join(", ")));
         let memory = [0, 1, 2, 3].map(|quarter| number(0, &|sample| sample.server_memory[quarter]));
         cells.push(match self.name {
             LoadName::Soak => ("Server MiB, by quarter", memory.join(", ")),
@@ -81,12 +83,12 @@ impl Table {
         let peer = self
             .rows
             .iter()
-            .find(|row| row.system == System::Jetstream)?;
+            .find(|row| row.system == self.name.peer())?;
         let pairs = row.samples.iter().zip(&peer.samples);
         let [low, median, high] = spread(pairs.map(|(own, peer)| figure(own) / figure(peer)));
-        let text = match row.system {
-            System::Jetstream => "1".to_owned(),
-            _ => format!("{median:.2} ({low:.2}–{high:.2})"),
+        let text = match row.system == peer.system {
+            true => "1".to_owned(),
+            false => format!("{median:.2} ({low:.2}–{high:.2})"),
         };
         Some(("× JetStream", text))
     }

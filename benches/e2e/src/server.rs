@@ -144,6 +144,10 @@ impl Servers {
         let scheme = if system == System::Tls { "tls" } else { "tcp" };
         let mut command = Command::new(baseline.unwrap_or(&programs.tidings));
         command.args(["station", "--listen", &format!("{scheme}://127.0.0.1:0")]);
+        if system == System::Kept {
+            command.args(["--keep", REALM, "--data"]);
+            command.arg(self.folder.path().join("data"));
+        }
         if system == System::Backbone {
             command.args(["--backbone", &format!("nats://{}", self.address)]);
             command.args(["--backbone-realm", REALM, "--backbone-batch-signatures"]);

@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use rumqttc::{AsyncClient, Event, EventLoop, MqttOptions, Packet, QoS};
 use tokio::sync::watch;
 
-use super::{Publisher, Subscriber, TOPIC, WINDOW};
+use super::{Publisher, Subscriber, TOPIC};
 use crate::Result;
 use crate::job::Job;
+use crate::load::WINDOW;
 use crate::message::{Ledger, now};
 
 async fn connect(job: &Job) -> Result<(AsyncClient, EventLoop)> {

@@ -8,7 +8,7 @@ use async_nats::jetstream::{self, stream};
 use async_nats::{Client, ConnectOptions, Subject};
 use futures_util::StreamExt;
 
-use super::{Publisher, REALM, Subscriber, WINDOW};
+use super::{Publisher, REALM, Subscriber, filter, topics};
 use crate::Result;
 use crate::job::Job;
 use crate::load::System;
@@ -55,6 +55,8 @@ impl Subscriber for async_nats::Subscriber {
 pub(crate) struct StreamSender {
     context: jetstream::Context,
     pending: VecDeque<PublishAckFuture>,
+    subjects: VecDeque<Subject>,
+    window: usize,
 }
 
 impl Publisher for StreamSender {
@@ -65,14 +67,20 @@ impl Publisher for StreamSender {
         Ok(Self {
             context,
             pending: VecDeque::new(),
+            subjects: topics(SUBJECT, '.', job.load)
+                .into_iter()
+                .map(Subject::from)
+                .collect(),
+            window: job.load.window,
         })
     }
 
     async fn send(&mut self, payload: String) -> Result<()> {
-        self.settle(WINDOW - 1).await?;
+        self.settle(self.window - 1).await?;
         let sent = self
             .context
-            .publish(Subject::from_static(SUBJECT), payload.into());
+            .publish(self.subjects[0].clone(), payload.into());
+        self.subjects.rotate_left(1);
         self.pending.push_back(sent.await?);
         Ok(())
     }
@@ -107,7 +115,7 @@ impl Subscriber for StreamReceiver {
         };
         let config = stream::Config {
             name: REALM.to_owned(),
-            subjects: vec![SUBJECT.to_owned()],
+            subjects: vec![filter(SUBJECT, '.', job.load)],
             storage: match job.system {
                 System::JetstreamFile => stream::StorageType::File,
                 _ => stream::StorageType::Memory,

@@ -7,10 +7,10 @@ use tidings::code::SealPolicy;
 use tidings::{Group, GroupId, Item, Outcome, Publish, RealmId, Refusal, Sources, Subscribe};
 use tidings_tokio::{Node, Pending, SharedKeys, StaticResolver, Subscription, generate_key};
 
-use super::{Publisher, Subscriber, TOPIC, WINDOW};
+use super::{Publisher, Subscriber, TOPIC, filter, topics};
 use crate::Result;
 use crate::job::Job;
-use crate::load::System;
+use crate::load::{System, WINDOW};
 use crate::message::Ledger;
 use crate::process::STARTUP;
 
@@ -22,16 +22,24 @@ pub(crate) struct Sender {
     node: Node,
     group: Option<GroupId>,
     pending: VecDeque<Pending>,
+    topics: VecDeque<String>,
+    window: usize,
 }
 
 impl Publisher for Sender {
     async fn connect(job: &Job) -> Result<Self> {
         let (node, group) = connect(job).await?;
-        Ok(Self::new(node, group))
+        Ok(Self {
+            topics: topics(TOPIC, '/', job.load).into(),
+            window: job.load.window,
+            ..Self::new(node, group)
+        })
     }
 
     async fn send(&mut self, payload: String) -> Result<()> {
-        self.submit(publication(&payload)?).await
+        let request = Publish::new(*REALM, &self.topics[0], &payload)?;
+        self.topics.rotate_left(1);
+        self.submit(request).await
     }
 
     async fn finish(&mut self) -> Result<()> {
@@ -45,6 +53,8 @@ impl Sender {
             node,
             group,
             pending: VecDeque::new(),
+            topics: [TOPIC.to_owned()].into(),
+            window: WINDOW,
         }
     }
 
@@ -53,7 +63,7 @@ impl Sender {
         if let Some(group) = self.group {
             request = request.group(group);
         }
-        self.settle(WINDOW - 1).await?;
+        self.settle(self.window - 1).await?;
         let pending = loop {
             let refused = match self.node.try_publish(request) {
                 Ok(pending) => break pending,
@@ -87,7 +97,7 @@ impl Sender {
 impl Subscriber for Subscription {
     async fn connect(job: &Job) -> Result<Self> {
         let (node, group) = connect(job).await?;
-        let mut request = Subscribe::new(*REALM, TOPIC, Sources::Open);
+        let mut request = Subscribe::new(*REALM, filter(TOPIC, '/', job.load), Sources::Open);
         if let Some(group) = group {
             request = request.group(group);
         }

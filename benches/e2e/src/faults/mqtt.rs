@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::brokers::SUBSCRIBED;
 use super::{RETRY, print};
 use crate::Result;
-use crate::client::WINDOW;
+use crate::load::WINDOW;
 
 const TOPIC: &str = "demo/lines";
 
