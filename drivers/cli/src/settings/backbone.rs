@@ -15,7 +15,7 @@ use crate::values::realm;
 
 const MAX_SECRET_BYTES: u64 = 64 * 1024;
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct BackboneSettings {
     // These are validated later, because clap would print an address that contains a password.
     /// Keep publications in NATS JetStream: nats://HOST:PORT or tls://HOST:PORT; repeatable for
