@@ -13,9 +13,16 @@ groups:
         annotations:
           summary: A long partition causes gaps. /status shows the peer's last error.
       - alert: TidingsPeerBehind
-        expr: tidings_peer_backlog / tidings_peer_backlog_capacity >= 0.4
+        expr: >-
+          tidings_peer_backlog / tidings_peer_backlog_capacity >= 0.4
+          or tidings_peer_backlog_bytes / tidings_peer_backlog_capacity_bytes >= 0.4
         annotations:
-          summary: A full ring causes a gap. Restore the peer's link, or raise peer_ring_items.
+          summary: A full ring causes a gap. Restore the link, or raise the limit that the log names.
+      - alert: TidingsPeerRulesDiffer
+        expr: tidings_peer_rules_differ == 1
+        for: 5m
+        annotations:
+          summary: A node that one station refuses may use another. Give them the same rules.
       # Subscribers return to a restarted station before its first scrape, so the last term reads
       # that counter as it is.
       - alert: TidingsSubscribersLostPublications

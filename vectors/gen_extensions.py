@@ -10,6 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
+RULES = 512
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -19,8 +20,14 @@ PACED: Json = {
     "since": 0,
     "filter": "a/**",
 }
-# The entries of codes that only an implementation with `history` knows.
-HISTORY_CODES = ("closed_10.3_not_kept", "closed_10.4_not_stored")
+# The entries of codes that only an implementation with these bits knows.
+LATER_CODES = {
+    "closed_10.3_not_kept": CREDIT | HISTORY,
+    "closed_10.4_not_stored": CREDIT | HISTORY,
+    "closed_10.3_not_permitted": RULES,
+    "closed_10.4_not_permitted": RULES,
+    "closed_10.4_not_sealed": RULES,
+}
 # Each frame's bit, and a value for each of its keys.
 EXAMPLES: dict[str, tuple[int, Json]] = {
     "sign_singly": (4, {"id": 2}),
@@ -29,6 +36,7 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "record_stored": (8, {"id": 3, "reason": "superseded"}),
     "find_records": (8, {"id": 4, "key": bytes(range(32))}),
     "records": (8, {"id": 4, "reason": "unavailable", "records": b""}),
+    "rules": (RULES, {"digest": bytes(range(32))}),
     "checkpoint": (32, {"id": 1, "position": gen_frames.POSITION}),
     "subscribe_paced": (CREDIT, PACED | {"resume": gen_frames.POSITION, "history": "since"}),
     "credit": (CREDIT, {"id": 1, "bytes": 131_072, "items": 128}),
@@ -46,8 +54,8 @@ def family() -> Family:
     for kind, (bit, fields) in EXAMPLES.items():
         body, invalid = enc(frame(kind, **fields)), enc(frame(kind, x=1))
         # An entry has no bit above 5 unless its frame needs one, so that fewer can be omitted.
-        all_bits = 63 if bit < CREDIT else 511
-        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT}.get(bit, 63 ^ bit)
+        all_bits = 63 if bit < CREDIT else 511 | bit
+        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT, RULES: 63}.get(bit, 63 ^ bit)
         f.accept(kind, given(bit, "open", body), known=True)
         f.accept(f"{kind}_with_all_bits", given(all_bits, "open", body), known=True)
         f.accept(f"{kind}_without_its_bit", given(without, "open", body), known=False)
@@ -68,8 +76,8 @@ def family() -> Family:
 
 def credit_and_history(f: Family) -> None:
     for entry in f.entries:
-        if entry["name"] in HISTORY_CODES:
-            entry["capabilities"] = CREDIT | HISTORY
+        if entry["name"] in LATER_CODES:
+            entry["capabilities"] = LATER_CODES[entry["name"]]
     lowest, highest = ({"bytes": limit, "items": limit} for limit in (0, gen_frames.TOP))
     variants: dict[str, Json] = {
         "without_optional_keys": {},

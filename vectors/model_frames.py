@@ -196,6 +196,7 @@ FRAMES = {
         "reason": (NO, one_of("10.17")),
         "records": (YES, lambda v: type(v) is bytes),
     },
+    "rules": {"digest": (YES, bytes_of("id_bytes"))},
     "checkpoint": {"id": (YES, an_id), "position": (YES, is_position)},
     "subscribe_paced": {
         "id": (YES, an_id),
@@ -217,6 +218,7 @@ FRAMES["interest_single"] = dict(FRAMES["interest"])
 CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "replayed": 256}
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
+CAPABILITY["rules"] = 512
 
 
 def tied(kind, body):

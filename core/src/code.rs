@@ -4,7 +4,7 @@
 
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::Explained;
-use crate::wire::capability::{FLOW_CONTROL, HISTORY, RECORDS};
+use crate::wire::capability::{FLOW_CONTROL, HISTORY, RECORDS, RULES};
 
 /// The description of one code, as `tidings explain` prints it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ closed_set! {
             "the peer closed the link on purpose",
             "nothing";
         Draining = 2, "draining",
-            "the station is shutting down",
+            "the station is shutting down, or its backbone is unavailable",
             "use another station, or reconnect later";
         ProtocolError = 3, "protocol_error",
             "one side received an invalid frame; `detail` names the error",
@@ -116,7 +116,7 @@ closed_set! {
             "the station has reached its link limit",
             "use another station, or retry later";
         Draining = 4, "draining",
-            "the station is shutting down",
+            "the station is shutting down, or its backbone is unavailable",
             "use another station";
     }
 }
@@ -143,11 +143,25 @@ closed_set! {
             "this station's policy does not let this node subscribe here",
             "ask the operator";
         Draining = 7, "draining",
-            "the station is shutting down",
+            "the station is shutting down, or its backbone is unavailable",
             "use another station";
         NotKept = 8, "not_kept",
             "the subscription asks for history, but the station does not keep the realm",
             "start the station with `--keep` for this realm, or subscribe without history";
+        NotPermitted = 9, "not_permitted",
+            "no permission of the station covers this filter for this node",
+            "subscribe to a narrower filter, or ask the operator";
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl SubscribeRefusal {
+    /// Returns the code to send on a link with these capabilities (WIRE.md section 3.1).
+    pub(crate) const fn for_peer(self, capabilities: u64) -> Self {
+        match self {
+            Self::NotPermitted if capabilities & RULES == 0 => Self::NotAllowed,
+            known => known,
+        }
     }
 }
 
@@ -191,7 +205,7 @@ closed_set! {
             "the publication exceeds the station's size limit (`limit`)",
             "publish a smaller payload";
         Draining = 13, "draining",
-            "the station is shutting down",
+            "the station is shutting down, or its backbone is unavailable",
             "use another station";
         TopicsFull = 14, "topics_full",
             "the station has reached its topic limit (`limit`)",
@@ -205,6 +219,12 @@ closed_set! {
         NotStored = 17, "not_stored",
             "the station cannot write the realm's log",
             "retry later, or free space on the station's disk";
+        NotPermitted = 18, "not_permitted",
+            "no permission of the station covers this topic for this publisher",
+            "check the topic, or ask the operator";
+        NotSealed = 19, "not_sealed",
+            "the station accepts only sealed publications on this topic",
+            "publish through the topic's group";
     }
 }
 
@@ -216,6 +236,9 @@ impl PublishRefusal {
                 Self::DedupFull
             }
             Self::NotAllowed if capabilities & RECORDS == 0 => Self::NotThePublisher,
+            Self::NotPermitted | Self::NotSealed if capabilities & RULES == 0 => {
+                Self::NotAllowed.for_peer(capabilities)
+            }
             Self::NotStored if capabilities & HISTORY == 0 => Self::Draining,
             known => known,
         }

@@ -303,8 +303,8 @@ pub use request::{Group, Publish, Sources, Start, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
-    Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo, RecordWrites,
-    RingWarning, SlowSubscribers, Station, StationConfig, StationLink, StationStatus, TopicInfo,
-    ValidStationConfig,
+    AccessRules, Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo,
+    RecordWrites, RefusedRequest, RingWarning, SlowSubscribers, Station, StationConfig,
+    StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };
 pub use time::{Duration, Instant, Now, WallMs, soonest};

@@ -18,7 +18,7 @@
 //! | `Mesh` | peers, their claims and the publications retained for them |
 //! | `Relay` | anycast publications that the driver carries to a station |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
-//! | `Records` | signed records, and who is admitted to each realm |
+//! | `Records` | signed records, and who may use each realm and topic |
 //! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
@@ -53,6 +53,7 @@ pub use self::config::{SlowSubscribers, StationConfig, ValidStationConfig};
 pub use self::coordinator::Station;
 pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 pub use self::link_verifier::LinkVerifier;
-pub use self::records::{Admission, RecordWrites};
+pub use self::records::{AccessRules, Admission, RecordWrites};
+pub use self::reports::RefusedRequest;
 pub use self::status::{PeerStatus, RealmInfo, StationLink, StationStatus, TopicInfo};
 pub use self::types::RingWarning;

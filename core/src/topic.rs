@@ -141,6 +141,27 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     have.next().is_none()
 }
 
+/// Whether `outer` matches every topic that `inner` can match. Both must be valid filters.
+#[cfg(feature = "alloc")]
+pub(crate) fn covers(outer: &str, inner: &str) -> bool {
+    // `matches` reads the wildcards of `inner` as names, so it would let a `*` match a `**`.
+    matches(outer, inner) && (outer.ends_with("**") || !inner.ends_with("**"))
+}
+
+/// Whether some topic matches both valid filters.
+#[cfg(feature = "alloc")]
+pub(crate) fn overlaps(a: &str, b: &str) -> bool {
+    let (mut left, mut right) = (a.split('/'), b.split('/'));
+    is_system(a) == is_system(b)
+        && loop {
+            match (left.next(), right.next()) {
+                (None, None) | (Some("**"), Some(_)) | (Some(_), Some("**")) => break true,
+                (Some(x), Some(y)) if x == y || x == "*" || y == "*" => {}
+                _ => break false,
+            }
+        }
+}
+
 /// Returns whether the topic or filter begins with `_`, which is reserved for the system.
 pub fn is_system(topic: &str) -> bool {
     topic.starts_with('_')

@@ -77,6 +77,7 @@ impl Links {
             capabilities: batch
                 | resend
                 | capability::RECORDS
+                | capability::RULES
                 | capability::CHECKED_POSITIONS
                 | capability::CREDIT
                 | capability::HISTORY,

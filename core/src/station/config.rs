@@ -9,7 +9,7 @@ use core::time::Duration;
 use sha2::{Digest, Sha256};
 
 use super::logs::{ENTRY_OVERHEAD, LogChoice, Stored};
-use super::records::{Admission, RecordsConfig};
+use super::records::{AccessRules, Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
@@ -245,7 +245,7 @@ impl StationConfig {
     /// genuine ones, and exempts their issuers from the rate limit.
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
-        self.records.realm_keys.insert(realm, realm_key);
+        self.records.rules = self.records.rules.trust(realm, realm_key);
         self
     }
 
@@ -253,7 +253,7 @@ impl StationConfig {
     /// [`trust`](Self::trust).
     #[must_use]
     pub fn admit(mut self, realm: RealmId, admission: Admission) -> Self {
-        self.records.realms.insert(realm, admission);
+        self.records.rules = self.records.rules.admit(realm, admission);
         self
     }
 
@@ -262,7 +262,16 @@ impl StationConfig {
     /// With [`Admission::Members`], a realm without a trusted key admits nobody.
     #[must_use]
     pub fn admit_by_default(mut self, admission: Admission) -> Self {
-        self.records.other_realms = admission;
+        self.records.rules = self.records.rules.admit_by_default(admission);
+        self
+    }
+
+    /// Sets all access rules, including permissions per topic. This replaces earlier calls of
+    /// [`trust`](Self::trust), [`admit`](Self::admit) and
+    /// [`admit_by_default`](Self::admit_by_default).
+    #[must_use]
+    pub fn rules(mut self, rules: AccessRules) -> Self {
+        self.records.rules = rules;
         self
     }
 
@@ -287,6 +296,7 @@ impl StationConfig {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
         capability::RECORDS
             | capability::CALLS
+            | capability::RULES
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
@@ -440,7 +450,7 @@ impl StationConfig {
         }
         self.kept.values().try_for_each(Stored::check)?;
         self.batch_signatures |= !self.kept.is_empty();
-        self.records.check()?;
+        self.records.rules.check()?;
         self.check_peers(self.peers.len())?;
         self.fit_to_backbone().map(ValidStationConfig)
     }

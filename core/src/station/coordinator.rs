@@ -4,9 +4,10 @@
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
 //! `transmit` serves a link. `waiting` holds publishers back for slow readers. `backbone` is the
 //! driver's side of the external logs and the relay. `kept` is that of the stores, and reads the
-//! logs of peers. `logs`, `mesh`, `realms` and `records` connect
-//! the part of the same name.
+//! logs of peers. `access` applies the operator's rules, and `refusals` describes what was refused.
+//! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
 
+mod access;
 mod anycast;
 mod backbone;
 mod input;
@@ -17,6 +18,7 @@ mod own;
 mod publish;
 mod realms;
 mod records;
+mod refusals;
 mod status;
 mod submission;
 mod subscribe;
@@ -70,7 +72,6 @@ struct Counts {
     peer_claims_dropped: u64,
     peer_events_received: u64,
     peer_events_sent: u64,
-    peer_holes: u64,
     publications_refused: u64,
     replayed: u64,
     resumed: u64,

@@ -21,7 +21,8 @@ const RETENTION: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum DeadLetterReason {
-    /// Neither this station nor a peer had a subscriber for a publication.
+    /// Neither this station nor a peer had a subscriber for a publication, or a peer sent one whose
+    /// subscribers here had left.
     NoSubscriber,
     /// A peer sent an anycast publication that no subscriber here could take.
     MisroutedAnycast,

@@ -54,6 +54,8 @@ pub(super) struct LinkState {
     pub(super) peer: Option<StationRef>,
     /// Whether the feed of that peer has output.
     pub(super) feed_ready: bool,
+    /// The remote address, if the driver has named it.
+    pub(super) address: Option<core::net::SocketAddr>,
     /// Why this side refused another station. The wire carries only a coarse code.
     refusal: Option<&'static str>,
 }

@@ -375,7 +375,7 @@ impl Mesh {
         }
     }
 
-    pub(super) fn status(&self) -> Vec<PeerStatus> {
+    pub(super) fn status(&self, rules: &[u8; 32]) -> Vec<PeerStatus> {
         let status = |peer: &Peer| PeerStatus {
             id: peer.id,
             connected: peer.reader.is_open(),
@@ -386,6 +386,8 @@ impl Mesh {
                 .filter(|key| !peer.announcer.is_confirmed(key))
                 .count(),
             backlog: peer.feed.backlog(),
+            backlog_bytes: peer.feed.backlog_bytes(),
+            same_rules: peer.rules.map(|digest| digest == *rules),
             complete_until: peer.horizon().wall,
             last_error: peer.last_error,
         };

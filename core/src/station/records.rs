@@ -1,10 +1,12 @@
-//! The station's record store, and the admission of nodes that depends on it.
+//! The station's record store, and the access of nodes that depends on it.
 //!
 //! An accepted record takes effect at once, so a slow or broken disk cannot delay a revocation.
 //! Only the acknowledgement waits for storage.
 
+mod access;
 mod admission;
 mod config;
+mod rules;
 mod sharing;
 mod storage;
 mod table;
@@ -12,19 +14,21 @@ mod table;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use self::admission::ActiveMembers;
-pub use self::config::Admission;
+use self::access::{Access, Evidence};
 pub(super) use self::config::RecordsConfig;
+pub use self::rules::{AccessRules, Admission};
 use self::sharing::Sharing;
 pub use self::storage::RecordWrites;
 use self::storage::Storage;
 pub(super) use self::storage::Submission;
 use self::table::{Priority, Table};
-use crate::code::RecordRefusal;
+use super::types::FilterKey;
+use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
 use crate::crypto::Profile;
 use crate::limits::MemoryReport;
 use crate::record::{self, Record, RecordKey, RecordSlot, Statement, Subject};
 use crate::time::{Instant, Now};
+use crate::wire::Publication;
 use crate::{LinkId, NodeId, RealmId};
 
 /// The number of records that a node's link may submit per window.
@@ -45,12 +49,11 @@ struct Counts {
 
 #[derive(Debug)]
 pub(super) struct Records {
-    config: RecordsConfig,
+    access: Access,
     profile: Profile,
     table: Table,
     storage: Storage,
     pub(super) sharing: Sharing,
-    members: ActiveMembers,
     /// For each node's link, the end of its window and the number of submissions in it.
     rates: BTreeMap<LinkId, (Instant, u32)>,
     /// False while the store may lack records that its storage has.
@@ -67,12 +70,11 @@ impl Records {
     ) -> Self {
         let initial = core::mem::take(&mut config.initial);
         let mut records = Self {
-            config: config.clone(),
+            access: Access::new(core::mem::take(&mut config.rules)),
             profile,
             table: Table::new(capacity),
             storage: Storage::new(config.durable),
             sharing: Sharing::default(),
-            members: ActiveMembers::default(),
             rates: BTreeMap::new(),
             available: true,
             counts: Counts::default(),
@@ -160,7 +162,7 @@ impl Records {
     /// Checks that a record descends from its realm's key. `None` if the station has no such key.
     fn trusted_priority(&self, record: &Record) -> Result<Option<Priority>, RecordRefusal> {
         let realm = record.realm();
-        let Some(&realm_key) = self.config.realm_keys.get(&realm) else {
+        let Some(realm_key) = self.access.realm_key(&realm) else {
             return Ok(None);
         };
         let org_key = |org: &str| {
@@ -188,9 +190,7 @@ impl Records {
     ) -> Result<(), RecordRefusal> {
         let (realm, subject) = (record.realm(), record.statement().subject());
         self.table.insert(now, record, priority, min_retention_ms)?;
-        if let Subject::Member(node) = subject {
-            self.members.recheck(now.mono, (realm, node));
-        }
+        self.access.members.recheck(now.mono, realm, &subject);
         Ok(())
     }
 
@@ -247,41 +247,58 @@ impl Records {
             .ok_or(RecordRefusal::TooLarge)
     }
 
-    /// Whether a node may subscribe and publish in a realm.
+    /// Checks the access of a publication's sender and publisher.
     #[inline]
-    pub(super) fn admits(&mut self, now: Now, realm: RealmId, node: NodeId) -> bool {
-        let admitted = match self.config.admission(&realm) {
-            Admission::Open => return true,
-            Admission::Nodes(nodes) => nodes.contains(&node),
-            Admission::Members => {
-                self.members.is_current(now, (realm, node))
-                    || (self.available && self.check_membership(now, realm, node))
-            }
-        };
-        self.counts.not_admitted += u64::from(!admitted);
-        admitted
+    pub(super) fn check_publish(
+        &mut self,
+        now: Now,
+        sender: NodeId,
+        publication: &Publication<'_>,
+    ) -> Result<(), PublishRefusal> {
+        let table = self.available.then_some(&self.table);
+        self.access
+            .check_publish(&Evidence { now, table }, sender, publication)
+            .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
-    /// Looks a member up, and schedules its next check if it is one.
-    fn check_membership(&mut self, now: Now, realm: RealmId, node: NodeId) -> bool {
-        let end = self.config.realm_keys.get(&realm).and_then(|&realm_key| {
-            let key = Subject::Member(node).key(realm, realm_key);
-            self.table.valid_until(now, &record::slot(&key, realm_key))
-        });
-        if let Some(end) = end {
-            self.members.insert(now.mono, (realm, node), end);
-        }
-        end.is_some()
+    /// Checks the access of a new subscription.
+    pub(super) fn check_subscribe(
+        &mut self,
+        now: Now,
+        node: NodeId,
+        filter: (RealmId, &str),
+    ) -> Result<(), SubscribeRefusal> {
+        let table = self.available.then_some(&self.table);
+        self.access
+            .check_subscribe(&Evidence { now, table }, node, filter)
+            .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
-    /// Returns a node that was admitted to a realm and is no longer a member.
+    /// Checks an existing subscription again. A store that is not up to date does not end it.
+    pub(super) fn review(
+        &mut self,
+        now: Now,
+        node: NodeId,
+        (realm, filter): &FilterKey,
+    ) -> Result<(), SubscribeRefusal> {
+        let table = Some(&self.table);
+        self.access
+            .check_subscribe(&Evidence { now, table }, node, (*realm, filter))
+    }
+
+    /// Returns a node whose membership or delegation in a realm has ended.
     pub(super) fn next_ended_membership(&mut self, now: Now) -> Option<(RealmId, NodeId)> {
-        loop {
-            let (realm, node) = self.members.pop_due(now.mono)?;
-            if !self.check_membership(now, realm, node) {
-                return Some((realm, node));
-            }
-        }
+        self.access.next_lapsed(now, &self.table)
+    }
+
+    /// Replaces the rules. The caller must then review every subscription.
+    pub(super) fn set_rules(&mut self, now: Now, rules: AccessRules) {
+        self.access.set_rules(now.mono, rules);
+        while self.next_ended_membership(now).is_some() {}
+    }
+
+    pub(super) fn rules_digest(&self) -> &[u8; 32] {
+        &self.access.digest
     }
 
     /// Returns the next record to send to a peer, with the link and the id of its frame.
@@ -329,7 +346,7 @@ impl Records {
             self.table.poll_timeout(),
             self.storage.poll_timeout(),
             self.sharing.poll_timeout(),
-            self.members.poll_timeout(),
+            self.access.members.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }

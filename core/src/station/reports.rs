@@ -1,12 +1,27 @@
 //! Rate-limited diagnostics for the operator of a station.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+use core::net::SocketAddr;
 
-use crate::StationRef;
 use crate::action::Action;
 use crate::code::DiagnosticCode;
 use crate::diagnostic::{Diagnostic, Diagnostics};
 use crate::time::{Instant, Now};
+use crate::topic::MAX_TOPIC_BYTES;
+use crate::{NodeId, StationRef};
+
+/// A publication or a subscription that a station has refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RefusedRequest {
+    /// The authenticated node that sent the request.
+    pub node: NodeId,
+    /// The node's address, if the driver has named it.
+    pub address: Option<SocketAddr>,
+    /// The topic or filter, if the station has read that far. Escape it before printing.
+    pub topic: Option<String>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
@@ -14,6 +29,12 @@ pub(super) struct Reports {
     /// Reports that the driver has not fetched, at most one per code.
     pending: VecDeque<Diagnostic>,
     deadline: Option<Instant>,
+    /// The topic of the request that is being refused.
+    topic: Option<String>,
+    /// The request behind the latest occurrence of a code.
+    latest: BTreeMap<DiagnosticCode, RefusedRequest>,
+    /// The request behind the last report of a code.
+    reported: BTreeMap<DiagnosticCode, Option<RefusedRequest>>,
 }
 
 impl Reports {
@@ -28,8 +49,42 @@ impl Reports {
         peer: Option<StationRef>,
         reason: &'static str,
     ) {
+        self.latest.remove(&code);
         let due = self.diagnostics.record(now.mono, code, peer, reason);
         self.queue(due);
+    }
+
+    /// Names the topic of the refusal that is recorded next. `None` keeps an earlier name.
+    #[cold]
+    pub(super) fn name_topic(&mut self, topic: Option<&str>) {
+        // An invalid filter can be as long as a frame.
+        let topic = topic.map(|topic| topic[..topic.floor_char_boundary(MAX_TOPIC_BYTES)].into());
+        self.topic = topic.or_else(|| self.topic.take());
+    }
+
+    pub(super) fn record_refusal(
+        &mut self,
+        now: Now,
+        code: DiagnosticCode,
+        reason: &'static str,
+        (node, address): (Option<NodeId>, Option<SocketAddr>),
+    ) {
+        let topic = self.topic.take();
+        let Some(node) = node else {
+            return self.record(now, code, reason);
+        };
+        let request = RefusedRequest {
+            node,
+            address,
+            topic,
+        };
+        self.latest.insert(code, request);
+        let due = self.diagnostics.record(now.mono, code, None, reason);
+        self.queue(due);
+    }
+
+    pub(super) fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
+        self.reported.get(&code)?.as_ref()
     }
 
     /// Warns if a table has just grown to nine tenths of its limit.
@@ -42,6 +97,8 @@ impl Reports {
     fn queue(&mut self, due: Option<Diagnostic>) {
         self.deadline = self.diagnostics.poll_timeout();
         let Some(due) = due else { return };
+        self.reported
+            .insert(due.code, self.latest.remove(&due.code));
         match self.pending.iter_mut().find(|old| old.code == due.code) {
             Some(old) => {
                 *old = Diagnostic {

@@ -49,6 +49,11 @@ pub struct PeerStatus {
     pub unconfirmed: usize,
     /// The number of publications that wait to be sent to the peer.
     pub backlog: u64,
+    /// The total size of those publications.
+    pub backlog_bytes: u64,
+    /// Whether the peer has this station's [`AccessRules`](crate::AccessRules). `None` without a
+    /// link, and for a peer that is too old to say.
+    pub same_rules: Option<bool>,
     /// The peer's earlier publications have arrived or have been reported as a gap.
     pub complete_until: WallMs,
     /// Why the last dial or link failed. A new connection clears it.

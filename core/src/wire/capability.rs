@@ -21,3 +21,5 @@ pub const RESEND: u64 = 1 << 6;
 pub const CREDIT: u64 = 1 << 7;
 /// Requests for the history of a kept realm, and the frames `replayed` and `checkpoint`.
 pub const HISTORY: u64 = 1 << 8;
+/// The refusals `not_permitted` and `not_sealed`, and the frame `rules` between peers.
+pub const RULES: u64 = 1 << 9;

@@ -416,6 +416,8 @@ pub enum Frame<'a> {
     Interest(Interest<'a>),
     /// Asks for an `interest` that replaces everything.
     InterestWanted,
+    /// The digest of a peer's access rules.
+    Rules(&'a [u8; 32]),
     Opener(Opener),
     /// Asks for a `pong` with this nonce.
     Ping(&'a [u8; 16]),

@@ -6,7 +6,7 @@ use tidings::call::{Call, CallError, CallId, MAX_BODY, ServiceId, Suite};
 use tidings::code::SubscribeRefusal;
 use tidings::sim::{Deployment, FrameKind, Script};
 use tidings::wire::{self, Frame, Phase};
-use tidings::{Admission, Duration};
+use tidings::{AccessRules, Admission, Duration};
 
 use crate::common::{Fact, Far, secs};
 
@@ -88,6 +88,18 @@ fn serve(site: &mut Deployment) -> ServiceId {
     });
     site.run_ms(1000);
     service.unwrap()
+}
+
+#[test]
+fn calls_need_neither_a_permission_nor_a_seal() {
+    let (realm, nobody) = (Deployment::realm(), Admission::Nodes([].into()));
+    let rules = AccessRules::default()
+        .may_publish(realm, "**", nobody.clone())
+        .may_subscribe(realm, "**", nobody)
+        .sealed(realm, "**");
+    let mut site = Deployment::new(1, false);
+    site.add_mesh(2, |config| config.rules(rules.clone()));
+    CallerAndTarget::on(site, &[0], &[1]).succeeds(Suite::X25519);
 }
 
 #[test]

@@ -8,6 +8,8 @@ mod defaults;
 pub(crate) mod example;
 pub(crate) mod keep;
 pub(crate) mod node_args;
+mod permissions;
+pub(crate) mod restart;
 pub(crate) mod sealing;
 pub(crate) mod station;
 

@@ -51,6 +51,9 @@ pub(crate) trait Host: Send + Sized + 'static {
 
     fn machine(&mut self) -> &mut Self::Machine;
 
+    /// Learns the remote address of a new link.
+    fn set_address(&mut self, _link: LinkId, _address: std::net::SocketAddr) {}
+
     /// Handles an action that the engine does not handle itself.
     fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, after: &mut AfterUnlock);
 

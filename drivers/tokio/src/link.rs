@@ -41,10 +41,13 @@ struct Task<H: Host> {
 /// Turns a connection into a link and spawns its task.
 pub(crate) fn attach(
     engine: &Arc<Engine<impl Host>>,
-    connected: Connected,
+    mut connected: Connected,
     dialled: Option<StationRef>,
 ) -> Result<(), Misuse> {
     let (handle, wake) = engine.open_link(connected.binding, dialled)?;
+    if let Some(address) = connected.transport.socket().remote_address() {
+        engine.lock().host.set_address(handle.link, address);
+    }
     let task = run(handle, connected.transport, connected.early, wake);
     engine.runtime.spawn(task);
     Ok(())

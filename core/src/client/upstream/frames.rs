@@ -111,7 +111,7 @@ impl Upstream {
         (link, station): (LinkId, StationRef),
         reason: SubscribeRefusal,
     ) -> Option<()> {
-        use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, Purged};
+        use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, NotPermitted, Purged};
         let falls_back = reason == NotKept && self.subscriptions.get_mut(id)?.fall_back(link);
         self.end_request(now, id, link, CloseReason::Refused);
         if falls_back {
@@ -127,7 +127,10 @@ impl Upstream {
             UpstreamRefusal { reason, backoff }
         });
         refusal.reason = reason;
-        let needs_operator = matches!(reason, BadFilter | NotAllowed | NotKept | Purged);
+        let needs_operator = matches!(
+            reason,
+            BadFilter | NotAllowed | NotKept | NotPermitted | Purged
+        );
         let wait = refusal.backoff.after(Duration::ZERO, needs_operator);
         self.timers
             .insert(now.mono.saturating_add(wait), Timer::Retry(id, link));

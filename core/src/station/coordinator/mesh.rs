@@ -154,6 +154,7 @@ impl Station {
                     self.request_log(now, station, link, realm);
                 }
                 self.mesh.open_feed(station, &mut self.links);
+                self.send_rules(link);
             }
         }
         if self.links.station(link).is_some() {
@@ -193,6 +194,10 @@ impl Station {
                 if matches!(answer.resume, ResumeOutcome::Resumed { count: 1.. }) {
                     self.links.wake_feed(link);
                 }
+            }
+            Frame::Rules(digest) => {
+                let peer = self.mesh.get_mut(station);
+                peer.ok_or(LinkError::UnexpectedFrame)?.rules = Some(**digest);
             }
             // The horizon stops too, so the subscribers' next gap covers these events.
             Frame::Event(_) | Frame::Progress(_) if self.draining => {}
@@ -346,7 +351,6 @@ impl Station {
             SkipReason::PeerInterrupted.text(),
         );
         for cursor in cursors {
-            self.counts.peer_holes += 1;
             self.reports
                 .record_for(now, DiagnosticCode::DeliveryGap, peer, reason);
             if let Some(found) = self.subscriptions.get_mut(*cursor) {

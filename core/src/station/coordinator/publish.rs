@@ -82,6 +82,7 @@ impl Station {
             }
             self.backpressure.end_deferral(link);
         }
+        let name = checked.as_ref().ok().map(|input| input.publication.topic);
         let checked = match hold {
             Some(Cause::BatchSigned) => {
                 self.counts.turned_back += 1;
@@ -124,7 +125,10 @@ impl Station {
                     self.links.answer_publish(link, id, Ok(subscribers));
                 }
             }
-            Err(rejection) => self.refuse_publish(now, link, id, rejection),
+            Err(rejection) => {
+                self.reports.name_topic(name);
+                self.refuse_publish(now, link, id, rejection);
+            }
         }
         None
     }
@@ -147,8 +151,8 @@ impl Station {
         rejection: Rejection<PublishRefusal>,
     ) {
         self.counts.publications_refused += 1;
-        self.reports
-            .record(now, DiagnosticCode::FactsDropped, rejection.reason.text());
+        let reason = rejection.reason.text();
+        self.report_refusal(now, link, DiagnosticCode::FactsDropped, reason);
         self.links.answer_publish(link, id, Err(rejection));
     }
 
@@ -216,11 +220,7 @@ impl Station {
         {
             return Err(PublishRefusal::RouteMismatch.into());
         }
-        // A gateway cannot lend its admission to another publisher.
-        let mut admits = |node| self.records.admits(now, publication.realm, node);
-        if !admits(sender) || sender != publication.publisher && !admits(publication.publisher) {
-            return Err(PublishRefusal::NotAllowed.into());
-        }
+        self.check_access(now, sender, &publication)?;
         let mut input = self.direct(sender, publication);
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         Ok(input)
@@ -322,7 +322,7 @@ impl Station {
         let topic = self.deliver(now, input, destination);
         self.mesh
             .forward(input.feeds(), publication.bytes, &mut self.links);
-        if subscribers == Some(0) && (input.via == Via::Direct || publication.one) {
+        if subscribers == Some(0) {
             self.add_dead_letter(now, input);
         }
         Ok(Admitted { subscribers, topic })
@@ -440,11 +440,12 @@ impl Station {
     }
 
     pub(super) fn add_dead_letter(&mut self, now: Now, input: &Submission<'_>) {
-        let reason = match input.via {
-            Via::Direct => DeadLetterReason::NoSubscriber,
-            Via::Mesh => DeadLetterReason::MisroutedAnycast,
+        let is_misrouted = input.via == Via::Mesh && input.publication.one;
+        let reason = match is_misrouted {
+            true => DeadLetterReason::MisroutedAnycast,
+            false => DeadLetterReason::NoSubscriber,
         };
-        self.counts.anycasts_unrouted += u64::from(input.via == Via::Mesh);
+        self.counts.anycasts_unrouted += u64::from(is_misrouted);
         self.dead_letters
             .add_publication(now, reason, input.sender, &input.publication);
         self.schedule_sweep(now);

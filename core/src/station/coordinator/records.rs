@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 
 use super::Station;
 use crate::LinkId;
-use crate::code::{DiagnosticCode, RecordRefusal, SubscribeRefusal};
+use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
 use crate::station::records::{RecordWrites, Submission};
 use crate::time::Now;
@@ -115,13 +115,12 @@ impl Station {
         self.apply_records(now);
     }
 
-    /// Withdraws the subscriptions of former members, and passes new records on to the peers.
+    /// Withdraws what former members and delegates may no longer read, and shares new records.
     fn apply_records(&mut self, now: Now) {
         let ended = core::iter::from_fn(|| self.records.next_ended_membership(now));
         let ended: BTreeSet<_> = ended.collect();
         if !ended.is_empty() {
-            let has_ended = |node, realm| ended.contains(&(realm, node));
-            self.withdraw(now, SubscribeRefusal::NotAllowed, has_ended);
+            self.review_subscriptions(now, |node, realm| ended.contains(&(realm, node)));
         }
         self.send_records(now);
     }

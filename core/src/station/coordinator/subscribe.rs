@@ -23,18 +23,34 @@ impl Station {
     ) {
         match self.check_subscribe(now, link, node, (request, paced)) {
             Ok(support) => self.subscribe(now, link, node, (request, paced), support),
-            Err(Rejection { reason, limit }) => {
+            Err(rejection) => {
                 self.counts.subscriptions_refused += 1;
-                // A node that only resumes asks again without history.
-                if reason != SubscribeRefusal::NotKept {
-                    self.reports
-                        .record(now, DiagnosticCode::RegistrationRefused, reason.text());
-                }
-                let id = request.id;
-                self.links
-                    .answer(link, &Frame::Refused(Refused { id, reason, limit }));
+                self.refuse_subscription(now, (link, request.id), request.filter, rejection);
             }
         }
+    }
+
+    /// Tells the node and the operator that a subscription is refused or withdrawn.
+    pub(super) fn refuse_subscription(
+        &mut self,
+        now: Now,
+        (link, id): (LinkId, u64),
+        filter: &str,
+        Rejection { reason, limit }: Rejection<SubscribeRefusal>,
+    ) {
+        // A node that only resumes asks again without history.
+        if reason != SubscribeRefusal::NotKept {
+            self.reports.name_topic(Some(filter));
+            self.report_refusal(
+                now,
+                link,
+                DiagnosticCode::RegistrationRefused,
+                reason.text(),
+            );
+        }
+        let reason = reason.for_peer(self.links.connections.capabilities(link));
+        self.links
+            .answer(link, &Frame::Refused(Refused { id, reason, limit }));
     }
 
     fn check_subscribe(
@@ -61,9 +77,8 @@ impl Station {
         if !log.is_available() {
             return Err(Draining.into());
         }
-        if !self.records.admits(now, request.realm, node) {
-            return Err(NotAllowed.into());
-        }
+        self.records
+            .check_subscribe(now, node, (request.realm, request.filter))?;
         if paced.is_some_and(|paced| paced.history.is_some()) {
             if !support.history || !log.has_history() {
                 return Err(NotKept.into());

@@ -30,6 +30,8 @@ pub(in crate::station) struct OutputCounts {
     pub(in crate::station) skips: u64,
     /// The number of publications that those frames report.
     pub(in crate::station) skipped: u64,
+    /// The number of `skipped` frames for the holes that peers have left.
+    pub(in crate::station) holes: u64,
 }
 
 /// Publications that a reader will not receive. They were admitted between `from` and `to` ago.
@@ -165,6 +167,7 @@ impl<'a> Output<'a> {
             peer: Some(peer),
         };
         Frame::Skipped(skipped).encode_framed(self.bytes);
+        self.counts.holes += 1;
     }
 
     /// Says that the subscriber has everything up to `offset`, and everything older than `behind`.

@@ -154,6 +154,11 @@ impl Feed {
         self.ring.end() - self.sent.max(self.ring.start())
     }
 
+    pub(super) fn backlog_bytes(&self) -> u64 {
+        let first = self.ring.get(self.sent.max(self.ring.start()));
+        first.map_or(0, |entry| self.total_bytes - entry.bytes_before)
+    }
+
     pub(super) fn is_live(&self) -> bool {
         self.sending.as_ref().is_some_and(|link| link.live)
     }
@@ -164,10 +169,8 @@ impl Feed {
 
     /// Whether pushing `length` bytes would evict an unsent publication.
     pub(super) fn would_overrun(&self, length: usize) -> bool {
-        let first = self.ring.get(self.sent.max(self.ring.start()));
-        let unsent = first.map_or(0, |entry| self.total_bytes - entry.bytes_before);
         self.backlog() == self.ring.capacity() as u64
-            || unsent as usize + length > self.ring.max_bytes()
+            || self.backlog_bytes() as usize + length > self.ring.max_bytes()
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -36,6 +36,8 @@ pub(in crate::station) struct Peer {
     pub(super) batches: bool,
     /// The kept realms whose logs the peer has requested on its latest link.
     pub(in crate::station) logs_read: BTreeSet<RealmId>,
+    /// The digest of the access rules that the peer has sent on its current link.
+    pub(in crate::station) rules: Option<[u8; 32]>,
     barrier: Barrier,
     max_claims: usize,
     discard_at: Option<Instant>,
@@ -56,6 +58,7 @@ impl Peer {
             announcer: Announcer::default(),
             batches: false,
             logs_read: BTreeSet::new(),
+            rules: None,
             barrier: Barrier::default(),
             max_claims: limits.claims_per_peer,
             discard_at: None,
@@ -70,7 +73,7 @@ impl Peer {
         self.announcer.close();
         self.discard_at
             .get_or_insert_with(|| now.saturating_add(OUTAGE_LIMIT));
-        self.preferred_until = None;
+        (self.preferred_until, self.rules) = (None, None);
         self.link.take()
     }
 

@@ -10,7 +10,7 @@ use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS, RULES};
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
 
@@ -126,6 +126,10 @@ fn established<'a>(
         "record_stored" if has(RECORDS) => record_stored(entries),
         "find_records" if has(RECORDS) => find_records(entries),
         "records" if has(RECORDS) => records(entries),
+        "rules" if has(RULES) => {
+            fields!(entries; digest: b"digest" => read::bytes);
+            Ok(Frame::Rules(required(digest)?))
+        }
         "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
         "subscribe_paced" if has(CREDIT) => subscribe_paced(entries),
         "credit" if has(CREDIT) => credit(entries),

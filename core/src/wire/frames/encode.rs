@@ -41,6 +41,7 @@ impl Frame<'_> {
             Self::Records(_) => "records",
             Self::Refused(_) => "refused",
             Self::Replayed(_) => "replayed",
+            Self::Rules(_) => "rules",
             Self::SignSingly(_) => "sign_singly",
             Self::Skipped(_) => "skipped",
             Self::Subscribe(_) => "subscribe",
@@ -148,6 +149,10 @@ impl Frame<'_> {
             }
             Self::RecordStored(frame) => {
                 record_answer(w, 3, frame.id, frame.reason);
+                base(w, self.frame_type());
+            }
+            Self::Rules(digest) => {
+                w.map(3).text("digest").bytes(*digest);
                 base(w, self.frame_type());
             }
             Self::FindRecords(frame) => {

@@ -1,6 +1,7 @@
 //! Records in real stations and clients.
 
 mod admission;
+mod permissions;
 mod resolver;
 mod store;
 

@@ -117,6 +117,24 @@ fn a_burst_of_anycasts_waits_for_the_remote_worker() {
 }
 
 #[test]
+fn a_broadcast_that_finds_nobody_after_its_hop_is_a_dead_letter() {
+    let mut mesh = MeshNet::new(2);
+    let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+    mesh.publish(publisher, 1);
+    assert_eq!(mesh.stations[1].poll_dead_letter(), None);
+    let now = mesh.now();
+    assert_eq!(mesh.client(reader.0).unsubscribe_all(now), 1);
+    mesh.publish(publisher, 1);
+    assert_eq!(mesh.outcomes[1], Outcome::Routed { subscribers: 1 });
+    let letter = mesh.stations[1].poll_dead_letter().expect("undelivered");
+    assert_eq!(
+        (letter.reason, letter.origin, &*letter.subject),
+        (DeadLetterReason::NoSubscriber, id(0), TOPIC)
+    );
+    assert_eq!(mesh.count(1, "dead_letters"), 0);
+}
+
+#[test]
 fn a_departed_worker_gets_no_anycast_once_the_peer_knows() {
     let mut mesh = MeshNet::new(2);
     let (worker, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));

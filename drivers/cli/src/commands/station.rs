@@ -5,80 +5,44 @@ mod dead_letters;
 #[cfg(unix)]
 mod open_files;
 mod peers;
+mod reload;
+mod reports;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serde_json::json;
-use tidings::code::DiagnosticCode;
-use tidings::diagnostic::Diagnostic;
+use tidings_common::RecordStoreHealth;
 use tidings_nats::Health;
-use tidings_tokio::{StationServer, TlsFaults};
-use tracing::Level;
+use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::monitor::Monitor;
 use super::monitor::snapshot::{Observed, rejected_connections};
 use crate::files::keyfile;
-use crate::settings::station::DEFAULT_LISTEN;
+use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::startup::node::counter;
-use crate::startup::station::{key_file, start};
+use crate::startup::station::{NO_MESH_KEY, key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
-use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::{log, log_event};
+use crate::terminal::signals::{Hangups, Shutdown};
+use crate::terminal::stderr::log;
 pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
 use peers::PeerLog;
+use reload::Reloader;
+use reports::{ConnectionLog, ReportLog};
 
 /// How often the station is checked for changes to log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `tidings station`.
 pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
-    let settings = args.into_settings()?;
-    let key_file = key_file(&settings)?;
-    let key_file = key_file.as_deref();
-    let key = keyfile::load_or_generate(key_file)?;
-    let monitor = settings.metrics.map(Monitor::bind).transpose()?;
-    let mut builder = StationServer::builder(key)
-        .listen(settings.listen.as_deref().unwrap_or(DEFAULT_LISTEN))
-        .map_err(|error| {
-            Failure::usage(format!(
-                "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
-            ))
-        })?;
-    for peer in &settings.peers {
-        builder = builder
-            .peer(peer)
-            .map_err(|error| Failure::usage(format!("cannot add a peer: {error}")))?;
-    }
-    if !settings.peers.is_empty() && key_file.is_none() {
-        return Err(Failure::usage(
-            "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE",
-        ));
-    }
-    let (builder, backbone) = (builder.on_report(log_report), Health::default());
-    let Some((station, records)) = start(&settings, builder, backbone.clone()).await? else {
+    let Some(running) = RunningStation::start(args).await? else {
         return Ok(Exit::Done);
     };
-    let station = Arc::new(station);
-    let address = address(&station);
-    let program = format::program();
-    keyfile::log_identity(station.id(), key_file);
-    #[cfg(unix)]
-    open_files::raise_limit(settings.limits.links);
-    let peer_ring_items = settings.limits.peer_ring_items as u64;
-    if let Some(monitor) = monitor {
-        let observed = Observed {
-            station: Arc::clone(&station),
-            started: Instant::now(),
-            records: records.clone(),
-            backbone,
-            peer_ring_items,
-        };
-        monitor.start(observed);
-    }
+    let (station, program) = (running.server(), format::program());
+    let address = address(station);
     // The station keeps running if standard output is closed.
     print(&format!(
         "station {}\nlistening on {}\nCtrl-C stops it. in other terminals:\n\n  \
@@ -87,85 +51,127 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
         station.id(),
         station.address().replace(&format!("{}@", station.id()), ""),
     ))?;
-    let mut ticks = tokio::time::interval(LOG_INTERVAL);
-    let mut logged = TlsFaults::default();
-    let mut peers = PeerLog::new(&settings.peers, peer_ring_items);
-    let mut dead_letters = DeadLetterLog::default();
-    while !Shutdown::is_requested() {
-        Shutdown::cancels(ticks.tick()).await;
-        for rejected in std::iter::from_fn(|| station.rejected_connections()) {
-            let fields = json!({
-                "code": "connection_rejected",
-                "reason": rejected.limit.text(),
-                "count": rejected.count,
-                "address": rejected.last.to_string(),
-            });
-            log_event(Level::WARN, rejected, fields);
-        }
-        let faults = station.tls_faults();
-        for (fault, total) in faults.iter() {
-            log_repeated(
-                DiagnosticCode::HandshakeFailed,
-                "TLS handshake refused or failed",
-                total - logged.of(fault),
-                fault.text(),
-            );
-        }
-        logged = faults;
-        if !settings.peers.is_empty() {
-            peers.update(&station.status().peers);
-        }
-        dead_letters.update(&station).await;
-    }
-    log("closing");
-    let totals = totals(&station);
-    station.drain().await;
-    if records.is_some_and(|records| !records.is_writable()) {
-        log(
-            "warning: some records are not on disk, so a revoked member may return. run tidings record renew after the next start",
-        );
-    }
-    log(totals);
+    running.serve(Shutdown::requested()).await;
     Ok(Exit::Done)
 }
 
-/// Logs refusals and gaps. The core reports the first of a kind at once, and then a count every
-/// 10 s.
-fn log_report(report: Diagnostic) {
-    // The driver has logged the report already if its target is enabled.
-    if tracing::enabled!(target: "tidings::report", Level::WARN) {
-        return;
-    }
-    let what = match report.code {
-        DiagnosticCode::HandshakeFailed => "handshake refused or failed",
-        DiagnosticCode::RegistrationRefused => "subscription refused",
-        DiagnosticCode::DeliveryGap => "gap reported to subscribers",
-        DiagnosticCode::DeliveryInterrupted => "service interrupted",
-        DiagnosticCode::DeliveryResumed => "service resumed",
-        DiagnosticCode::FactsDropped => "publication not admitted",
-        DiagnosticCode::RecordRefused => "record refused or not stored",
-        DiagnosticCode::NearLimit => "limit nearly reached",
-        _ => return,
-    };
-    log_repeated(report.code, what, report.count, report.reason);
+/// A station in this process, with its log, its monitoring and its reloads.
+pub(crate) struct RunningStation {
+    station: Arc<StationServer>,
+    records: Option<RecordStoreHealth>,
+    peers: PeerLog,
+    reloader: Option<Reloader>,
 }
 
-fn log_repeated(code: DiagnosticCode, what: &str, times: u64, reason: &str) {
-    let message = match times {
-        0 => return,
-        1 => format!("{what}: {reason}"),
-        _ => format!("{what} {} times, most recently: {reason}", count(times)),
-    };
-    let level = match code {
-        DiagnosticCode::DeliveryResumed => Level::INFO,
-        _ => Level::WARN,
-    };
-    let fields = json!({ "code": code.text(), "reason": reason, "count": times });
-    log_event(level, message, fields);
+impl RunningStation {
+    /// Starts a station, which accepts nodes from now on. Returns `None` if a signal ends the wait
+    /// for its backbone.
+    pub(crate) async fn start(args: StationArgs) -> Result<Option<Self>, Failure> {
+        let hangups = args.reload.then(Hangups::take_over);
+        let settings = args.clone().into_settings()?;
+        let key_file = key_file(&settings)?;
+        let key = keyfile::load_or_generate(key_file.as_deref())?;
+        let monitor = settings.metrics.map(Monitor::bind).transpose()?;
+        let builder = with_addresses(StationServer::builder(key), &settings)?;
+        if !settings.peers.is_empty() && key_file.is_none() {
+            return Err(Failure::usage(NO_MESH_KEY));
+        }
+        let (reports, backbone) = (ReportLog::default(), Health::default());
+        let callback = reports.clone();
+        let builder = builder.on_report(move |report| callback.log(report));
+        let Some((station, records)) = start(&settings, builder, backbone.clone()).await? else {
+            return Ok(None);
+        };
+        let station = Arc::new(station);
+        reports.attach(&station);
+        keyfile::log_identity(station.id(), key_file.as_deref());
+        #[cfg(unix)]
+        open_files::raise_limit(settings.limits.links);
+        if let Some(monitor) = monitor {
+            monitor.start(Observed {
+                station: Arc::clone(&station),
+                started: Instant::now(),
+                records: records.clone(),
+                backbone,
+                limits: settings.limits.clone(),
+            });
+        }
+        Ok(Some(Self {
+            station,
+            records,
+            peers: PeerLog::new(&settings),
+            reloader: hangups.map(|hangups| Reloader {
+                hangups,
+                args,
+                initial: settings,
+                has_key_file: key_file.is_some(),
+            }),
+        }))
+    }
+
+    /// The server, which knows its id and its bound address.
+    pub(crate) fn server(&self) -> &StationServer {
+        &self.station
+    }
+
+    /// Logs and reloads until `stop` completes. Then drains the station and logs its totals.
+    pub(crate) async fn serve(mut self, stop: impl Future<Output = ()>) {
+        let (station, mut stop) = (&*self.station, pin!(stop));
+        let mut ticks = tokio::time::interval(LOG_INTERVAL);
+        let mut connections = ConnectionLog::default();
+        let mut dead_letters = DeadLetterLog::default();
+        let mut is_running = true;
+        while is_running {
+            tokio::select! {
+                biased;
+                () = &mut stop => is_running = false,
+                Some(reloader) = next_reload(self.reloader.as_mut()) => {
+                    if let Some(settings) = reloader.reload(station) {
+                        self.peers.follow(&settings);
+                    }
+                }
+                _ = ticks.tick() => {}
+            }
+            connections.update(station);
+            self.peers.update(station);
+            dead_letters.update(station).await;
+        }
+        log("closing");
+        let totals = totals(station);
+        station.drain().await;
+        if self.records.is_some_and(|records| !records.is_writable()) {
+            log(
+                "warning: some records are not on disk, so a revoked member may return. run tidings record renew after the next start",
+            );
+        }
+        log(totals);
+    }
+}
+
+async fn next_reload(reloader: Option<&mut Reloader>) -> Option<&mut Reloader> {
+    let reloader = reloader?;
+    reloader.hangups.next().await.map(|()| reloader)
+}
+
+fn with_addresses(
+    builder: StationServerBuilder,
+    settings: &StationPart,
+) -> Result<StationServerBuilder, Failure> {
+    let builder = builder
+        .listen(settings.listen.as_deref().unwrap_or(DEFAULT_LISTEN))
+        .map_err(|error| {
+            Failure::usage(format!(
+                "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
+            ))
+        })?;
+    let mut peers = settings.peers.iter();
+    peers
+        .try_fold(builder, |builder, peer| builder.peer(peer))
+        .map_err(|error| Failure::usage(format!("cannot add a peer: {error}")))
 }
 
 /// The address for nodes to use. `HOST` replaces an unspecified IP address.
-fn address(station: &StationServer) -> String {
+pub(crate) fn address(station: &StationServer) -> String {
     let at = station.local_addr();
     let address = station.address();
     match at.ip().is_unspecified() {

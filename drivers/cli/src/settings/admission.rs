@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tidings::{Admission, KeyId, RealmId, StationConfig};
+use tidings::{AccessRules, Admission, KeyId, RealmId};
 
+use super::permissions::{Mistake, PermissionSettings, parse_who};
 use super::readers::{report_error, trust};
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
@@ -17,7 +18,7 @@ type Rule = (Option<String>, Admission);
 
 const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only node:ID may repeat";
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct AdmissionSettings {
     /// The folder for kept realms, and for records such as memberships and revocations
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
@@ -25,10 +26,12 @@ pub(crate) struct AdmissionSettings {
     /// A realm and its key, as tidings realm create prints them; repeatable
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
-    /// Who may subscribe and publish in a realm, or in all others: open, members, none or node:ID;
-    /// repeatable [default: open]
+    /// Who may subscribe and publish in a realm, or in all others: open, members, none, node:ID
+    /// or org:NAME; repeatable [default: open]
     #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
-    admit: Vec<Rule>,
+    pub(crate) admit: Vec<Rule>,
+    #[command(flatten)]
+    pub(crate) permissions: PermissionSettings,
 }
 
 impl AdmissionSettings {
@@ -53,6 +56,7 @@ impl AdmissionSettings {
             data,
             trust,
             admit: admit.unwrap_or_default(),
+            permissions: PermissionSettings::read(section, context),
         }
     }
 
@@ -62,21 +66,39 @@ impl AdmissionSettings {
         self.admit
             .extend(combine(flags.admit).ok_or_else(conflict)?);
         self.trust = realm::override_trust(&self.trust, &flags.trust)?;
+        self.permissions.override_with(flags.permissions);
         self.data = flags.data.or_else(|| self.data.take());
         Ok(())
     }
 
-    pub(crate) fn apply(&self, mut config: StationConfig) -> StationConfig {
+    pub(crate) fn rules(&self) -> AccessRules {
+        self.permissions.apply(self.realm_rules())
+    }
+
+    /// The rules that cover whole realms.
+    pub(super) fn realm_rules(&self) -> AccessRules {
+        let mut rules = AccessRules::default();
         for (realm, key) in &self.trust {
-            config = config.trust(*realm, *key);
+            rules = rules.trust(*realm, *key);
         }
         for (realm, admission) in self.admit.iter().cloned() {
-            config = match realm {
-                Some(name) => config.admit(RealmId::of_name(&name), admission),
-                None => config.admit_by_default(admission),
+            rules = match realm {
+                Some(name) => rules.admit(RealmId::of_name(&name), admission),
+                None => rules.admit_by_default(admission),
             };
         }
-        config
+        rules
+    }
+
+    pub(super) fn mistaken_permission(&self) -> Option<Mistake> {
+        let rules = self.realm_rules();
+        rules.check().ok()?;
+        self.permissions.mistake(&rules)
+    }
+
+    /// Whether any rule refuses anything.
+    pub(crate) fn is_restrictive(&self) -> bool {
+        !self.permissions.is_empty() || self.admit.iter().any(|(_, who)| *who != Admission::Open)
     }
 
     /// The names of the realms that have a rule.
@@ -101,16 +123,7 @@ fn obstacle(folder: &Path) -> Option<String> {
 
 fn parse_rule(text: &str) -> Result<Rule, String> {
     let (realm, who) = realm::split_setting(text)?;
-    let admission = match who.trim().to_ascii_lowercase().as_str() {
-        "open" => Admission::Open,
-        "members" => Admission::Members,
-        "none" => Admission::Nodes([].into()),
-        node => match parse::node(node) {
-            Ok(node) => Admission::Nodes([node].into()),
-            Err(_) => return Err("write open, members, none, or node: and 64 hex digits".into()),
-        },
-    };
-    Ok((realm.map(str::to_owned), admission))
+    Ok((realm.map(str::to_owned), parse_who(who)?))
 }
 
 /// Merges the listed nodes of each realm. Returns `None` if other rules for one realm differ.

@@ -1,27 +1,46 @@
 //! Settings that the command only passes on to the core.
 
+use std::collections::BTreeSet;
 use std::fmt;
+
+type Change<C> = Box<dyn Fn(C) -> C + Send + Sync>;
 
 /// Calls to the setters of the core's configuration `C`, in the order of their sources.
 ///
 /// Such a setting needs no field of its own. One call of [`set`](Self::set) ties its key or flag
 /// to its setter.
-pub(crate) struct Changes<C>(Vec<Box<dyn Fn(C) -> C + Send + Sync>>);
+pub(crate) struct Changes<C>(Vec<(&'static str, Change<C>)>);
 
-impl<C: 'static> Changes<C> {
+impl<C: fmt::Debug + 'static> Changes<C> {
     /// Records a call of `setter` for each value. An absent value keeps the earlier setting.
     pub(crate) fn set<T: Copy + Send + Sync + 'static>(
         &mut self,
+        key: &'static str,
         values: impl IntoIterator<Item = T>,
         setter: fn(C, T) -> C,
     ) {
         for value in values {
-            self.0.push(Box::new(move |config| setter(config, value)));
+            self.0
+                .push((key, Box::new(move |config| setter(config, value))));
         }
     }
 
     pub(super) fn apply(&self, config: C) -> C {
-        self.0.iter().fold(config, |config, change| change(config))
+        self.0
+            .iter()
+            .fold(config, |config, (_, change)| change(config))
+    }
+
+    /// The keys that have another effect on the `default` configuration than they have in `other`.
+    pub(super) fn differences(&self, other: &Self, default: fn() -> C) -> BTreeSet<&'static str> {
+        let effect = |changes: &Self, key| {
+            let own = changes.0.iter().filter(|(other, _)| *other == key);
+            let config = own.fold(default(), |config, (_, change)| change(config));
+            format!("{config:?}")
+        };
+        let keys = self.0.iter().chain(&other.0).map(|(key, _)| *key);
+        keys.filter(|key| effect(self, *key) != effect(other, *key))
+            .collect()
     }
 }
 

@@ -22,7 +22,10 @@ keep = []                              # realms to store in that folder, as "REA
 keep_bytes = "4GiB"                    # the size at which a kept realm or a backbone's stream removes its oldest entries
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
-admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
+admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; default: open
+may_publish = []                       # "FILTER=WHO"; a realm with such a rule refuses all other publications
+may_subscribe = []                     # "FILTER=WHO"; a realm with such a rule refuses all other subscriptions
+sealed = []                            # filters under which unsealed publications are refused
 
 [station.backbone]                     # keep publications in NATS JetStream, in place of a mesh
 servers = []                           # one cluster, as "nats://HOST:4222" or "tls://HOST:4222"

@@ -16,12 +16,12 @@ type Kept = (String, Duration);
 
 const MIN_BYTES: u64 = 1 << 20;
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeepSettings {
     /// Store a realm's publications in the --data folder or on the backbone, such as demo or
     /// demo=7d; repeatable [default age: 24h]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
-    keep: Vec<Kept>,
+    pub(crate) keep: Vec<Kept>,
     /// The size at which a kept realm removes its oldest entries [default: 4GiB, and no limit on
     /// a backbone]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]

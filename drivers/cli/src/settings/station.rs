@@ -78,7 +78,7 @@ impl StationPart {
         }
         report_error(context, &section.key("metrics"), part.port_conflict());
         report_error(context, &section.key("backbone"), part.backbone_conflict());
-        for (key, why) in part.mistaken_realms() {
+        for (key, why) in part.mistaken_rules() {
             context.report(&section.key(key), why);
         }
         section.end(context);
@@ -86,7 +86,9 @@ impl StationPart {
         let peers = part.peers.iter().skip(usize::from(part.peers.len() > 1));
         let ids = peers.filter_map(|text| Some(PeerAddress::parse(text).ok()?.id()));
         let config = ids.fold(StationConfig::new(placeholder_key()), StationConfig::peer);
-        report_setting(context, "station", part.core(config).build().err());
+        // A mistaken permission has been reported above, with its filter.
+        let config = part.core(config).rules(part.admission.realm_rules());
+        report_setting(context, "station", config.build().err());
         part
     }
 
@@ -97,25 +99,29 @@ impl StationPart {
         self.key = file_path(section, "key", folder, context, |file| keyfile::load(file));
         self.metrics = parsed(section, "metrics", context, parse::socket_address);
         core.set(
+            "probe_every",
             section.duration("probe_every", context),
             StationConfig::probe_every,
         );
         let max_frame = frame(section, context);
         self.pinned = section.list("pin", context, realm::parse);
-        core.set(self.pinned.clone(), StationConfig::pin);
+        core.set("pin", self.pinned.clone(), StationConfig::pin);
         core.set(
+            "gateways",
             section.list("gateways", context, parse::node_id),
             StationConfig::gateway,
         );
         self.peers = addresses(section, "peers", context, PeerAddress::parse);
         self.mesh_name = section.text("mesh_name", context);
         core.set(
+            "interest_interval",
             section.duration("interest_interval", context),
             StationConfig::interest_interval,
         );
         self.admission = AdmissionSettings::read(section, folder, context);
         self.keep = KeepSettings::read(section, context);
         core.set(
+            "slow_subscribers",
             parsed(
                 section,
                 "slow_subscribers",
@@ -128,7 +134,7 @@ impl StationPart {
         let table = section.section("limits", context);
         self.limits = bounds(table, context, StationLimits::default(), STATION_LIMITS);
         let max_frame = defaults::adjust_station(&mut self.limits, max_frame, context);
-        core.set([max_frame], StationConfig::max_frame);
+        core.set("max_frame", [max_frame], StationConfig::max_frame);
         self.connection_limits = connection_limits(section, context);
     }
 
@@ -143,9 +149,16 @@ impl StationPart {
             .then_some("station.listen has the same port. choose another")
     }
 
-    /// The rules that name a topic, a filter or a list in place of a realm, as their key and the
-    /// reason. Any text can name a realm, so such a rule would apply to one that nobody uses.
-    pub(crate) fn mistaken_realms(&self) -> Vec<(&'static str, String)> {
+    /// The rules that cannot do what they say, as their key and the reason.
+    pub(crate) fn mistaken_rules(&self) -> Vec<(&'static str, String)> {
+        let mut mistakes = self.mistaken_realms();
+        mistakes.extend(self.admission.mistaken_permission());
+        mistakes
+    }
+
+    /// The rules that name a topic, a filter or a list in place of a realm. Any text can name a
+    /// realm, so such a rule would apply to one that nobody uses.
+    fn mistaken_realms(&self) -> Vec<(&'static str, String)> {
         let is_declared = |realm| {
             let mut trusted = self.admission.trust.iter();
             self.pinned.contains(&realm) || trusted.any(|(trusted, _)| *trusted == realm)
@@ -157,7 +170,7 @@ impl StationPart {
         });
         let why = |name| {
             format!(
-                "{name:?} looks like a topic, a filter or a list, but this setting takes one realm. name a topic's first segment. if a realm has this name, list it in station.pin"
+                "{name:?} looks like a topic, a filter or a list, but this setting takes one realm. name a topic's first segment; may_publish and may_subscribe take filters. if a realm has this name, list it in station.pin"
             )
         };
         mistaken.map(|(key, name)| (key, why(name))).collect()
@@ -176,12 +189,14 @@ impl StationPart {
     }
 
     /// Applies these settings to the core's configuration.
-    pub(super) fn core(&self, mut config: StationConfig) -> StationConfig {
+    pub(crate) fn core(&self, mut config: StationConfig) -> StationConfig {
         config = self.core.apply(config);
         if let Some(name) = &self.mesh_name {
             config = config.mesh_name(name);
         }
-        self.admission.apply(config).limits(self.limits.clone())
+        config
+            .rules(self.admission.rules())
+            .limits(self.limits.clone())
     }
 
     /// Applies these settings to a station builder.

@@ -20,6 +20,8 @@ use crate::terminal::stderr::log;
 /// The key of a station that keeps realms, in its data folder.
 const KEY_FILE: &str = "station.key";
 
+pub(crate) const NO_MESH_KEY: &str = "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE";
+
 /// Returns the station's key file. A station that keeps a realm needs a lasting node id, so without
 /// `--key` this creates a key in the data folder.
 pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failure> {
@@ -58,14 +60,19 @@ pub(crate) async fn start(
         false => Some(start_locally(settings, builder, &mut records).await),
     };
     let station = started.transpose()?;
-    if let Some(address) = station.as_ref().map(StationServer::local_addr)
-        && settings.admission.is_exposed(address)
-    {
+    if let Some(station) = &station {
+        warn_if_exposed(settings, station);
+    }
+    Ok(station.map(|station| (station, records)))
+}
+
+pub(crate) fn warn_if_exposed(settings: &StationPart, station: &StationServer) {
+    let address = station.local_addr();
+    if settings.admission.is_exposed(address) {
         log(format_args!(
             "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
         ));
     }
-    Ok(station.map(|station| (station, records)))
 }
 
 async fn start_on_backbone(

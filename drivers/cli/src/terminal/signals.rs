@@ -1,8 +1,12 @@
-//! Graceful shutdown on SIGINT, SIGTERM and SIGHUP.
+//! Graceful shutdown on SIGINT, SIGTERM and SIGHUP. A command may use SIGHUP to reload instead.
 
 use std::sync::LazyLock;
+#[cfg(unix)]
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+#[cfg(unix)]
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 use super::exit::Exit;
@@ -18,6 +22,9 @@ const URGENT_DEADLINE: Duration = Duration::from_millis(1500);
 
 static REQUESTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
 static URGENT: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+/// Whether [`Hangups`] has taken over SIGHUP.
+#[cfg(unix)]
+static HANGUP_RELOADS: AtomicBool = AtomicBool::new(false);
 
 /// The process-wide request to shut down. Once made, it stays in effect.
 #[derive(Debug)]
@@ -77,28 +84,56 @@ impl Shutdown {
     }
 }
 
-struct Signals(#[cfg(unix)] Vec<tokio::signal::unix::Signal>);
+/// The SIGHUP signals of a process that they no longer shut down.
+pub(crate) struct Hangups(#[cfg(unix)] Option<Signal>);
+
+#[cfg(unix)]
+impl Hangups {
+    /// This also works under `nohup`.
+    pub(crate) fn take_over() -> Self {
+        HANGUP_RELOADS.store(true, Ordering::Relaxed);
+        Self(signal(SignalKind::hangup()).ok())
+    }
+
+    /// Waits for the next signal. Returns `None` if there can be none. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<()> {
+        self.0.as_mut()?.recv().await
+    }
+}
+
+#[cfg(not(unix))]
+impl Hangups {
+    pub(crate) fn take_over() -> Self {
+        Self()
+    }
+
+    pub(crate) async fn next(&mut self) -> Option<()> {
+        None
+    }
+}
+
+struct Signals(#[cfg(unix)] Vec<(SignalKind, Signal)>);
 
 #[cfg(unix)]
 impl Signals {
     /// A signal whose handler cannot be installed keeps its default action.
     fn listen() -> Self {
-        use tokio::signal::unix::{SignalKind, signal};
         let hangup = (!may_ignore_hangup()).then(SignalKind::hangup);
         let kinds = [SignalKind::interrupt(), SignalKind::terminate()]
             .into_iter()
             .chain(hangup);
-        Self(kinds.filter_map(|kind| signal(kind).ok()).collect())
+        let signals = kinds.filter_map(|kind| Some((kind, signal(kind).ok()?)));
+        Self(signals.collect())
     }
 
     async fn next(&mut self) {
         use std::task::Poll;
         std::future::poll_fn(|cx| {
-            match self
-                .0
-                .iter_mut()
-                .any(|signal| signal.poll_recv(cx).is_ready())
-            {
+            let reloads = HANGUP_RELOADS.load(Ordering::Relaxed);
+            self.0
+                .retain(|(kind, _)| !reloads || *kind != SignalKind::hangup());
+            let mut signals = self.0.iter_mut();
+            match signals.any(|(_, signal)| signal.poll_recv(cx).is_ready()) {
                 true => Poll::Ready(()),
                 false => Poll::Pending,
             }

@@ -20,6 +20,16 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsPeerDisconnected", "tidings_peer_connected", "0x20"),
     ("TidingsGrantsEnding", "tidings_grants_ending", "1x20"),
     ("TidingsPeerBehind", "tidings_peer_backlog{", "40000x20"),
+    (
+        "TidingsPeerBehind",
+        "tidings_peer_backlog_bytes{",
+        "26843546x20",
+    ),
+    (
+        "TidingsPeerRulesDiffer",
+        "tidings_peer_rules_differ",
+        "1x20",
+    ),
     (LOSS, "tidings_skips_total", RISING),
     (LOSS, "tidings_peer_holes_total", RISING),
     (LOSS, "tidings_resumes_expired_total", RISING),
@@ -217,9 +227,28 @@ fn a_gap_before_the_first_scrape_fires_the_loss_alert() {
 
 #[test]
 fn a_lost_peer_warns_at_40_percent_of_its_ring_and_its_gap_fires_the_loss_alert() {
+    lose_a_peer(
+        "peer_ring_items = 100",
+        &numbers(0, 40),
+        "its ring is 40 % full",
+    );
+}
+
+#[test]
+fn large_publications_cause_the_warning_by_their_size() {
+    let limits = "peer_ring_bytes = '1MiB'";
+    let lines = format!("{}\n", "x".repeat(105_000)).repeat(4);
+    lose_a_peer(
+        limits,
+        &lines,
+        "40 % full, and an overflow causes a gap. restore the link, or raise peer_ring_bytes",
+    );
+}
+
+fn lose_a_peer(limit: &str, lines: &str, warning: &str) {
     let site = Site::new();
     site.keygen("a.key");
-    site.write("a.toml", "station.limits.peer_ring_items = 100");
+    site.write("a.toml", format!("station.limits.{limit}"));
     let (_listener, silent_b) = silent_peer(&site, "b.key");
     let silent_b = silent_b.replace("tls://", "tcp://");
     let flags = format!("--key a.key --config a.toml --peer {silent_b}");
@@ -244,8 +273,8 @@ fn a_lost_peer_warns_at_40_percent_of_its_ring_and_its_gap_fires_the_loss_alert(
 
     drop((b, remote));
     let a = a.awaits("0 of 1 peers");
-    site.publish("", numbers(0, 40)).exits(0);
-    let _a = a.awaits("its ring is 40 % full");
+    site.publish("", lines).exits(0);
+    let _a = a.awaits(warning);
     let before = scrape(&http);
     let _b = start_b();
     let _local = local.awaits("peer_interrupted");

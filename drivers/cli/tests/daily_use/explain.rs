@@ -16,7 +16,14 @@ fn explain(name: &str) -> String {
 #[test]
 fn the_names_in_the_tables_of_the_manual_are_explained() {
     const HEADINGS: [&str; 5] = ["Notice", "Outcome", "Reason", "Metric", "Result"];
-    for page in ["calls", "concepts", "distributor", "mesh", "operations"] {
+    for page in [
+        "calls",
+        "concepts",
+        "distributor",
+        "mesh",
+        "operations",
+        "permissions",
+    ] {
         let file = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(file).unwrap();
         let tables = text.split("\n\n| ");

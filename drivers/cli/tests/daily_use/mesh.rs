@@ -1,5 +1,7 @@
 //! Setting up and operating a mesh.
 
+mod reload;
+
 use std::net::TcpListener;
 
 use crate::common::numbers;

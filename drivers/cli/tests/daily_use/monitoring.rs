@@ -1,7 +1,7 @@
 //! Logs, the HTTP endpoint, `top`, and the generated manual.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 
 use serde_json::Value;
 
@@ -208,7 +208,7 @@ fn a_station_logs_events_with_their_time_and_as_fields() {
     let logs = ["text", "json"].map(|format| {
         let (site, station, _) = monitored(&format!("--admit shut=none --log-format {format}"));
         let id = site.keygen("node.key");
-        site.start("pub shut/a -m x AT").exits(4);
+        site.start("pub shut/a -m x --key node.key AT").exits(4);
         site.publish("--key node.key", "x").exits(0);
         (
             station.awaits("not_allowed").awaits("dead letters").err(),
@@ -221,15 +221,25 @@ fn a_station_logs_events_with_their_time_and_as_fields() {
             .unwrap()
             .to_owned()
     };
-    let [(text, _), (json, id)] = logs;
+    let [(text, text_id), (json, id)] = logs;
     let refusal = line(&text, "not_allowed");
     let (time, message) = refusal.split_once(' ').unwrap();
     humantime::parse_rfc3339(time).unwrap();
-    assert_eq!(message, "publication not admitted: not_allowed");
+    let port = between(message, "127.0.0.1:", ",");
+    assert_eq!(
+        message,
+        format!(
+            "publication not admitted: not_allowed; node {text_id} at 127.0.0.1:{port}, topic \"shut/a\""
+        )
+    );
     let refusal: Value = line(&json, "not_allowed").parse().unwrap();
     assert_eq!(refusal["code"], "facts_dropped");
     assert_eq!(refusal["reason"], "not_allowed");
     assert_eq!(refusal["count"], 1);
+    assert_eq!(refusal["node"], id);
+    assert_eq!(refusal["topic"], "shut/a");
+    let address: SocketAddr = refusal["address"].as_str().unwrap().parse().unwrap();
+    assert!(address.ip().is_loopback());
     let letter: Value = line(&json, "dead letters").parse().unwrap();
     assert_eq!(letter["node"], id);
     assert_eq!(letter["topic"], "demo/a");

@@ -1,5 +1,7 @@
 //! A setting that cannot do what it says is refused.
 
+mod permissions;
+
 use crate::site::Site;
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0";

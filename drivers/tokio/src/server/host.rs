@@ -1,8 +1,9 @@
 //! How the engine runs a station.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidings::{Action, LinkVerifier, Now, Station};
+use tidings::{Action, LinkId, LinkVerifier, Now, Station};
 use tidings_common::{LinkTask, PeerTable, Run};
 
 use super::verified::Verified;
@@ -21,6 +22,10 @@ impl Host for StationHost {
 
     fn machine(&mut self) -> &mut Station {
         &mut self.station
+    }
+
+    fn set_address(&mut self, link: LinkId, address: SocketAddr) {
+        self.station.set_link_address(link, address);
     }
 
     fn act(&mut self, engine: &Arc<Engine<Self>>, action: Action, _: &mut AfterUnlock) {

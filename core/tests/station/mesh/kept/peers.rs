@@ -49,6 +49,7 @@ fn a_partition_longer_than_the_retention_leaves_a_hole_in_the_log() {
         mesh.gaps_over(reader, lost).first(),
         Some(&"peer_interrupted")
     );
+    assert!(mesh.count(1, "peer_holes") > 0);
 }
 
 #[test]

@@ -58,6 +58,16 @@ const MESH: &[Row] = &[
         "raise station.limits.claims_per_peer",
     ],
     [
+        "rules_differ",
+        "a peer has other access rules, so a node that one station refuses may use the other",
+        "give all stations the same --trust, --admit, --may-publish, --may-subscribe and --sealed",
+    ],
+    [
+        "rules_unknown",
+        "a peer is too old to compare its access rules, and cannot enforce permissions",
+        "upgrade that station",
+    ],
+    [
         "misrouted_anycast",
         "a peer sent an anycast that no subscriber here could take",
         "publish it again if it is still needed",
@@ -69,6 +79,21 @@ const STATION: &[Row] = &[
         "unknown_frame",
         "a node or a peer sent a frame type that this version does not know",
         "upgrade this station",
+    ],
+    [
+        "reloaded",
+        "the station has taken over the peers and the access rules of its file",
+        "nothing",
+    ],
+    [
+        "reload_failed",
+        "the file is invalid, so the station keeps its peers and its access rules",
+        "run tidings config check, correct the file, and send SIGHUP again",
+    ],
+    [
+        "restart_needed",
+        "the file changes a setting that --reload does not cover",
+        "restart the station",
     ],
     [
         "sign_singly",

@@ -22,6 +22,15 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("PublishRefusal", "not_allowed") => {
             "give a --key that the station's --admit allows; tidings realm admit adds a member"
         }
+        ("SubscribeRefusal", "not_permitted") => {
+            "subscribe inside one filter that the station's --may-subscribe gives to this --key"
+        }
+        ("PublishRefusal", "not_permitted") => {
+            "give a --key that the station's --may-publish allows on this topic"
+        }
+        ("PublishRefusal", "not_sealed") => {
+            "the station has --sealed; publish with --keys, or with --group and --grant"
+        }
         ("PublishRefusal", "expired") => "check the clocks, or raise pub --ttl",
         ("PublishRefusal", "window_full") => "raise station.limits.publish_window",
         ("PublishRefusal", "dedup_full") => {

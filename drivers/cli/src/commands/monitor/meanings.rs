@@ -19,7 +19,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
             "Anycast publications from peers that no subscriber here could take"
         }
         "dead_letters_no_subscriber" => {
-            "Publications for which neither this station nor a peer had a subscriber"
+            "Publications that had no subscriber, including those that a peer sent here"
         }
         "dead_letters_unknown_frame" => {
             "Dead letters for frames of a type that this version does not know"
@@ -40,13 +40,16 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "links_failed" => "Links that ended with a protocol error or a timeout",
         "links_refused" => "Links refused because the limit of links was reached",
         "max_lag" => "Publications of one topic that its slowest subscriber has not been sent",
-        "not_admitted" => "Requests from nodes that the admission rules keep out",
+        "not_admitted" => "Requests that admission, permissions or the rules for sealing refuse",
         "peer_backlog" => "Publications that wait to be sent to the peer",
         "peer_backlog_capacity" => "The backlog at which the peer's ring overflows",
         "peer_claims_dropped" => "Topics and filters of peers that were refused at claims_per_peer",
         "peer_connected" => "1 if the peer is connected",
         "peer_events_received" => "Publications received from peers",
         "peer_events_sent" => "Publications sent to peers",
+        "peer_backlog_bytes" => "The size of the publications that wait to be sent to a peer",
+        "peer_backlog_capacity_bytes" => "The size at which a peer's backlog causes a gap",
+        "peer_rules_differ" => "Whether a connected peer has other access rules than this station",
         "peer_holes" => "Gaps reported to subscribers because a peer's publications may be missing",
         "publications_refused" => "Publications that the station refused, for any reason",
         "readers_cut_off" => "Subscribers that publishers stopped waiting for",

@@ -69,6 +69,12 @@ impl Metrics {
         metrics.gauges("peer_backlog", "peer", backlog);
         let capacity = peers().map(|peer| (&peer.id, station.peer_ring_items));
         metrics.gauges("peer_backlog_capacity", "peer", capacity);
+        let bytes = peers().map(|peer| (&peer.id, peer.backlog_bytes));
+        metrics.gauges("peer_backlog_bytes", "peer", bytes);
+        let capacity = peers().map(|peer| (&peer.id, station.peer_ring_bytes));
+        metrics.gauges("peer_backlog_capacity_bytes", "peer", capacity);
+        let differ = peers().map(|peer| (&peer.id, (peer.same_rules == Some(false)).into()));
+        metrics.gauges("peer_rules_differ", "peer", differ);
         metrics.kept(&station.kept);
         metrics
     }

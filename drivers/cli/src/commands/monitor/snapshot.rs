@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use tidings::store::KeptRealm;
-use tidings::{PeerStatus, StationLink};
+use tidings::{PeerStatus, StationLimits, StationLink};
 use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
@@ -26,7 +26,7 @@ pub(crate) struct Observed {
     /// `None` without a data folder.
     pub(crate) records: Option<RecordStoreHealth>,
     pub(crate) backbone: tidings_nats::Health,
-    pub(crate) peer_ring_items: u64,
+    pub(crate) limits: StationLimits,
 }
 
 impl Observed {
@@ -54,6 +54,9 @@ pub(crate) struct Snapshot {
     /// The backlog at which a peer's ring overflows. A station of 0.1.1 does not send this field.
     #[serde(default)]
     pub(crate) peer_ring_items: u64,
+    /// The same limit in bytes.
+    #[serde(default)]
+    pub(crate) peer_ring_bytes: u64,
     /// A station of 0.1.1 does not send this field.
     #[serde(default)]
     pub(crate) kept: Vec<Kept>,
@@ -77,6 +80,10 @@ pub(crate) struct Peer {
     pub(crate) id: String,
     pub(crate) connected: bool,
     pub(crate) backlog: u64,
+    /// A station of 0.1.1 sends neither this field nor the next.
+    #[serde(default)]
+    pub(crate) backlog_bytes: u64,
+    pub(crate) same_rules: Option<bool>,
     pub(crate) last_error: Option<String>,
 }
 
@@ -151,7 +158,8 @@ impl Snapshot {
             rejected_connections: counts(rejected_connections(station)),
             tables: tables(station),
             peers: status.peers.iter().map(Peer::from).collect(),
-            peer_ring_items: observed.peer_ring_items,
+            peer_ring_items: observed.limits.peer_ring_items as u64,
+            peer_ring_bytes: observed.limits.peer_ring_bytes as u64,
             kept: status.kept.iter().map(Kept::from).collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
             links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),
@@ -217,6 +225,8 @@ impl From<&PeerStatus> for Peer {
             id: peer.id.to_string(),
             connected: peer.connected,
             backlog: peer.backlog,
+            backlog_bytes: peer.backlog_bytes,
+            same_rules: peer.same_rules,
             last_error: peer.last_error.map(str::to_owned),
         }
     }

@@ -16,18 +16,21 @@ use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
 use crate::values::parse;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct StationArgs {
     /// Read settings from the [station] table of this file; flags take precedence
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
+    /// On SIGHUP, read peers, trust, admission and permissions from the --config file again
+    #[arg(long)]
+    pub(super) reload: bool,
     /// Where to listen: tls://HOST:PORT, or tcp://HOST:PORT for this host only; port 0 picks a free
     /// port [default: tcp://127.0.0.1:7400]
     #[arg(long, value_name = "ADDRESS")]
-    listen: Option<String>,
+    pub(crate) listen: Option<String>,
     /// The station's key file [default: a temporary key, or DIR/station.key with --keep]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
-    key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse::probe)]
     probe: Option<Duration>,
@@ -50,16 +53,21 @@ pub(crate) struct StationArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
-    admission: AdmissionSettings,
+    pub(crate) admission: AdmissionSettings,
     #[command(flatten)]
-    keep: KeepSettings,
+    pub(crate) keep: KeepSettings,
     #[command(flatten)]
     backbone: BackboneSettings,
 }
 
 impl StationArgs {
     /// Loads the configuration file and overrides its settings with the flags.
-    pub(super) fn into_settings(self) -> Result<StationPart, Failure> {
+    pub(crate) fn into_settings(self) -> Result<StationPart, Failure> {
+        if self.reload && self.config.is_none() {
+            return Err(Failure::usage(
+                "cannot use --reload: there is no file to read. add --config FILE",
+            ));
+        }
         let mut settings = Config::load_or_default(self.config.as_deref())?.station;
         settings.key = self.key.or(settings.key);
         settings.listen = self.listen.or(settings.listen);
@@ -67,10 +75,14 @@ impl StationArgs {
         if let Some(ring) = self.ring {
             settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
         }
-        settings.core.set(self.probe, StationConfig::probe_every);
         settings
             .core
-            .set(self.slow_subscribers, StationConfig::slow_subscribers);
+            .set("probe_every", self.probe, StationConfig::probe_every);
+        settings.core.set(
+            "slow_subscribers",
+            self.slow_subscribers,
+            StationConfig::slow_subscribers,
+        );
         settings.mesh_name = self.mesh_name.or(settings.mesh_name);
         if !self.peers.is_empty() {
             settings.peers = self.peers;
@@ -79,8 +91,11 @@ impl StationArgs {
         settings.backbone.override_with(self.backbone);
         let has_backbone = settings.backbone.is_requested();
         settings.keep.override_with(self.keep, has_backbone)?;
-        match settings.mistaken_realms().first() {
-            Some((key, why)) => Err(Failure::usage(format!("cannot use --{key}: {why}"))),
+        match settings.mistaken_rules().first() {
+            Some((key, why)) => {
+                let flag = key.replace('_', "-");
+                Err(Failure::usage(format!("cannot use --{flag}: {why}")))
+            }
             None => Ok(settings),
         }
     }

@@ -1,13 +1,15 @@
-//! Tells the operator when a peer connects, fails or falls behind.
+//! Tells the operator when a peer connects, fails, falls behind or has other rules.
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
 use tidings::{NodeId, PeerStatus};
 use tidings_common::PeerAddress;
+use tidings_tokio::StationServer;
 use tracing::Level;
 
 use crate::commands::explain;
+use crate::settings::station::StationPart;
 use crate::terminal::stderr::log_event;
 
 /// The backlog at which a warning is logged, as a share of the peer's ring.
@@ -20,6 +22,9 @@ pub(super) struct PeerLog {
     connected: usize,
     /// The capacity of each peer's ring.
     ring_items: u64,
+    ring_bytes: u64,
+    /// Whether this station has rules that a peer could undermine.
+    is_restrictive: bool,
 }
 
 struct Peer {
@@ -30,6 +35,8 @@ struct Peer {
     state: State,
     /// Whether the present backlog has been logged.
     is_behind: bool,
+    /// The problem with the peer's rules that was logged last.
+    rules: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,33 +47,47 @@ enum State {
 }
 
 impl PeerLog {
-    pub(super) fn new(addresses: &[String], ring_items: u64) -> Self {
-        let peers = addresses.iter().filter_map(|text| {
-            let id = PeerAddress::parse(text).ok()?.id();
-            let (_, host) = text.trim().rsplit_once('@')?;
-            let (address, state) = (host.to_owned(), State::Connecting);
-            Some((
-                id,
-                Peer {
-                    id,
-                    address,
-                    state,
-                    is_behind: false,
-                },
-            ))
-        });
-        Self {
-            peers: peers.collect(),
+    pub(super) fn new(settings: &StationPart) -> Self {
+        let mut log = Self {
+            peers: BTreeMap::new(),
             connected: 0,
-            ring_items,
-        }
+            ring_items: settings.limits.peer_ring_items as u64,
+            ring_bytes: settings.limits.peer_ring_bytes as u64,
+            is_restrictive: false,
+        };
+        log.follow(settings);
+        log
     }
 
-    pub(super) fn update(&mut self, statuses: &[PeerStatus]) {
-        for status in statuses {
+    /// Takes over the peers and the rules of `settings`.
+    pub(super) fn follow(&mut self, settings: &StationPart) {
+        self.is_restrictive = settings.admission.is_restrictive();
+        let mut earlier = std::mem::take(&mut self.peers);
+        let peers = settings.peers.iter().filter_map(|text| {
+            let id = PeerAddress::parse(text).ok()?.id();
+            let mut peer = earlier.remove(&id).unwrap_or_else(|| Peer::new(id));
+            text.trim()
+                .rsplit_once('@')?
+                .1
+                .clone_into(&mut peer.address);
+            Some((id, peer))
+        });
+        self.peers = peers.collect();
+    }
+
+    pub(super) fn update(&mut self, station: &StationServer) {
+        if self.peers.is_empty() && self.connected == 0 {
+            return;
+        }
+        let statuses = station.status().peers;
+        let percent = |used: u64, capacity: u64| used.saturating_mul(100) / capacity.max(1);
+        for status in &statuses {
             if let Some(peer) = self.peers.get_mut(&status.id) {
                 peer.update(status);
-                peer.check_backlog(status.backlog.saturating_mul(100) / self.ring_items.max(1));
+                let items = (percent(status.backlog, self.ring_items), "peer_ring_items");
+                let bytes = percent(status.backlog_bytes, self.ring_bytes);
+                peer.check_backlog(items.max((bytes, "peer_ring_bytes")));
+                peer.check_rules(status, self.is_restrictive);
             }
         }
         let connected = statuses.iter().filter(|peer| peer.connected).count();
@@ -80,6 +101,16 @@ impl PeerLog {
 }
 
 impl Peer {
+    fn new(id: NodeId) -> Self {
+        Self {
+            id,
+            address: String::new(),
+            state: State::Connecting,
+            is_behind: false,
+            rules: None,
+        }
+    }
+
     fn update(&mut self, status: &PeerStatus) {
         let state = match (status.connected, status.last_error) {
             (true, _) => State::Connected,
@@ -102,14 +133,37 @@ impl Peer {
     }
 
     /// Warns once while there is time to act, and again after the backlog has halved.
-    fn check_backlog(&mut self, percent: u64) {
+    fn check_backlog(&mut self, (percent, limit): (u64, &str)) {
         if percent >= WARN_PERCENT && !self.is_behind {
             let what = format!(
-                "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise peer_ring_items"
+                "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise {limit}"
             );
-            self.log(Level::WARN, "near_limit", Some("peer_ring_items"), &what);
+            self.log(Level::WARN, "near_limit", Some(limit), &what);
         }
         self.is_behind = percent >= WARN_PERCENT / if self.is_behind { 2 } else { 1 };
+    }
+
+    fn check_rules(&mut self, status: &PeerStatus, is_restrictive: bool) {
+        let problem = match status.same_rules {
+            _ if !status.connected => return,
+            Some(true) => None,
+            Some(false) => Some("rules_differ"),
+            None => is_restrictive.then_some("rules_unknown"),
+        };
+        if std::mem::replace(&mut self.rules, problem) == problem {
+            return;
+        }
+        match problem {
+            Some(reason) => {
+                let what = format!(
+                    "may not enforce the same rules: {reason}. {}",
+                    advice(reason)
+                );
+                self.log(Level::WARN, "peer_rules", Some(reason), &what);
+            }
+            None if status.same_rules.is_none() => {}
+            None => self.log(Level::INFO, "peer_rules", None, "has the same rules now"),
+        }
     }
 
     fn log(&self, level: Level, code: &str, reason: Option<&str>, what: &str) {

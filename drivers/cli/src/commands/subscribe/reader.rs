@@ -127,7 +127,8 @@ impl<'a> Reader<'a> {
         log(ledger);
         read.and(saved)?;
         let locked_out = status.is_some_and(|status| {
-            status.carriers == 0 && status.refused == Some(SubscribeRefusal::NotAllowed)
+            use SubscribeRefusal::{NotAllowed, NotPermitted};
+            status.carriers == 0 && matches!(status.refused, Some(NotAllowed | NotPermitted))
         });
         let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
         Ok(match (lost || discarded, refused) {

@@ -213,10 +213,14 @@ fn keys_reach_the_core_and_a_later_source_overrides_them() {
     let text = "[station]\ninterest_interval = '7ms'\nprobe_every = 8\nmax_frame = 9000\n\
                 slow_subscribers = 'skip'\n";
     let mut station = parse(text).expect("valid").station;
+    station.core.set(
+        "probe_every",
+        Some(Duration::from_secs(3)),
+        StationConfig::probe_every,
+    );
     station
         .core
-        .set(Some(Duration::from_secs(3)), StationConfig::probe_every);
-    station.core.set(None, StationConfig::interest_interval);
+        .set("interest_interval", None, StationConfig::interest_interval);
     let config = format!("{:?}", station.core(StationConfig::new(placeholder_key())));
     for setting in [
         "interest_interval: 7ms",

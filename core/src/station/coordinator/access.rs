@@ -1,0 +1,74 @@
+//! How the access rules change, end subscriptions, and are compared with those of the peers.
+
+use alloc::vec::Vec;
+
+use super::Station;
+use super::submission::Checked;
+use crate::error::ConfigError;
+use crate::station::records::AccessRules;
+use crate::time::Now;
+use crate::wire::{Frame, Publication, capability};
+use crate::{LinkId, NodeId, RealmId};
+
+impl Station {
+    /// Replaces the access rules, and withdraws the subscriptions that they do not allow. Returns
+    /// the number of those.
+    ///
+    /// Publications that the station has already admitted are still delivered.
+    ///
+    /// # Errors
+    /// Those of [`AccessRules::check`]. The old rules then stay in force.
+    pub fn set_rules(&mut self, now: Now, rules: AccessRules) -> Result<usize, ConfigError> {
+        let now = self.advance_clock(now);
+        rules.check()?;
+        self.records.set_rules(now, rules);
+        for (_, link) in self.mesh.linked().collect::<Vec<_>>() {
+            self.send_rules(link);
+        }
+        Ok(self.review_subscriptions(now, |_, _| true))
+    }
+
+    /// Checks a publication that `sender` has submitted to this station.
+    #[inline]
+    pub(super) fn check_access(
+        &mut self,
+        now: Now,
+        sender: NodeId,
+        publication: &Publication<'_>,
+    ) -> Checked<()> {
+        let checked = self.records.check_publish(now, sender, publication);
+        checked.map_err(|reason| {
+            self.reports.name_topic(Some(publication.topic));
+            reason.into()
+        })
+    }
+
+    /// Withdraws those of the selected subscriptions that are no longer allowed, and counts them.
+    pub(super) fn review_subscriptions(
+        &mut self,
+        now: Now,
+        select: impl FnMut(NodeId, RealmId) -> bool,
+    ) -> usize {
+        let mut withdrawn = 0;
+        for (link, id) in self.subscriptions.select(select) {
+            if let Some(cursor) = self.links.cursor(link, id)
+                && let Some(cursor) = self.subscriptions.get(cursor)
+                && let Err(reason) = self.records.review(now, cursor.node, &cursor.key)
+            {
+                let (_, filter) = cursor.key.clone();
+                self.handle_unsubscribe(now, link, id);
+                self.refuse_subscription(now, (link, id), &filter, reason.into());
+                withdrawn += 1;
+            }
+        }
+        withdrawn
+    }
+
+    /// Tells a peer the digest of this station's rules.
+    pub(super) fn send_rules(&mut self, link: LinkId) {
+        if self.links.connections.supports(link, capability::RULES) {
+            self.links
+                .answer(link, &Frame::Rules(self.records.rules_digest()));
+        }
+    }
+}

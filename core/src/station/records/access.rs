@@ -1,0 +1,180 @@
+//! Decides whether a node may publish or subscribe, from the rules and the records.
+
+use alloc::vec::Vec;
+
+use super::admission::ActiveMembers;
+use super::rules::{AccessRules, Admission, Permission};
+use super::table::Table;
+use crate::code::{PublishRefusal, SubscribeRefusal};
+use crate::record::{self, Subject};
+use crate::time::{Instant, Now};
+use crate::wire::{Body, Publication};
+use crate::{KeyId, NodeId, RealmId, call, topic};
+
+/// The records on which a decision rests.
+pub(super) struct Evidence<'a> {
+    pub(super) now: Now,
+    /// `None` while the store may lack a tombstone. Only active members then pass.
+    pub(super) table: Option<&'a Table>,
+}
+
+#[derive(Debug)]
+pub(super) struct Access {
+    rules: AccessRules,
+    pub(super) digest: [u8; 32],
+    pub(super) members: ActiveMembers,
+}
+
+impl Access {
+    pub(super) fn new(rules: AccessRules) -> Self {
+        Self {
+            digest: rules.digest(),
+            rules,
+            members: ActiveMembers::default(),
+        }
+    }
+
+    /// Replaces the rules. A realm may have another key now, so every member's check becomes due.
+    pub(super) fn set_rules(&mut self, now: Instant, rules: AccessRules) {
+        (self.digest, self.rules) = (rules.digest(), rules);
+        self.members.recheck_all(now);
+    }
+
+    pub(super) fn realm_key(&self, realm: &RealmId) -> Option<KeyId> {
+        self.rules.realm_keys.get(realm).copied()
+    }
+
+    #[inline]
+    pub(super) fn check_publish(
+        &mut self,
+        evidence: &Evidence<'_>,
+        sender: NodeId,
+        publication: &Publication<'_>,
+    ) -> Result<(), PublishRefusal> {
+        let (realm, name, publisher) =
+            (publication.realm, publication.topic, publication.publisher);
+        let (rules, mut judge) = self.judge(evidence, realm);
+        let admission = rules.admission(&realm);
+        // A gateway cannot lend its admission to another publisher.
+        if !judge.is_among(admission, sender)
+            || sender != publisher && !judge.is_among(admission, publisher)
+        {
+            return Err(PublishRefusal::NotAllowed);
+        }
+        if !judge.permits(rules.publishers.get(&realm), publisher, name) {
+            return Err(PublishRefusal::NotPermitted);
+        }
+        let mut sealed = rules.sealed.get(&realm).into_iter().flatten();
+        // No filter that a rule may have matches the topic of a call.
+        match publication.body {
+            Body::Payload(_) if sealed.any(|filter| topic::matches(filter, name)) => {
+                Err(PublishRefusal::NotSealed)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_subscribe(
+        &mut self,
+        evidence: &Evidence<'_>,
+        node: NodeId,
+        (realm, filter): (RealmId, &str),
+    ) -> Result<(), SubscribeRefusal> {
+        let (rules, mut judge) = self.judge(evidence, realm);
+        if !judge.is_among(rules.admission(&realm), node) {
+            return Err(SubscribeRefusal::NotAllowed);
+        }
+        let is_permitted = judge.permits(rules.subscribers.get(&realm), node, filter);
+        is_permitted
+            .then_some(())
+            .ok_or(SubscribeRefusal::NotPermitted)
+    }
+
+    /// Returns a node whose membership or delegation has ended since the station relied on it.
+    pub(super) fn next_lapsed(&mut self, now: Now, table: &Table) -> Option<(RealmId, NodeId)> {
+        let table = Some(table);
+        let evidence = Evidence { now, table };
+        loop {
+            let (realm, org, node) = self.members.pop_due(now.mono)?;
+            let (_, mut judge) = self.judge(&evidence, realm);
+            if !judge.is_endorsed(org.as_deref(), node) {
+                return Some((realm, node));
+            }
+        }
+    }
+
+    #[inline]
+    fn judge<'a>(
+        &'a mut self,
+        evidence: &'a Evidence<'a>,
+        realm: RealmId,
+    ) -> (&'a AccessRules, Judge<'a>) {
+        let (rules, members) = (&self.rules, &mut self.members);
+        let judge = Judge {
+            evidence,
+            realm,
+            rules,
+            members,
+        };
+        (rules, judge)
+    }
+}
+
+/// Finds out which nodes a rule of one realm stands for.
+struct Judge<'a> {
+    evidence: &'a Evidence<'a>,
+    realm: RealmId,
+    rules: &'a AccessRules,
+    members: &'a mut ActiveMembers,
+}
+
+impl Judge<'_> {
+    /// Whether a node may use a topic or a filter. A realm without permissions allows all.
+    #[inline]
+    fn permits(&mut self, permissions: Option<&Vec<Permission>>, node: NodeId, name: &str) -> bool {
+        permissions.is_none_or(|permissions| {
+            let allows = |(filter, who): &Permission| {
+                topic::covers(filter, name) && self.is_among(who, node)
+            };
+            call::is_call_topic(name) || permissions.iter().any(allows)
+        })
+    }
+
+    #[inline]
+    fn is_among(&mut self, who: &Admission, node: NodeId) -> bool {
+        match who {
+            Admission::Open => true,
+            Admission::Nodes(nodes) => nodes.contains(&node),
+            Admission::Members => self.is_endorsed(None, node),
+            Admission::Org(org) => self.is_endorsed(Some(org), node),
+        }
+    }
+
+    /// Whether a node is a member, or a delegate of `org`. If so, its next check is scheduled.
+    fn is_endorsed(&mut self, org: Option<&str>, node: NodeId) -> bool {
+        let (now, member) = (self.evidence.now, (self.realm, org, node));
+        self.members.is_current(now, member)
+            || self
+                .endorsed_until(org, node)
+                .map(|end| self.members.insert(now.mono, member, end))
+                .is_some()
+    }
+
+    fn endorsed_until(&self, org: Option<&str>, node: NodeId) -> Option<Now> {
+        let (now, table) = (self.evidence.now, self.evidence.table?);
+        let realm_key = *self.rules.realm_keys.get(&self.realm)?;
+        let slot =
+            |subject: Subject, signer| record::slot(&subject.key(self.realm, signer), signer);
+        let Some(org) = org else {
+            return table.valid_until(now, &slot(Subject::Member(node), realm_key));
+        };
+        let directory = slot(Subject::Directory(org.into()), realm_key);
+        let org_key = table.get(&directory)?.org_key()?;
+        let delegation = slot(Subject::Delegation(org.into(), node), org_key);
+        let (a, b) = (
+            table.valid_until(now, &directory)?,
+            table.valid_until(now, &delegation)?,
+        );
+        Some(Now::new(a.mono.min(b.mono), a.wall.min(b.wall)))
+    }
+}

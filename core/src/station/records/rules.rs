@@ -1,0 +1,238 @@
+//! What an operator allows: the rules, their validation and their digest (WIRE.md section 12.3).
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use sha2::{Digest, Sha256};
+
+use crate::{ConfigError, KeyId, NodeId, RealmId, call, topic};
+
+const DIGEST_LABEL: &str = "TIDINGS-RULES-V1\0";
+
+/// The nodes that a station admits to a realm, or that a permission is for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Admission {
+    /// Every node.
+    #[default]
+    Open,
+    /// Only these nodes. An empty set closes the realm.
+    Nodes(BTreeSet<NodeId>),
+    /// Only nodes that the realm key currently endorses.
+    Members,
+    /// Only the current delegates of the organisation with this name.
+    Org(String),
+}
+
+impl Admission {
+    fn needs_records(&self) -> bool {
+        matches!(self, Self::Members | Self::Org(_))
+    }
+
+    fn is_nobody(&self) -> bool {
+        matches!(self, Self::Nodes(nodes) if nodes.is_empty())
+    }
+
+    /// The `who` of each line that this value adds to the digest.
+    fn words(&self) -> Vec<String> {
+        match self {
+            Self::Open => vec!["open".into()],
+            Self::Members => vec!["members".into()],
+            Self::Org(org) => vec![format!("org:{org}")],
+            Self::Nodes(nodes) if nodes.is_empty() => vec!["none".into()],
+            Self::Nodes(nodes) => nodes.iter().map(|node| format!("node:{node}")).collect(),
+        }
+    }
+}
+
+/// A filter, and the nodes that may use it.
+pub(super) type Permission = (String, Admission);
+
+/// Who may use a station's realms and topics. The default allows everything.
+///
+/// A node must first be admitted to a realm. Once the realm has a permission for publishing or for
+/// subscribing, the node also needs one of those. Calls need only admission.
+///
+/// A station checks only its own nodes, so give every station of a mesh or a backbone the same
+/// rules. [`PeerStatus::same_rules`](crate::PeerStatus::same_rules) shows whether a peer has them.
+#[derive(Clone, Debug, Default)]
+pub struct AccessRules {
+    pub(super) realm_keys: BTreeMap<RealmId, KeyId>,
+    realms: BTreeMap<RealmId, Admission>,
+    other_realms: Admission,
+    pub(super) publishers: BTreeMap<RealmId, Vec<Permission>>,
+    pub(super) subscribers: BTreeMap<RealmId, Vec<Permission>>,
+    pub(super) sealed: BTreeMap<RealmId, Vec<String>>,
+}
+
+impl AccessRules {
+    /// Sets the key that signs a realm's records. See [`crate::StationConfig::trust`].
+    #[must_use]
+    pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
+        self.realm_keys.insert(realm, realm_key);
+        self
+    }
+
+    /// Sets who may use a realm. Members and organisations need [`trust`](Self::trust).
+    #[must_use]
+    pub fn admit(mut self, realm: RealmId, admission: Admission) -> Self {
+        self.realms.insert(realm, admission);
+        self
+    }
+
+    /// Sets the admission for all other realms. See [`crate::StationConfig::admit_by_default`].
+    #[must_use]
+    pub fn admit_by_default(mut self, admission: Admission) -> Self {
+        self.other_realms = admission;
+        self
+    }
+
+    /// Lets `who` publish on the topics that `filter` matches.
+    ///
+    /// The station checks the signer of a publication, so a gateway lends no permission.
+    #[must_use]
+    pub fn may_publish(mut self, realm: RealmId, filter: &str, who: Admission) -> Self {
+        let permissions = self.publishers.entry(realm).or_default();
+        permissions.push((filter.into(), who));
+        self
+    }
+
+    /// Lets `who` subscribe to `filter`, and to every filter that lies inside it.
+    #[must_use]
+    pub fn may_subscribe(mut self, realm: RealmId, filter: &str, who: Admission) -> Self {
+        let permissions = self.subscribers.entry(realm).or_default();
+        permissions.push((filter.into(), who));
+        self
+    }
+
+    /// Refuses unsealed publications on the topics that `filter` matches.
+    #[must_use]
+    pub fn sealed(mut self, realm: RealmId, filter: &str) -> Self {
+        self.sealed.entry(realm).or_default().push(filter.into());
+        self
+    }
+
+    /// Checks that every rule can do what it says.
+    ///
+    /// # Errors
+    /// A filter or a name is invalid, a rule lacks its realm's key, or a permission looks like a
+    /// restriction that another one overrides.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        let has_key = |realm| self.realm_keys.contains_key(realm);
+        check_who("admit", &self.other_realms, !self.realm_keys.is_empty())?;
+        for (realm, admission) in &self.realms {
+            check_who("admit", admission, has_key(realm))?;
+        }
+        for (setting, realm, permissions) in self.permissions() {
+            for (filter, who) in permissions {
+                check_filter(setting, filter)?;
+                check_who(setting, who, has_key(realm))?;
+            }
+            check_overrides(setting, permissions, self.admission(realm))?;
+        }
+        let mut sealed = self.sealed.values().flatten();
+        sealed.try_for_each(|filter| check_filter("sealed", filter))
+    }
+
+    pub(super) fn admission(&self, realm: &RealmId) -> &Admission {
+        self.realms.get(realm).unwrap_or(&self.other_realms)
+    }
+
+    /// The permissions of each realm and direction, with the name of their setting.
+    fn permissions(&self) -> impl Iterator<Item = (&'static str, &RealmId, &Vec<Permission>)> {
+        let directions = [
+            ("may_publish", &self.publishers),
+            ("may_subscribe", &self.subscribers),
+        ];
+        directions.into_iter().flat_map(|(setting, realms)| {
+            let realms = realms.iter();
+            realms.map(move |(realm, permissions)| (setting, realm, permissions))
+        })
+    }
+
+    /// A hash of the rules that ignores their order and repeats.
+    pub(super) fn digest(&self) -> [u8; 32] {
+        let mut lines = BTreeSet::<[u8; 32]>::new();
+        let mut add = |setting: &str, realm: &str, words: Vec<String>, filter: &str| {
+            let line = |who| Sha256::digest(format!("{setting}/{realm}/{who}/{filter}")).into();
+            lines.extend(words.into_iter().map::<[u8; 32], _>(line));
+        };
+        add("admit", "", self.other_realms.words(), "");
+        for (realm, admission) in &self.realms {
+            if *admission != self.other_realms {
+                add("admit", &realm.to_string(), admission.words(), "");
+            }
+        }
+        for (realm, key) in &self.realm_keys {
+            add("trust", &realm.to_string(), vec![key.to_string()], "");
+        }
+        for (setting, realm, permissions) in self.permissions() {
+            for (filter, who) in permissions {
+                add(setting, &realm.to_string(), who.words(), filter);
+            }
+        }
+        for (realm, filters) in &self.sealed {
+            for filter in filters {
+                add("sealed", &realm.to_string(), vec![String::new()], filter);
+            }
+        }
+        let hash = Sha256::new_with_prefix(DIGEST_LABEL);
+        lines
+            .iter()
+            .fold(hash, Sha256::chain_update)
+            .finalize()
+            .into()
+    }
+}
+
+fn check_who(setting: &'static str, who: &Admission, has_key: bool) -> Result<(), ConfigError> {
+    let refuse = |setting, must| Err(ConfigError { setting, must });
+    match who {
+        Admission::Org(org) if !topic::is_topic_segment(org) || org.len() > 255 => refuse(
+            setting,
+            "for an organisation whose name is one topic segment of at most 255 bytes",
+        ),
+        _ if has_key || !who.needs_records() => Ok(()),
+        Admission::Members if setting == "admit" => {
+            refuse("trust", "set for each realm that admits members")
+        }
+        _ => refuse(
+            "trust",
+            "set for each realm whose rules name members or an organisation",
+        ),
+    }
+}
+
+fn check_filter(setting: &'static str, filter: &str) -> Result<(), ConfigError> {
+    let must = match topic::check_filter(filter) {
+        Err(_) => "a valid filter",
+        Ok(()) if call::is_call_topic(filter) => "outside `_call`, because calls are exempt",
+        Ok(()) => return Ok(()),
+    };
+    Err(ConfigError { setting, must })
+}
+
+/// Permissions only add. This refuses those that were written to take something away.
+fn check_overrides(
+    setting: &'static str,
+    permissions: &[Permission],
+    admitted: &Admission,
+) -> Result<(), ConfigError> {
+    let is_everybody = |who: &Admission| *who == Admission::Open || who == admitted;
+    let grants = || permissions.iter().filter(|(_, who)| !who.is_nobody());
+    for (filter, who) in permissions {
+        let must = if who.is_nobody() {
+            let is_granted = grants().any(|(other, _)| topic::overlaps(other, filter));
+            is_granted.then_some("without a `none` for topics that another rule allows")
+        } else {
+            let is_open =
+                grants().any(|(wider, all)| is_everybody(all) && topic::covers(wider, filter));
+            (is_open && !is_everybody(who))
+                .then_some("without a rule for some nodes inside one for all admitted nodes")
+        };
+        must.map_or(Ok(()), |must| Err(ConfigError { setting, must }))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,120 @@
+//! Takes over the peers and the access rules of a changed configuration file.
+
+use serde_json::json;
+use tidings::{AccessRules, NodeId};
+use tidings_common::formats::readers::placeholder_key;
+use tidings_common::{PeerAddress, StationSettings};
+use tidings_tokio::StationServer;
+use tracing::Level;
+
+use super::StationArgs;
+use crate::settings::restart;
+use crate::settings::station::StationPart;
+use crate::startup::station::{NO_MESH_KEY, warn_if_exposed};
+use crate::terminal::exit::Failure;
+use crate::terminal::signals::Hangups;
+use crate::terminal::stderr::log_event;
+
+pub(super) struct Reloader {
+    pub(super) hangups: Hangups,
+    /// The flags, which override the file at each reload too.
+    pub(super) args: StationArgs,
+    /// The settings of the start. All but the peers and the rules stay in force.
+    pub(super) initial: StationPart,
+    pub(super) has_key_file: bool,
+}
+
+impl Reloader {
+    /// Reads the file, applies it and logs the result. Returns the settings if they are valid.
+    pub(super) fn reload(&self, station: &StationServer) -> Option<StationPart> {
+        let result = self.args.clone().into_settings().and_then(|settings| {
+            self.apply(station, &settings)?;
+            Ok(settings)
+        });
+        let log_failure = |failure: &Failure| {
+            let message = format!("reload failed, and nothing has changed: {failure}");
+            log_event(Level::ERROR, message, json!({ "code": "reload_failed" }));
+        };
+        result.inspect_err(log_failure).ok()
+    }
+
+    fn apply(&self, station: &StationServer, settings: &StationPart) -> Result<(), Failure> {
+        let rules = settings.admission.rules();
+        let peers = self.check(station, &settings.peers, &rules)?;
+        let withdrawn = station
+            .handle()
+            .with(|station, now| station.set_rules(now, rules))
+            .map_err(|error| Failure::usage(error.to_string()))?;
+        let (added, removed) = replace_peers(station, &peers);
+        warn_if_exposed(settings, station);
+        let keys = restart::changed_keys(&self.initial, settings);
+        if !keys.is_empty() {
+            let message = format!("restart the station to apply {}", keys.join(", "));
+            let fields = json!({ "code": "restart_needed", "settings": keys });
+            log_event(Level::WARN, message, fields);
+        }
+        let message = format!(
+            "reloaded: peers added {added}, peers removed {removed}, subscriptions withdrawn {withdrawn}"
+        );
+        let fields = json!({
+            "code": "reloaded", "added": added, "removed": removed, "withdrawn": withdrawn,
+        });
+        log_event(Level::INFO, message, fields);
+        Ok(())
+    }
+
+    /// Checks that the station could have started with these peers and rules. Returns the peers
+    /// other than itself.
+    fn check<'a>(
+        &self,
+        station: &StationServer,
+        addresses: &'a [String],
+        rules: &AccessRules,
+    ) -> Result<Vec<(NodeId, &'a str)>, Failure> {
+        let refuse = |why: &dyn std::fmt::Display| Failure::usage(why.to_string());
+        if !addresses.is_empty() && self.initial.backbone.is_requested() {
+            return Err(refuse(&"a backbone replaces the mesh. remove the peers"));
+        }
+        if !addresses.is_empty() && !self.has_key_file {
+            return Err(refuse(&NO_MESH_KEY));
+        }
+        let listen = station.address().replace(&format!("{}@", station.id()), "");
+        let trial = StationSettings::new(placeholder_key()).listen(&listen);
+        let mut trial = trial
+            .map_err(|error| refuse(&error))?
+            .configure(|config| self.initial.core(config).rules(rules.clone()));
+        let mut peers = Vec::new();
+        for address in addresses {
+            let id = PeerAddress::parse(address)
+                .map_err(|error| refuse(&error))?
+                .id();
+            if id != station.id() {
+                trial = trial.peer(address).map_err(|error| refuse(&error))?;
+                peers.push((id, address.as_str()));
+            }
+        }
+        trial.build().map(|_| peers).map_err(|error| refuse(&error))
+    }
+}
+
+/// Returns the numbers of added and of removed peers. A peer that stays keeps its link.
+fn replace_peers(station: &StationServer, peers: &[(NodeId, &str)]) -> (usize, usize) {
+    let (mut added, mut removed) = (0, 0);
+    for old in station.status().peers {
+        if peers.iter().all(|(id, _)| *id != old.id) {
+            removed += usize::from(station.remove_peer(old.id));
+        }
+    }
+    for (id, address) in peers {
+        match station.add_peer(address) {
+            Ok(is_new) => added += usize::from(is_new),
+            // A host name may have stopped resolving since the check.
+            Err(error) => {
+                let message = format!("cannot add the peer {address}: {error}. reload again");
+                let fields = json!({ "code": "peer_failed", "node": id.to_string() });
+                log_event(Level::ERROR, message, fields);
+            }
+        }
+    }
+    (added, removed)
+}

@@ -1,0 +1,162 @@
+//! A station's rules for topics, as flags and as keys of `[station]`.
+
+use clap::Args;
+use tidings::{AccessRules, Admission, RealmId, topic};
+
+use crate::files::tomlfile::{Context, Section};
+use crate::values::{parse, realm};
+
+/// A filter, and the nodes that may use it. Its first segment names its realm.
+type Permission = (String, Admission);
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct PermissionSettings {
+    /// Who may publish on these topics: open, members, none, node:ID or org:NAME; repeatable; all
+    /// other publications of that realm are refused
+    #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
+    may_publish: Vec<Permission>,
+    /// Who may subscribe inside this filter; repeatable; all other subscriptions of that realm are
+    /// refused
+    #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
+    may_subscribe: Vec<Permission>,
+    /// Refuse unsealed publications on these topics, such as 'demo/acme/**'; repeatable
+    #[arg(long, value_name = "FILTER", value_parser = parse_filter)]
+    pub(crate) sealed: Vec<String>,
+}
+
+/// The key of a rule that cannot do what it says, and the reason.
+pub(super) type Mistake = (&'static str, String);
+
+impl PermissionSettings {
+    pub(super) fn read(section: &mut Section<'_>, context: &mut Context<'_>) -> Self {
+        Self {
+            may_publish: section.list("may_publish", context, parse_permission),
+            may_subscribe: section.list("may_subscribe", context, parse_permission),
+            sealed: section.list("sealed", context, parse_filter),
+        }
+    }
+
+    /// Applies the flags. Their permissions replace those of the file for the same realm.
+    pub(super) fn override_with(&mut self, flags: Self) {
+        for (file, flags) in [
+            (&mut self.may_publish, flags.may_publish),
+            (&mut self.may_subscribe, flags.may_subscribe),
+        ] {
+            file.retain(|(old, _)| flags.iter().all(|(new, _)| realm_of(new) != realm_of(old)));
+            file.extend(flags);
+        }
+        self.sealed.extend(flags.sealed);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.filters().next().is_none()
+    }
+
+    /// The filter of each rule with its key, in the order in which [`Self::add`] adds them.
+    fn filters(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let publish = self.may_publish.iter().map(|rule| ("may_publish", &rule.0));
+        let subscribe = self.may_subscribe.iter();
+        let subscribe = subscribe.map(|rule| ("may_subscribe", &rule.0));
+        let sealed = self.sealed.iter().map(|filter| ("sealed", filter));
+        publish.chain(subscribe).chain(sealed)
+    }
+
+    pub(super) fn apply(&self, rules: AccessRules) -> AccessRules {
+        self.add(rules, usize::MAX)
+    }
+
+    /// Adds the first `count` rules.
+    fn add(&self, mut rules: AccessRules, count: usize) -> AccessRules {
+        let mut turns = 0..count;
+        for ((filter, who), _) in self.may_publish.iter().zip(&mut turns) {
+            rules = rules.may_publish(realm_of(filter), filter, who.clone());
+        }
+        for ((filter, who), _) in self.may_subscribe.iter().zip(&mut turns) {
+            rules = rules.may_subscribe(realm_of(filter), filter, who.clone());
+        }
+        for (filter, _) in self.sealed.iter().zip(&mut turns) {
+            rules = rules.sealed(realm_of(filter), filter);
+        }
+        rules
+    }
+
+    /// Finds the first mistaken rule. `admission` has the station's other rules, and is valid.
+    pub(super) fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
+        let filters: Vec<_> = self.filters().collect();
+        // `--admit` takes a realm's name, but here that name is a single topic.
+        let is_bare_realm = |(key, name): &&(_, &String)| {
+            let mut same = filters.iter().filter(|(other, _)| other == key);
+            !same.any(|(_, other)| other.contains('/') && realm_of(other) == realm_of(name))
+        };
+        let mut names = filters.iter().filter(|(_, name)| !name.contains('/'));
+        if let Some(&(key, name)) = names.find(is_bare_realm) {
+            let why = format!("{name:?} is only one topic. write {name}/** for its realm");
+            return Some((key, why));
+        }
+        let check = |count: usize| self.add(admission.clone(), count).check();
+        let counts: Vec<usize> = (1..=filters.len()).collect();
+        let first = counts.partition_point(|count| check(*count).is_ok());
+        let (&(key, filter), error) = filters.get(first).zip(check(first + 1).err())?;
+        let why = match error.setting {
+            "trust" => format!("the rule for {filter:?} needs the realm's key. add it to trust"),
+            _ => format!(
+                "the rules must be {}. change that for {filter:?}",
+                error.must
+            ),
+        };
+        Some((key, why))
+    }
+}
+
+fn realm_of(filter: &str) -> RealmId {
+    RealmId::of_name(realm::name(None, filter))
+}
+
+/// Parses the WHO of an admission or a permission.
+pub(super) fn parse_who(text: &str) -> Result<Admission, String> {
+    if let Some(org) = text.trim().strip_prefix("org:") {
+        return match topic::is_topic_segment(org) && !org.contains(',') {
+            true => Ok(Admission::Org(org.to_owned())),
+            false => Err("write org: and one organisation's name".into()),
+        };
+    }
+    Ok(match text.trim().to_ascii_lowercase().as_str() {
+        "open" => Admission::Open,
+        "members" => Admission::Members,
+        "none" => Admission::Nodes([].into()),
+        node => match parse::node(node) {
+            Ok(node) => Admission::Nodes([node].into()),
+            Err(_) => {
+                return Err(
+                    "write open, members, none, org:NAME, or node: and 64 hex digits".into(),
+                );
+            }
+        },
+    })
+}
+
+fn parse_permission(text: &str) -> Result<Permission, String> {
+    let (filter, who) = text
+        .rsplit_once('=')
+        .ok_or("write FILTER=WHO, as in demo/news/**=members")?;
+    Ok((parse_filter(filter)?, parse_who(who)?))
+}
+
+/// Spaces around the filter are dropped, because they would select other topics.
+fn parse_filter(text: &str) -> Result<String, String> {
+    let filter = text.trim();
+    topic::check_filter(filter).map_err(|fault| {
+        format!(
+            "the filter is invalid ({fault}). * is one whole segment, and a final ** is the rest"
+        )
+    })?;
+    let is_foreign = |segment: &str| matches!(segment, "#" | "+" | ">") || segment.ends_with(".>");
+    if filter.split('/').any(is_foreign) || filter.contains([',', '=']) {
+        return Err("write one filter, with * for a segment and ** for the rest".into());
+    }
+    let name = realm::name(None, filter);
+    if topic::has_wildcard(name) || topic::is_system(name) {
+        return Err("start the filter with its realm's name, as in demo/**".into());
+    }
+    realm::parse(name).map(|_| filter.to_owned())
+}

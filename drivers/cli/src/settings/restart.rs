@@ -1,0 +1,53 @@
+//! Finds the changed settings that a running station cannot take over.
+
+use tidings::StationConfig;
+
+use super::readers::{Limit, placeholder_key};
+use super::station::{CONNECTION_LIMITS, DEFAULT_LISTEN, STATION_LIMITS, StationPart};
+
+/// The keys in which `new` differs from `old`, apart from the peers and the access rules.
+pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> {
+    let listen = |part: &StationPart| part.listen.clone().unwrap_or_else(|| DEFAULT_LISTEN.into());
+    let ages = |part: &StationPart| {
+        let realms = part.keep.realms().into_iter();
+        Vec::from_iter(realms.map(|(name, retention)| (name.to_owned(), retention.age)))
+    };
+    let backbone = |part: &StationPart| format!("{:?}", part.backbone);
+    let connections = [old.connection_limits, new.connection_limits];
+    let plain = [
+        ("listen", listen(old) != listen(new)),
+        ("key", old.key != new.key),
+        ("metrics", old.metrics != new.metrics),
+        ("mesh_name", old.mesh_name != new.mesh_name),
+        ("data", old.admission.data != new.admission.data),
+        ("keep", ages(old) != ages(new)),
+        ("keep_bytes", old.keep.bytes() != new.keep.bytes()),
+        ("backbone", backbone(old) != backbone(new)),
+        (
+            "connection_limits.bound_loopback",
+            connections[0].bound_loopback != connections[1].bound_loopback,
+        ),
+    ];
+    let plain = plain.into_iter().filter(|(_, differs)| *differs);
+    let default = || StationConfig::new(placeholder_key());
+    let keys = plain
+        .map(|(key, _)| key)
+        .chain(old.core.differences(&new.core, default));
+    let limits = [old.limits.clone(), new.limits.clone()];
+    keys.map(str::to_owned)
+        .chain(changed_limits("limits", STATION_LIMITS, limits))
+        .chain(changed_limits(
+            "connection_limits",
+            CONNECTION_LIMITS,
+            connections,
+        ))
+        .map(|key| format!("station.{key}"))
+        .collect()
+}
+
+fn changed_limits<L>(table: &str, known: &[Limit<L>], [mut old, mut new]: [L; 2]) -> Vec<String> {
+    let changed = known
+        .iter()
+        .filter(|(_, field)| field(&mut old) != field(&mut new));
+    changed.map(|(key, _)| format!("{table}.{key}")).collect()
+}
