@@ -143,7 +143,8 @@ pub enum Notice {
         /// The last missing number.
         last: u64,
     },
-    /// A station refused the subscription, or withdrew it.
+    /// A station refused the subscription, or withdrew it. If a limit was the cause, its value is
+    /// in the subscription's status, as `refused_at_limit`.
     SubscriptionRefused {
         /// The station that refused.
         station: StationRef,

@@ -366,11 +366,11 @@ impl Subscriptions {
         host: &mut dyn Host,
         id: SubscriptionId,
         station: StationRef,
-        reason: SubscribeRefusal,
+        (reason, limit): (SubscribeRefusal, Option<u64>),
         repeated: bool,
     ) {
         self.update(host, id, |subscriber, cx| {
-            if subscriber.refused.replace(reason).is_none() || !repeated {
+            if subscriber.refused.replace((reason, limit)).is_none() || !repeated {
                 subscriber
                     .stream
                     .notify(cx, Notice::SubscriptionRefused { station, reason });

@@ -47,6 +47,7 @@ pub(super) enum UpstreamEvent {
     Refused {
         station: StationRef,
         reason: SubscribeRefusal,
+        limit: Option<u64>,
         repeated: bool,
     },
     /// The readers get this `Gap`, `Interrupted` or `Resumed`.

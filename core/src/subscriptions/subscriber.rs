@@ -50,6 +50,8 @@ pub struct SubscriptionStatus {
     pub held: usize,
     /// The most recent refusal, unless a station has accepted since. Refused requests are retried.
     pub refused: Option<SubscribeRefusal>,
+    /// The value of the station's limit, if one caused that refusal.
+    pub refused_at_limit: Option<u64>,
     /// The start of the current interruption, if there is one.
     pub interrupted_since: Option<WallMs>,
     /// Whether a station is replaying missed publications.
@@ -75,7 +77,7 @@ pub(crate) struct Subscriber {
     /// Present if the application commits positions.
     checkpoints: Option<Box<Checkpoints>>,
     withheld: Withheld,
-    pub(super) refused: Option<SubscribeRefusal>,
+    pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
     superseded: u64,
     pub(super) expired: u64,
     /// Whether the subscription has asked for history and has not had `CaughtUp` yet.
@@ -518,7 +520,8 @@ impl Subscriber {
             superseded: self.superseded,
             source_refused: 0,
             held: self.lanes.active().map(|(_, l)| l.machine.held()).sum(),
-            refused: self.refused,
+            refused: self.refused.map(|(reason, _)| reason),
+            refused_at_limit: self.refused.and_then(|(_, limit)| limit),
             interrupted_since: None,
             replaying: false,
             expired: self.expired,

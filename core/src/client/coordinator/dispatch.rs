@@ -327,6 +327,7 @@ impl Client {
             UpstreamEvent::Refused {
                 station,
                 reason,
+                limit,
                 repeated,
             } => {
                 if !repeated {
@@ -335,7 +336,7 @@ impl Client {
                 }
                 for id in readers {
                     self.with_subscriptions(|all, host| {
-                        all.handle_refused(host, id, station, reason, repeated)
+                        all.handle_refused(host, id, station, (reason, limit), repeated)
                     });
                 }
             }

@@ -24,9 +24,13 @@ impl Upstream {
     ) -> bool {
         let handled = match frame {
             Frame::Subscribed(frame) => self.handle_subscribed(now, id, from, frame),
-            Frame::Refused(frame) => {
-                self.handle_refused(now, id, (from.link, from.station), frame.reason)
-            }
+            Frame::Refused(frame) => self.handle_refused(
+                now,
+                id,
+                (from.link, from.station),
+                frame.reason,
+                frame.limit,
+            ),
             Frame::Progress(frame) => self.handle_progress(now, id, from, frame),
             Frame::Checkpoint(frame) => self
                 .subscriptions
@@ -110,6 +114,7 @@ impl Upstream {
         id: UpstreamId,
         (link, station): (LinkId, StationRef),
         reason: SubscribeRefusal,
+        limit: Option<u64>,
     ) -> Option<()> {
         use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, NotPermitted, Purged};
         let falls_back = reason == NotKept && self.subscriptions.get_mut(id)?.fall_back(link);
@@ -137,6 +142,7 @@ impl Upstream {
         let event = UpstreamEvent::Refused {
             station,
             reason,
+            limit,
             repeated,
         };
         self.events.push_back((id, event));

@@ -74,7 +74,13 @@ impl Upstream {
             Decision::Plain => None,
             Decision::Wait => return None,
             Decision::NotKept => {
-                self.handle_refused(now, id, (link, to.configured), SubscribeRefusal::NotKept);
+                self.handle_refused(
+                    now,
+                    id,
+                    (link, to.configured),
+                    SubscribeRefusal::NotKept,
+                    None,
+                );
                 return None;
             }
         };

@@ -29,6 +29,21 @@ fn a_rule_for_a_realm_refuses_a_topic_a_filter_and_a_list() {
 }
 
 #[test]
+fn a_subscription_that_is_refused_at_a_limit_shows_it() {
+    let site = Site::new();
+    site.write("t.toml", "station.limits.subscribers_per_topic = 1");
+    let (site, _station, _) = crate::monitoring::monitored_at(site, "--config t.toml");
+    let _accepted = site.sub("");
+    site.start("sub demo/** --from open AT").awaits("(limit 1)");
+    let refused = site
+        .start("sub demo/** --from open --json AT")
+        .awaits("}\n");
+    let notice: serde_json::Value = refused.out().lines().next().unwrap().parse().unwrap();
+    assert_eq!(notice["reason"], "too_many_subscriptions");
+    assert_eq!(notice["limit"], 1);
+}
+
+#[test]
 fn a_pinned_realm_may_have_any_name() {
     let site = Site::new();
     site.write("t.toml", "station.pin = ['eu/farm']");

@@ -30,6 +30,8 @@ pub(crate) struct Printer {
     interrupted: Option<WallMs>,
     /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
+    /// The station's limit behind the next notice, if that is a refusal.
+    pub(super) limit: Option<u64>,
 }
 
 impl Printer {
@@ -46,6 +48,7 @@ impl Printer {
             stations: args.node.stations.clone(),
             interrupted: None,
             advised: BTreeSet::new(),
+            limit: None,
         }
     }
 
@@ -66,6 +69,10 @@ impl Printer {
     pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
         if self.json {
             json::write_notice(out, notice, &self.stations);
+            if let Some(limit) = self.limit.take() {
+                out.truncate(out.len() - "}\n".len());
+                out.extend(format!(",\"limit\":{limit}}}\n").bytes());
+            }
         } else {
             log(self.notice_line(notice, format::now()));
         }
@@ -174,6 +181,10 @@ impl Printer {
             }
             Notice::SubscriptionRefused { station, reason } => {
                 let why = means(reason.text(), reason.explain().means);
+                let why = match self.limit.take() {
+                    Some(limit) => why.replace("(`limit`)", &format!("(limit {})", count(limit))),
+                    None => why,
+                };
                 let station = json::station_name(*station, &self.stations);
                 format!("{code} by {station} ({why})")
             }
@@ -235,6 +246,7 @@ mod tests {
             stations: Vec::new(),
             interrupted: None,
             advised: BTreeSet::new(),
+            limit: None,
         }
     }
 

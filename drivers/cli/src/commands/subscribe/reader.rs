@@ -243,6 +243,9 @@ impl<'a> Reader<'a> {
             Item::Notice(notice) => {
                 if let Notice::SubscriptionRefused { station, reason } = *notice {
                     self.refused_by_station = true;
+                    let status = self.subscription.status();
+                    let status = status.filter(|status| status.refused == Some(reason));
+                    self.printer.limit = status.and_then(|status| status.refused_at_limit);
                     if reason == SubscribeRefusal::NotKept {
                         self.not_kept.insert(station);
                     }
