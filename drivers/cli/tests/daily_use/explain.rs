@@ -49,6 +49,22 @@ fn the_reasons_for_a_rejected_connection_are_explained() {
 }
 
 #[test]
+fn the_codes_of_a_stations_log_are_explained() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/commands/station");
+    let files = std::fs::read_dir(folder).unwrap();
+    let source: String = files
+        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())
+        .collect();
+    for start in ["\"code\": \"", "Level::INFO, \"", "Level::WARN, \""] {
+        let codes: Vec<_> = source.split(start).skip(1).collect();
+        assert!(!codes.is_empty(), "{start}");
+        for rest in codes {
+            explain(rest.split_once('"').unwrap().0);
+        }
+    }
+}
+
+#[test]
 fn an_explanation_lists_reasons_and_flags_in_place_of_references() {
     let gap = explain("Notice::Gap");
     assert!(

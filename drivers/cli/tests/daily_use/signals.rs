@@ -13,6 +13,23 @@ fn start(site: &Site, line: &str) -> Process {
 }
 
 #[test]
+fn a_hangup_reloads_a_station_that_asks_for_it_even_under_nohup() {
+    let site = Site::new();
+    site.write("t.toml", "");
+    for action in ["default", "ignore"] {
+        let line = "station --listen 127.0.0.1:0 --config t.toml --reload";
+        let station = site.shell(&format!("env --{action}-signal=HUP \"$T\" {line}"));
+        let station = station.awaits("listening on");
+        for count in [1, 2] {
+            station.running.signal("-HUP");
+            crate::common::wait_until(|| station.err().matches("reloaded").count() == count);
+        }
+        assert!(!station.err().contains("closing"));
+        station.stops("-TERM", 0);
+    }
+}
+
+#[test]
 fn each_signal_ends_pub_sub_and_station_with_a_ledger() {
     let site = Site::new();
     for signal in ["-INT", "-HUP", "-TERM"] {

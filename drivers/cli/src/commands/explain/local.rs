@@ -58,6 +58,26 @@ const MESH: &[Row] = &[
         "raise station.limits.claims_per_peer",
     ],
     [
+        "peer_failed",
+        "a peer is not connected",
+        "explain the reason that comes with it",
+    ],
+    [
+        "peer_reconnecting",
+        "the link to a peer has ended, and the station dials again",
+        "nothing, unless it lasts",
+    ],
+    [
+        "peer_rules",
+        "the result of comparing a peer's access rules has changed",
+        "explain the reason, if one comes with it",
+    ],
+    [
+        "no_address",
+        "a program added a peer to the core without an address to dial",
+        "use the driver's add_peer",
+    ],
+    [
         "rules_differ",
         "a peer has other access rules, so a node that one station refuses may use the other",
         "give all stations the same --trust, --admit, --may-publish, --may-subscribe and --sealed",
@@ -75,6 +95,11 @@ const MESH: &[Row] = &[
 ];
 
 const STATION: &[Row] = &[
+    [
+        "dead_letter",
+        "a publication reached no subscriber, or a frame had an unknown type",
+        "explain the reason that comes with it",
+    ],
     [
         "unknown_frame",
         "a node or a peer sent a frame type that this version does not know",
@@ -142,6 +167,26 @@ const CONNECTIONS: &[Row] = &[
         "unknown_host",
         "the station's host name does not resolve",
         "correct --station, or use an IP address",
+    ],
+    [
+        "connection_refused",
+        "nothing listens at the address",
+        "start the station, or correct --station or --peer",
+    ],
+    [
+        "unreachable",
+        "this host has no route to the address",
+        "check the network and the address",
+    ],
+    [
+        "connect_timeout",
+        "the address did not answer in time",
+        "check the firewall and the address",
+    ],
+    [
+        "connection_rejected",
+        "the station turned connections away at a limit",
+        "explain the reason that comes with it",
     ],
     [
         "dial_unanswered",
@@ -238,6 +283,11 @@ const CALLS: &[Row] = &[
         "timed_out",
         "no reply arrived in time, but the procedure may have run",
         "retry only if a second run does no harm",
+    ],
+    [
+        "call_answers_lost",
+        "a target's count of the copies of its replies that it could not deliver",
+        "check the caller's link, or raise station.limits.ones_per_link",
     ],
     [
         "bad_reply",
