@@ -204,6 +204,7 @@ FRAMES = {
         "reason": (NO, one_of("10.17")),
         "records": (YES, lambda v: type(v) is bytes),
     },
+    "rules": {"digest": (YES, bytes_of("id_bytes"))},
     "checkpoint": {"id": (YES, an_id), "position": (YES, is_position)},
     "subscribe_paced": {
         "id": (YES, an_id),
@@ -226,6 +227,7 @@ CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "r
 CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
+CAPABILITY["rules"] = 512
 
 
 def tied(kind, body):

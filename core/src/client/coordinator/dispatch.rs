@@ -333,6 +333,7 @@ impl Client {
             UpstreamEvent::Refused {
                 station,
                 reason,
+                limit,
                 repeated,
             } => {
                 if !repeated {
@@ -341,7 +342,7 @@ impl Client {
                 }
                 for id in readers {
                     self.with_subscriptions(|all, host| {
-                        all.handle_refused(host, id, station, reason, repeated)
+                        all.handle_refused(host, id, station, (reason, limit), repeated)
                     });
                 }
             }

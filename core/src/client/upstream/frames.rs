@@ -24,9 +24,13 @@ impl Upstream {
     ) -> bool {
         let handled = match frame {
             Frame::Subscribed(frame) => self.handle_subscribed(now, id, from, frame),
-            Frame::Refused(frame) => {
-                self.handle_refused(now, id, (from.link, from.station), frame.reason)
-            }
+            Frame::Refused(frame) => self.handle_refused(
+                now,
+                id,
+                (from.link, from.station),
+                frame.reason,
+                frame.limit,
+            ),
             Frame::Progress(frame) => self.handle_progress(now, id, from, frame),
             Frame::Checkpoint(frame) => self
                 .subscriptions
@@ -110,8 +114,9 @@ impl Upstream {
         id: UpstreamId,
         (link, station): (LinkId, StationRef),
         reason: SubscribeRefusal,
+        limit: Option<u64>,
     ) -> Option<()> {
-        use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, Purged};
+        use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, NotPermitted, Purged};
         let falls_back = reason == NotKept && self.subscriptions.get_mut(id)?.fall_back(link);
         self.end_request(now, id, link, CloseReason::Refused);
         if falls_back {
@@ -127,13 +132,17 @@ impl Upstream {
             UpstreamRefusal { reason, backoff }
         });
         refusal.reason = reason;
-        let needs_operator = matches!(reason, BadFilter | NotAllowed | NotKept | Purged);
+        let needs_operator = matches!(
+            reason,
+            BadFilter | NotAllowed | NotKept | NotPermitted | Purged
+        );
         let wait = refusal.backoff.after(Duration::ZERO, needs_operator);
         self.timers
             .insert(now.mono.saturating_add(wait), Timer::Retry(id, link));
         let event = UpstreamEvent::Refused {
             station,
             reason,
+            limit,
             repeated,
         };
         self.events.push_back((id, event));

@@ -11,7 +11,7 @@ use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
 use crate::wire::NUMBER_LIMIT;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS, RUNS};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS, RULES, RUNS};
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
 
@@ -127,6 +127,10 @@ fn established<'a>(
         "record_stored" if has(RECORDS) => record_stored(entries),
         "find_records" if has(RECORDS) => find_records(entries),
         "records" if has(RECORDS) => records(entries),
+        "rules" if has(RULES) => {
+            fields!(entries; digest: b"digest" => read::bytes);
+            Ok(Frame::Rules(required(digest)?))
+        }
         "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
         "subscribe_paced" if has(CREDIT) => subscribe_paced(entries),
         "credit" if has(CREDIT) => credit(entries),

@@ -22,7 +22,10 @@ keep = []                              # realms to store in that folder, as "REA
 keep_bytes = "4GiB"                    # the size at which a kept realm or a backbone's stream removes its oldest entries
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
-admit = []                             # "[REALM=]WHO" with open, members, none or node:ID; default: open
+admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; default: open
+may_publish = []                       # "FILTER=WHO"; a realm with such a rule refuses all other publications
+may_subscribe = []                     # "FILTER=WHO"; a realm with such a rule refuses all other subscriptions
+sealed = []                            # filters under which unsealed publications are refused
 
 [station.backbone]                     # keep publications in NATS JetStream, in place of a mesh
 servers = []                           # one cluster, as "nats://HOST:4222" or "tls://HOST:4222"
@@ -31,7 +34,11 @@ realms = []                            # names of the realms to serve; all other
 batch_signatures = false               # faster, but refuses subscribers that cannot verify batches
 #replicas = 3                          # of new streams; default: 3 in a cluster, otherwise 1
 #domain = "hub"                        # the JetStream domain; default: that of the connected server
-#creds_file = "nats.creds"             # or token_file, nkey_file, or user with password_file
+#creds_file = "nats.creds"             # the login; use only one of these four kinds
+#token_file = "nats.token"
+#nkey_file = "nats.nk"
+#user = "tidings"                      # with password_file
+#password_file = "nats.password"
 #tls_ca = "nats-ca.pem"                # default: the system's authorities
 #tls_cert = "station.pem"              # a client certificate for NATS
 #tls_key = "station-key.pem"           # its private key

@@ -16,7 +16,14 @@ fn explain(name: &str) -> String {
 #[test]
 fn the_names_in_the_tables_of_the_manual_are_explained() {
     const HEADINGS: [&str; 5] = ["Notice", "Outcome", "Reason", "Metric", "Result"];
-    for page in ["calls", "concepts", "distributor", "mesh", "operations"] {
+    for page in [
+        "calls",
+        "concepts",
+        "distributor",
+        "mesh",
+        "operations",
+        "permissions",
+    ] {
         let file = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(file).unwrap();
         let tables = text.split("\n\n| ");
@@ -38,6 +45,22 @@ fn the_reasons_for_a_rejected_connection_are_explained() {
     let faults = TlsFault::ALL.iter().map(|fault| fault.text());
     for name in faults.chain(LimitReached::ALL.iter().map(|limit| limit.text())) {
         assert!(explain(name).contains("do: "), "{name}");
+    }
+}
+
+#[test]
+fn the_codes_of_a_stations_log_are_explained() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/commands/station");
+    let files = std::fs::read_dir(folder).unwrap();
+    let source: String = files
+        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())
+        .collect();
+    for start in ["\"code\": \"", "Level::INFO, \"", "Level::WARN, \""] {
+        let codes: Vec<_> = source.split(start).skip(1).collect();
+        assert!(!codes.is_empty(), "{start}");
+        for rest in codes {
+            explain(rest.split_once('"').unwrap().0);
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! A setting that cannot do what it says is refused.
 
+mod permissions;
+
 use crate::site::Site;
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0";
@@ -24,6 +26,21 @@ fn a_rule_for_a_realm_refuses_a_topic_a_filter_and_a_list() {
             assert_refused(&site, &text, &format!("station.{key}: "));
         }
     }
+}
+
+#[test]
+fn a_subscription_that_is_refused_at_a_limit_shows_it() {
+    let site = Site::new();
+    site.write("t.toml", "station.limits.subscribers_per_topic = 1");
+    let (site, _station, _) = crate::monitoring::monitored_at(site, "--config t.toml");
+    let _accepted = site.sub("");
+    site.start("sub demo/** --from open AT").awaits("(limit 1)");
+    let refused = site
+        .start("sub demo/** --from open --json AT")
+        .awaits("}\n");
+    let notice: serde_json::Value = refused.out().lines().next().unwrap().parse().unwrap();
+    assert_eq!(notice["reason"], "too_many_subscriptions");
+    assert_eq!(notice["limit"], 1);
 }
 
 #[test]
