@@ -7,6 +7,7 @@
 mod answer;
 mod codec;
 mod periods;
+mod refresh;
 mod requests;
 mod schedule;
 
@@ -19,6 +20,7 @@ pub use self::answer::{
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
 use self::periods::{MergeResult, PeriodStatus, Periods};
+use self::refresh::Refresh;
 pub(crate) use self::requests::Wanted;
 use self::requests::{Attempt, KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
@@ -31,10 +33,7 @@ pub use crate::deprecated::PullSlot;
 #[doc(hidden)]
 pub use crate::deprecated::{Lookup, Which};
 use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs, soonest};
-
-/// The assumed length of a key period until the first answer arrives.
-const DEFAULT_ROTATION_MS: u64 = 900_000;
+use crate::time::{Instant, Now, WallMs, soonest};
 
 /// A keyring on the heap.
 #[cfg(feature = "alloc")]
@@ -128,20 +127,9 @@ pub struct Keyring<P, U, K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> {
     periods: Periods<P>,
     requests: KeyRequests<U>,
     subkeys: SubkeyCache<K>,
-    rng: Rng,
+    refresh: Refresh,
     joined: bool,
     policy: Option<SealPolicy>,
-    rotation_ms: u64,
-    /// The deadline of the pending request for the current period.
-    request_deadline: Option<Instant>,
-    /// Whether `poll_ask` has yet to return that request.
-    unsent: bool,
-    /// The time of the next request for the current period.
-    refresh_at: Option<Instant>,
-    /// The earliest time for an unscheduled request.
-    not_before: Instant,
-    failures: u32,
-    failed: Option<UnopenedReason>,
     stats: KeyringStats,
     clock: Instant,
     /// The next deadline on each clock.
@@ -163,16 +151,9 @@ where
             periods: Periods::new(periods),
             requests: KeyRequests::new(requests),
             subkeys: SubkeyCache::new(subkeys, &mut rng),
-            rng,
+            refresh: Refresh::new(rng),
             joined: false,
             policy: None,
-            rotation_ms: DEFAULT_ROTATION_MS,
-            request_deadline: None,
-            unsent: false,
-            refresh_at: None,
-            not_before: Instant::ORIGIN,
-            failures: 0,
-            failed: None,
             stats: KeyringStats::default(),
             clock: Instant::ORIGIN,
             due: None,
@@ -197,8 +178,8 @@ where
             return;
         }
         self.requests.forget_failures();
-        if self.failed.is_some() {
-            self.failures = 0;
+        if self.failed().is_some() {
+            self.refresh.reset_backoff();
             self.request_current(now.mono);
         }
         self.update_deadlines();
@@ -209,9 +190,8 @@ where
         self.subkeys.clear();
         self.periods.clear();
         self.requests.clear();
+        self.refresh.clear();
         (self.joined, self.policy) = (false, None);
-        (self.request_deadline, self.unsent, self.refresh_at) = (None, false, None);
-        (self.failures, self.failed) = (0, None);
         self.update_deadlines();
     }
 
@@ -277,7 +257,8 @@ where
     /// Whether a distributor has wiped the key of a publication from this time.
     #[cfg(feature = "alloc")]
     pub(crate) fn has_outlived_key(&self, now: WallMs, published_at: WallMs) -> bool {
-        published_at.saturating_add(self.rotation_ms + ACCEPT_MS + crate::wire::SKEW_MS) < now
+        let rotation_ms = self.refresh.rotation().as_millis() as u64;
+        published_at.saturating_add(rotation_ms + ACCEPT_MS + crate::wire::SKEW_MS) < now
     }
 
     /// Returns the reason a key is missing, or `None` while a request is pending.
@@ -293,9 +274,9 @@ where
         }
         if !self.may_request_by_id() {
             // The answer to the first request may contain this key.
-            return match self.request_deadline {
-                Some(_) => None,
-                None => Some(self.failed.unwrap_or(UnopenedReason::NoDistributor)),
+            return match self.is_pending() {
+                true => None,
+                false => Some(self.failed().unwrap_or(UnopenedReason::NoDistributor)),
             };
         }
         match self.requests.status(now, &wanted) {
@@ -314,7 +295,7 @@ where
     }
 
     fn request_by_id(&mut self, now: Instant, wanted: Wanted, publisher: &NodeId) -> Attempt {
-        let rotation = Duration::from_millis(self.rotation_ms);
+        let rotation = self.refresh.rotation();
         let asked = self
             .requests
             .ask(now, wanted, publisher, rotation, PULL_PATIENCE);
@@ -342,14 +323,13 @@ where
         if !self.joined {
             return Err(NoKey::Failed(UnopenedReason::NoGroup));
         }
-        if self.request_deadline.is_none() && self.failed.is_none() && now.mono >= self.not_before {
+        if self.refresh.is_idle(now.mono) {
             self.request_current(now.mono);
             self.update_deadlines();
         }
-        Err(match (self.request_deadline, self.failed) {
-            (Some(_), _) => NoKey::Pending,
-            (None, Some(reason)) => NoKey::Failed(reason),
-            (None, None) => NoKey::Failed(UnopenedReason::NoDistributor),
+        Err(match self.is_pending() {
+            true => NoKey::Pending,
+            false => NoKey::Failed(self.failed().unwrap_or(UnopenedReason::NoDistributor)),
         })
     }
 
@@ -392,12 +372,9 @@ where
         self.policy = self.policy.max(Some(policy));
         match which {
             KeySelector::Current => {
-                self.rotation_ms = periods
-                    .first()
-                    .map_or(DEFAULT_ROTATION_MS, KeyPeriod::rotation_ms);
-                (self.request_deadline, self.unsent) = (None, false);
-                (self.failures, self.failed) = (0, None);
-                self.schedule(now);
+                let rotation_ms = periods.first().map(KeyPeriod::rotation_ms);
+                self.refresh.complete(rotation_ms);
+                self.refresh.schedule(now, self.periods.newest());
             }
             // No quota would stop history from asking again for a key that finds no room.
             KeySelector::One(_)
@@ -447,8 +424,7 @@ where
 
     /// Returns the next request to send.
     pub fn poll_ask(&mut self) -> Option<KeyAsk> {
-        if let (true, Some(deadline)) = (self.unsent, self.request_deadline) {
-            self.unsent = false;
+        if let Some(deadline) = self.refresh.poll() {
             return Some(KeyAsk {
                 which: KeySelector::Current,
                 deadline,
@@ -468,7 +444,7 @@ where
 
     /// Returns the reason if the last request for the current period failed.
     pub fn failed(&self) -> Option<UnopenedReason> {
-        self.failed
+        self.refresh.failed()
     }
 
     /// Returns the number of keys held.
@@ -488,12 +464,12 @@ where
 
     /// Returns whether a request for the current period is pending.
     pub fn is_pending(&self) -> bool {
-        self.request_deadline.is_some()
+        self.refresh.is_pending()
     }
 
     /// Returns the number of pending requests.
     pub fn under_way(&self) -> usize {
-        self.requests.under_way() + usize::from(self.request_deadline.is_some())
+        self.requests.under_way() + usize::from(self.is_pending())
     }
 
     /// Returns the cumulative counters.
@@ -508,7 +484,7 @@ where
 
     fn is_requested(&self, which: KeySelector) -> bool {
         match which {
-            KeySelector::Current => self.request_deadline.is_some(),
+            KeySelector::Current => self.is_pending(),
             KeySelector::One(id) => self.requests.requested(&id).is_some(),
         }
     }
@@ -522,42 +498,18 @@ where
     }
 
     fn request_current(&mut self, now: Instant) {
-        if self.request_deadline.is_none() {
-            self.request_deadline = Some(now.saturating_add(PULL_PATIENCE));
-            (self.unsent, self.refresh_at) = (true, None);
-            self.stats.pulls += 1;
-        }
+        self.stats.pulls += u64::from(self.refresh.request(now));
     }
 
     /// Records a failed request.
     fn fail(&mut self, now: Instant, which: KeySelector, reason: UnopenedReason) {
         self.stats.failures += 1;
         match which {
-            KeySelector::Current => self.fail_current(now, reason),
+            KeySelector::Current => self.refresh.fail(now, reason),
             KeySelector::One(id) => {
                 self.requests.fail(now, &id, reason);
             }
         }
-    }
-
-    fn fail_current(&mut self, now: Instant, reason: UnopenedReason) {
-        (self.request_deadline, self.unsent) = (None, false);
-        self.failures = self.failures.saturating_add(1);
-        self.failed = Some(reason);
-        self.refresh_at = Some(now.saturating_add(backoff(self.failures, self.rotation_ms)));
-    }
-
-    /// Schedules the request for the period after the newest one.
-    fn schedule(&mut self, now: Now) {
-        let wait = shortest_wait(self.rotation_ms);
-        self.not_before = now.mono.saturating_add(wait);
-        let draw = self.rng.next_u64();
-        let at = self.periods.newest().map(|(issued_at, publish_until)| {
-            let at = schedule::repull_between(issued_at, publish_until, draw);
-            u64::try_from(at.since(now.wall)).unwrap_or(0)
-        });
-        let at = now.mono.saturating_add_millis(at.unwrap_or(0));
-        self.refresh_at = Some(at.max(self.not_before));
     }
 
     /// Clamps the monotonic clock and handles due timers.
@@ -579,15 +531,8 @@ where
             self.stats.erased += 1;
         }
         self.stats.failures += self.requests.expire(now.mono);
-        if self
-            .request_deadline
-            .is_some_and(|deadline| deadline <= now.mono)
-        {
-            self.stats.failures += 1;
-            self.fail_current(now.mono, UnopenedReason::NoDistributor);
-        }
-        let due = self.refresh_at.is_some_and(|next| next <= now.mono);
-        if due || self.is_stale(now) {
+        self.stats.failures += u64::from(self.refresh.expire(now.mono));
+        if self.refresh.is_due(now.mono) || self.is_stale(now) {
             self.request_current(now.mono);
         }
         self.update_deadlines();
@@ -598,20 +543,19 @@ where
         let newest = self.periods.newest();
         self.policy.is_some()
             && self.joined
-            && self.failed.is_none()
-            && now.mono >= self.not_before
+            && self.refresh.is_idle(now.mono)
             && newest.is_none_or(|(_, until)| until <= now.wall)
     }
 
     /// Recomputes both deadlines. Call this after every change.
     fn update_deadlines(&mut self) {
         let (ends, last) = self.periods.ends();
-        let due = soonest(self.request_deadline, self.refresh_at);
+        let due = self.refresh.poll_timeout();
         self.due = soonest(soonest(due, ends), self.requests.poll_timeout());
         self.due_wall = last;
-        if !self.may_request_by_id() || self.request_deadline.is_some() || self.failed.is_some() {
+        let (true, Some(idle_from)) = (self.may_request_by_id(), self.refresh.idle_from()) else {
             return;
-        }
+        };
         match self.periods.newest() {
             // Subtract 1 ms, because a wall deadline fires only after it has passed.
             Some((_, until)) => {
@@ -619,7 +563,7 @@ where
                 self.due_wall = Some(last.map_or(stale, |last| last.min(stale)));
             }
             // The wall clock jumped ahead and expired every key.
-            None => self.due = soonest(self.due, Some(self.not_before)),
+            None => self.due = soonest(self.due, Some(idle_from)),
         }
     }
 }
@@ -628,7 +572,7 @@ impl<P, U, K: AsRef<[SubkeySlot]> + AsMut<[SubkeySlot]>> fmt::Debug for Keyring<
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Keyring")
             .field("policy", &self.policy)
-            .field("failed", &self.failed)
+            .field("failed", &self.refresh.failed())
             .field("stats", &self.stats)
             .finish_non_exhaustive()
     }

@@ -3,6 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use super::refresh::DEFAULT_ROTATION_MS;
 use super::*;
 use crate::Seed;
 use crate::wire::SKEW_MS;

@@ -52,8 +52,8 @@ impl Sealing {
 }
 
 /// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
-/// prefix among `node.group` and the keys file. A keys file that the command line names must contain
-/// a match. A configured file need not.
+/// prefix among `node.group` and the keys file. A keys file that the command line names must
+/// contain a match. A configured file need not.
 pub(crate) fn choose(
     args: &SealArgs,
     node: &NodeArgs,
