@@ -98,6 +98,12 @@ def answers(f):
         rest = {name: value for name, value in {"epochs": [period(0)], "policy": "off", "prefix": PREFIX}.items() if name != left_out}
         no(f"that_lacks_{left_out}", "malformed", enc(rest))
     no("that_is_malformed_behind_the_second", "malformed", [period(0), period(1), 1])
+    pay, staff = PREFIX + "/pay", PREFIX + "/staff/files"
+    yes("with_restricted_prefixes", [period(0)], restricted=[pay, staff])
+    for name, value in (("as_text", pay), ("as_null", None), ("as_a_map", {}), ("with_bytes", [pay.encode()]), ("with_a_number_last", [pay, 1]), ("nested", [[pay]])):
+        no(f"with_restricted_{name}", "malformed", [period(0)], restricted=value)
+    for name, more in (("absent", {}), ("empty", {"restricted": []}), ("two", {"restricted": [pay, staff]}), ("whole_group", {"restricted": [PREFIX]}), ("before_an_unknown_key", {"restricted": [pay], "unknown_key": "x"})):
+        f.accept(f"restricted_{name}", {**given([period(0)], **more), "kind": "restricted"}, restricted=more.get("restricted", []))
 
 
 def times(f):

@@ -29,6 +29,9 @@ def well_formed(value, prefix):
         for name in TIMES:
             if type(period.get(name)) is not int or not 0 <= period[name] < K.number_high + 1:
                 raise Refused("malformed")
+    prefixes = value.get("restricted", [])
+    if type(prefixes) is not list or any(type(one) is not str for one in prefixes):
+        raise Refused("malformed")
     return value["policy"], value["epochs"]
 
 
@@ -65,6 +68,12 @@ def answer(entry):
     policy, periods = well_formed(value, entry["prefix"])
     check(entry["which"], periods, entry["now"])
     return {"policy": policy, "ids": [period["id"].hex() for period in periods]}
+
+
+def restricted(entry):
+    answer(entry)
+    value, _ = walk(bytes.fromhex(entry["cbor"]), "always")
+    return {"restricted": value.get("restricted", [])}
 
 
 def repull(issued_at, publish_until, draw):
@@ -294,7 +303,7 @@ def schedule(entry):
     return {"out": [keyring.step(step) for step in entry["steps"]]}
 
 
-KINDS = {"question": question, "answer": answer, "when": when, "backoff": backoff, "schedule": schedule}
+KINDS = {"question": question, "answer": answer, "restricted": restricted, "when": when, "backoff": backoff, "schedule": schedule}
 
 
 def family(entry):

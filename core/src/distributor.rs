@@ -25,13 +25,13 @@ use crate::call::CallError;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::Profile;
 use crate::grant::{Capability, Grant, split_token};
-use crate::keyring::{KeySelector, write_answer};
+use crate::keyring::{KeySelector, write_restricting_answer};
 use crate::record::{Query, RecordError};
 use crate::{ConfigError, Entropy, KeyId, NodeId, Now};
 
 /// The refusal of a pull that is malformed or names another organisation.
 const UNKNOWN_GROUP: &str = "unknown_group";
-/// Holds any answer. A growing buffer would leave copies of the keys behind.
+/// Holds any answer but its restricted prefixes. A growing buffer would leave copies of the keys.
 const ANSWER_CAPACITY: usize = 1024;
 
 /// A snapshot of a distributor.
@@ -203,8 +203,10 @@ impl Distributor {
         self.count(prefix, pull.outcome);
         let restriction = self.config.restriction(prefix);
         let policy = restriction.map_or(self.config.policy, |_| SealPolicy::Required);
-        let mut answer = Zeroizing::new(Vec::with_capacity(ANSWER_CAPACITY));
-        write_answer(policy, prefix, &periods, &mut *answer);
+        let restricted = self.config.refusing_below(prefix);
+        let capacity = ANSWER_CAPACITY + config::encoded_len(restricted.iter().copied());
+        let mut answer = Zeroizing::new(Vec::with_capacity(capacity));
+        write_restricting_answer(policy, prefix, &periods, &restricted, &mut *answer);
         Ok(answer)
     }
 

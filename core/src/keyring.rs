@@ -17,6 +17,8 @@ pub use self::answer::{
     ACCEPT_MS, KeyPeriod, KeySelector, KeysFault, MAX_ROTATION_MS, MIN_ROTATION_MS, MOST_PERIODS,
     check_keys,
 };
+#[cfg(feature = "alloc")]
+pub(crate) use self::codec::write_restricting_answer;
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
 pub use self::periods::PeriodSlot;
 use self::periods::{MergeResult, PeriodStatus, Periods};

@@ -41,6 +41,8 @@ struct JoinedGroup {
     seen_failures: u64,
     /// The content of the last `Action::Keys`.
     reported: Option<Result<SealPolicy, UnopenedReason>>,
+    /// The prefixes under which this group seals nothing, from the distributor's last answer.
+    restricted: Vec<String>,
 }
 
 impl JoinedGroup {
@@ -85,6 +87,7 @@ struct KeyRequest {
 #[derive(Clone, Debug)]
 pub(super) struct KeyPull {
     pub(super) ask: AskId,
+    pub(super) group: GroupId,
     pub(super) realm: RealmId,
     pub(super) prefix: String,
     pub(super) body: Bytes,
@@ -198,6 +201,7 @@ impl Groups {
             waiting: BTreeSet::new(),
             seen_failures: 0,
             reported: None,
+            restricted: Vec::new(),
         });
         let prefixes = self.by_prefix.entry(group.realm).or_default();
         prefixes.insert(prefix.clone(), id);
@@ -231,18 +235,18 @@ impl Groups {
         }
     }
 
-    /// Returns the keyring of a group, provided that the group covers this topic or filter.
-    fn keyring(
+    /// Returns a group, provided that it covers this topic or filter.
+    fn named(
         &mut self,
         group: GroupId,
         realm: &RealmId,
         name: &str,
-    ) -> Result<&mut HeapKeyring, Refusal> {
+    ) -> Result<&mut JoinedGroup, Refusal> {
         let reason = UnopenedReason::NoGroup;
         let joined = self.joined.get_mut(group);
         let joined = joined.ok_or(Refusal::Group { group, reason })?;
         match is_under(name, &joined.group.prefix) && joined.group.realm == *realm {
-            true => Ok(&mut joined.keyring),
+            true => Ok(joined),
             false => Err(Refusal::BadGroup),
         }
     }
@@ -251,7 +255,7 @@ impl Groups {
         let Some(group) = request.group else {
             return Ok(());
         };
-        let keyring = self.keyring(group, &request.realm, &request.filter)?;
+        let keyring = &self.named(group, &request.realm, &request.filter)?.keyring;
         match (keyring.policy(), keyring.failed()) {
             // The group has never had keys, and its last request failed.
             (None, Some(reason)) => Err(Refusal::Group { group, reason }),
@@ -271,7 +275,13 @@ impl Groups {
             let covering = self.covering(realm, topic);
             return covering.map_or(Ok(None), |group| Err(Refusal::GroupHeld { group }));
         };
-        match self.keyring(group, realm, topic)?.sealing(now, &node) {
+        let joined = self.named(group, realm, topic)?;
+        let restricted = joined.restricted.iter();
+        if let Some(prefix) = restricted.filter(|prefix| is_under(topic, prefix)).max() {
+            let segments = prefix.split('/').count() as u8;
+            return Err(Refusal::GroupRestricted { group, segments });
+        }
+        match joined.keyring.sealing(now, &node) {
             Ok(key) => Ok(Some(key)),
             Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
             Err(NoKey::Failed(reason)) => Err(Refusal::Group { group, reason }),
@@ -403,6 +413,13 @@ impl Groups {
         self.unsealed.iter().cloned().collect()
     }
 
+    /// Replaces the prefixes under which a group seals nothing.
+    pub(super) fn restrict<'a>(&mut self, id: GroupId, prefixes: impl Iterator<Item = &'a str>) {
+        if let Some(joined) = self.joined.get_mut(id) {
+            joined.restricted = prefixes.map(String::from).collect();
+        }
+    }
+
     /// Applies the driver's answer to an open request. Also returns whether it came in time.
     pub(super) fn answer(
         &mut self,
@@ -507,6 +524,7 @@ impl Groups {
         };
         Some(KeyPull {
             ask: AskId::about(Asked::Keys, id.index, id.generation),
+            group: request.group,
             realm: group.realm,
             prefix: group.prefix.clone(),
             body: pull.encode().into(),
@@ -529,7 +547,8 @@ impl Groups {
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
         let groups = self.joined.iter().map(|(_, joined)| {
-            let names = 3 * joined.group.prefix.capacity() + 64;
+            let restricted = joined.restricted.iter().map(|prefix| prefix.len() + 24);
+            let names = 3 * joined.group.prefix.capacity() + 64 + restricted.sum::<usize>();
             names + 2 * joined.waiting.len() * size_of::<LaneRef>() + joined.keyring.memory()
         });
         let topics = self.unsealed.iter().map(|run| run.topic.capacity());

@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::pull::org_of;
 use crate::code::SealPolicy;
@@ -9,13 +10,17 @@ use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
 use crate::topic::is_under;
 use crate::{ConfigError, Duration, NodeId, RealmId, topic};
 
+/// The most bytes of restricted prefixes in one answer, which is half the body of a reply.
+const MAX_LISTED_BYTES: usize = 32 << 10;
+
 /// How a restricted group treats a member that has only the organisation's grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Restriction {
     /// The member gets the keys, and its pull counts as `would_refuse`.
     Counting,
-    /// The member is refused as `not_authorized`.
+    /// The member is refused as `not_authorized`. The publishers of wider groups refuse the topics
+    /// under the prefix.
     Refusing,
 }
 
@@ -90,6 +95,19 @@ impl DistributorConfig {
             .rfind(|(prefix, _)| is_under(group, prefix))
     }
 
+    /// The prefixes under which a group's keys must seal nothing. If they are too many for an
+    /// answer, the group's own prefix stands for them.
+    pub(super) fn refusing_below<'a>(&'a self, group: &'a str) -> Vec<&'a str> {
+        let refusing = self.restricted.iter().filter_map(|(prefix, mode)| {
+            let is_below = prefix != group && is_under(prefix, group);
+            (is_below && *mode == Restriction::Refusing).then_some(prefix.as_str())
+        });
+        match encoded_len(refusing.clone()) <= MAX_LISTED_BYTES {
+            true => refusing.collect(),
+            false => [group].into(),
+        }
+    }
+
     pub(super) fn owns(&self, prefix: &str) -> bool {
         org_of(prefix) == Some(&self.org)
     }
@@ -112,4 +130,9 @@ impl DistributorConfig {
         };
         Err(ConfigError { setting, must })
     }
+}
+
+/// The most bytes that these prefixes take as CBOR text.
+pub(super) fn encoded_len<'a>(prefixes: impl Iterator<Item = &'a str>) -> usize {
+    prefixes.map(|prefix| prefix.len() + 3).sum()
 }

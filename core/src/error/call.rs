@@ -70,6 +70,14 @@ pub enum Refusal {
         /// The affected group.
         group: GroupId,
     },
+    /// The group's distributor restricts a prefix of the topic, so this group's keys must not seal
+    /// it. Publish through a group at or below that prefix.
+    GroupRestricted {
+        /// The affected group.
+        group: GroupId,
+        /// The number of segments in the longest such prefix.
+        segments: u8,
+    },
     /// The list of publishers is empty. Name at least one, or use `Sources::Open`.
     NoSources,
     /// No station is connected. Retry when a link is up.
@@ -126,6 +134,10 @@ impl fmt::Display for Refusal {
                     "the keys of group {group} have not arrived yet: retry later"
                 )
             }
+            Self::GroupRestricted { segments, .. } => write!(
+                f,
+                "the distributor restricts the topic's first {segments} segments: publish through a group at or below that prefix, with the realm's grant"
+            ),
             Self::BadOrg => {
                 f.write_str("the name of an organisation must be one segment of a topic")
             }

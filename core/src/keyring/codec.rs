@@ -46,8 +46,20 @@ pub fn write_answer<S: Sink + ?Sized>(
     periods: &[KeyPeriod],
     out: &mut S,
 ) {
+    write_restricting_answer(policy, prefix, periods, &[], out);
+}
+
+/// Like [`write_answer`], with the prefixes under which the group's keys must seal nothing.
+pub(crate) fn write_restricting_answer<S: Sink + ?Sized>(
+    policy: SealPolicy,
+    prefix: &str,
+    periods: &[KeyPeriod],
+    restricted: &[&str],
+    out: &mut S,
+) {
     let w = &mut Writer::new(out);
-    w.map(3).text("epochs").array(periods.len());
+    w.map(3 + usize::from(!restricted.is_empty()));
+    w.text("epochs").array(periods.len());
     for period in periods {
         w.map(5).text("id").bytes(period.key.id());
         w.text("key").bytes(period.key.secret());
@@ -59,6 +71,12 @@ pub fn write_answer<S: Sink + ?Sized>(
     }
     w.text("policy").text(policy.text());
     w.text("prefix").text(prefix);
+    if !restricted.is_empty() {
+        w.text("restricted").array(restricted.len());
+        for prefix in restricted {
+            w.text(prefix);
+        }
+    }
 }
 
 /// Reads the policy and periods of a well-formed answer. Unknown fields are ignored.
@@ -67,6 +85,8 @@ pub struct AnswerReader<'a> {
     policy: SealPolicy,
     periods: Reader<'a>,
     left: u64,
+    /// Text items, one after the other.
+    restricted: Reader<'a>,
 }
 
 impl<'a> AnswerReader<'a> {
@@ -79,12 +99,14 @@ impl<'a> AnswerReader<'a> {
             cbor::check(bytes, true).ok()?;
             let mut entries = Reader::new(bytes).entries()?;
             let (mut policy, mut periods, mut told) = (None, None, None);
+            let mut restricted = Reader::new(&[]);
             while let Some(entry) = entries.next_entry() {
                 match entry? {
                     (b"epochs", Value::Array(list)) => periods = Some(list),
                     (b"policy", value) => policy = SealPolicy::from_text(value.text()?),
                     (b"prefix", value) => told = value.text(),
-                    (b"epochs", _) => return None,
+                    (b"restricted", Value::Array(list)) => restricted = texts(list)?,
+                    (b"epochs" | b"restricted", _) => return None,
                     _ => (),
                 }
             }
@@ -94,6 +116,7 @@ impl<'a> AnswerReader<'a> {
                 policy: policy?,
                 periods,
                 left,
+                restricted,
             })
         };
         let answer: Self = answer().ok_or(KeysFault::Malformed)?;
@@ -112,6 +135,15 @@ impl<'a> AnswerReader<'a> {
     /// Returns the group's seal policy.
     pub fn policy(&self) -> SealPolicy {
         self.policy
+    }
+
+    /// Returns the prefixes under which a publisher must seal nothing with this group's keys.
+    ///
+    /// A client checks them for the keys that it pulls itself. A driver that contacts the
+    /// distributor must check them before it publishes.
+    pub fn restricted(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let mut items = self.restricted;
+        core::iter::from_fn(move || items.text())
     }
 
     /// The next period.
@@ -146,4 +178,15 @@ impl<'a> AnswerReader<'a> {
             ..KeyPeriod::new(id?, *key?, issued_at, publish_until)
         })
     }
+}
+
+/// Returns a reader at the first item of an array, if all its items are text.
+fn texts(array: &[u8]) -> Option<Reader<'_>> {
+    let mut items = Reader::new(array);
+    items.array()?;
+    let mut rest = items;
+    while !rest.is_done() {
+        rest.text()?;
+    }
+    Some(items)
 }

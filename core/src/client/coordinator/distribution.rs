@@ -11,6 +11,7 @@ use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::client::groups::KeyPull;
 use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
 use crate::distributor::{self, Distributor, DistributorConfig, DistributorStatus, NotReady};
+use crate::keyring::AnswerReader;
 use crate::record::{Found, Query, Record, RecordError, Stored};
 use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
 
@@ -182,7 +183,11 @@ impl Client {
         let pull = self.distribution.pulls.remove(&call)?;
         match self.poll_reply(call)? {
             Ok(answer) => {
-                let keys = KeyPeriods::read(&Zeroizing::new(answer), &pull.prefix);
+                let answer = Zeroizing::new(answer);
+                if let Ok(read) = AnswerReader::new(&answer, &pull.prefix) {
+                    self.groups.restrict(pull.group, read.restricted());
+                }
+                let keys = KeyPeriods::read(&answer, &pull.prefix);
                 self.answer_keyring(&pull, keys.or(Err(UnopenedReason::NoDistributor)));
             }
             Err(CallError::NoResponder) => self.call_distributor(pull),

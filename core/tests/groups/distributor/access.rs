@@ -8,7 +8,7 @@ use tidings::grant::{Capability, Grant, GrantError};
 use tidings::keyring::KeySelector;
 use tidings::record::{RecordError, Statement, Subject};
 use tidings::sim::Deployment;
-use tidings::{Group, RealmId, Token};
+use tidings::{Group, GroupId, Publish, RealmId, Refusal, Token};
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, READER, WRITER, site, status};
 use crate::common::secs;
@@ -141,6 +141,60 @@ fn restricted_groups_refuse_or_count_the_organisations_grant() {
         counts[closed],
         [("admitted", 2), ("not_authorized", 3)].into()
     );
+}
+
+/// Publishes as the reader. Returns the length of the restricted prefix if that refuses it.
+fn restricted_segments(site: &mut Deployment, group: GroupId, topic: &str) -> Option<u8> {
+    site.run_ms(100);
+    let request = Publish::raw(Deployment::realm(), topic, vec![1]).group(group);
+    let refused = site.with(READER, |client, now| client.publish(now, request));
+    match refused.err()?.reason {
+        Refusal::GroupRestricted { segments, .. } => Some(segments),
+        other => panic!("{other}"),
+    }
+}
+
+#[test]
+fn a_wider_group_seals_nothing_under_a_refusing_prefix() {
+    let site = &mut site(|config| {
+        config
+            .restrict("plant/acme/hr", Restriction::Counting)
+            .restrict("plant/acme/pay", Restriction::Refusing)
+            .restrict("plant/acme/pay/board", Restriction::Refusing)
+    });
+    let prefix = "plant/acme/pay";
+    let token = grant(site, REALM, |grant| {
+        grant.capability = Capability::Subscribe { prefix }
+    });
+    let wide = site.join(READER, "plant/acme");
+    let narrow = site.join_with(READER, prefix, token);
+    for (group, topic, segments) in [
+        (wide, "plant/acme/pay", Some(3)),
+        (wide, "plant/acme/pay/x", Some(3)),
+        (wide, "plant/acme/pay/board/x", Some(4)),
+        (wide, "plant/acme/payday", None),
+        (wide, "plant/acme/hr/x", None),
+        (narrow, "plant/acme/pay/x", None),
+        (narrow, "plant/acme/pay/board", Some(4)),
+    ] {
+        assert_eq!(restricted_segments(site, group, topic), segments, "{topic}");
+    }
+}
+
+#[test]
+fn a_group_with_more_restricted_prefixes_than_an_answer_holds_seals_nothing() {
+    // Each prefix takes 512 bytes of the answer.
+    let prefix = |number: usize| format!("plant/acme/{number:0249}/{:0248}", 0);
+    for (count, segments) in [(64, None), (65, Some(2))] {
+        let site = &mut site(|config| {
+            (0..count).fold(config, |config, number| {
+                config.restrict(prefix(number), Restriction::Refusing)
+            })
+        });
+        let wide = site.join(READER, "plant/acme");
+        assert_eq!(restricted_segments(site, wide, "plant/acme/x"), segments);
+        assert!(restricted_segments(site, wide, &prefix(count - 1)).is_some());
+    }
 }
 
 #[test]

@@ -52,7 +52,8 @@ pub(crate) struct RunArgs {
     /// Whether members refuse unsealed publications
     #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
     policy: Policy,
-    /// Require the realm's grant for the groups under this prefix; repeatable
+    /// Require the realm's grant for the groups under this prefix, and keep wider groups from
+    /// sealing its topics; repeatable
     #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     refusing: Vec<String>,
     /// Only count the pulls that --refusing would refuse; repeatable
@@ -127,15 +128,6 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
         .start_distributor(config, file)
         .map_err(|error| failure(path, &error))?;
     keyfile::log_identity(node.id(), Some(key));
-    for prefix in args
-        .refusing
-        .iter()
-        .filter(|prefix| prefix.split('/').count() > 2)
-    {
-        log(format_args!(
-            "warning: --refusing protects groups, not topics. a publisher with a wider --group can still seal topics under {prefix} for every member"
-        ));
-    }
     let running = async {
         node::connected(&node, &args.node).await?;
         watch(&mut distributor, path).await;

@@ -137,13 +137,31 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
     org.distributor("--rotation 5s")
         .exits(2)
         .logged("--rotation must be 1 minute");
-    org.distributor("--refusing demo/acme/pay")
-        .awaits("protects groups, not topics");
     org.distributor("--refusing demo/other")
         .exits(2)
         .logged("second segment");
     org.start(0, "distributor run acme --key bob.key")
         .awaits("org delegate --distributor");
+}
+
+#[test]
+fn a_restricted_topic_is_published_only_through_its_own_group() {
+    let org = Org::new();
+    let distributor = org.distributor("--refusing demo/acme/pay");
+    let _distributor = distributor.awaits("is ready");
+    let bob = org.member("bob", "sub demo/acme/** --from members");
+    let bob = bob.awaits("carried by");
+    org.member("alice", "pub demo/acme/pay/x -m salary")
+        .exits(2)
+        .logged("restricts the topic's first 3 segments");
+    let grant = format!("realm grant realm.key {} demo/acme/pay", org.bob);
+    let grant = org.realm.run(0, &grant).out();
+    org.realm.site.write("pay.grant", grant);
+    let flags = "--key bob.key --grant pay.grant --group demo/acme/pay";
+    org.start(0, &format!("pub demo/acme/pay/x -m salary {flags}"))
+        .exits(0);
+    org.member("alice", "pub demo/acme/news -m news").exits(0);
+    assert_eq!(bob.awaits("unopened").awaits("news\n").out(), "news\n");
 }
 
 #[test]

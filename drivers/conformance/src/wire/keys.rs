@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 use tidings::code::{SealPolicy, UnopenedReason};
-use tidings::keyring::{self, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, NoKey, RequestSlot};
+use tidings::keyring::{
+    self, AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, NoKey, RequestSlot,
+};
 use tidings::{KeyPeriods, NodeId, Seed, WallMs};
 
 use crate::entry::{Fields, Result, hex, millis, refused, unknown};
@@ -26,6 +28,12 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
                 .map_err(|fault| refused(fault.text()))?;
             let ids = answer.periods.iter().map(|period| hex(period.key().id()));
             Ok(json!({ "policy": answer.policy.text(), "ids": Value::from_iter(ids) }))
+        }
+        "restricted" => {
+            let cbor = entry.bytes("cbor")?;
+            let answer = AnswerReader::new(&cbor, entry.text("prefix")?)
+                .map_err(|fault| refused(fault.text()))?;
+            Ok(json!({ "restricted": Value::from_iter(answer.restricted()) }))
         }
         "when" => {
             let period =
