@@ -187,6 +187,23 @@ where
         self.update_deadlines();
     }
 
+    /// Requests the current key ahead of its schedule, unless a request is pending.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn pull_now(&mut self, now: Now) {
+        let now = self.advance(now);
+        self.request_current(now.mono);
+        self.update_deadlines();
+    }
+
+    /// Seals with these periods wherever they apply, because a distributor has just supplied them.
+    /// It may have lost the others, even those that start later.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn prefer(&mut self, now: Now, periods: &[KeyPeriod]) {
+        self.periods.prefer(periods);
+        self.refresh.schedule(now, self.periods.newest());
+        self.update_deadlines();
+    }
+
     /// Leaves the group, wipes every key and abandons pending requests.
     pub fn leave(&mut self) {
         self.subkeys.clear();

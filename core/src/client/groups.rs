@@ -1,5 +1,7 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod watch;
+
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -9,6 +11,7 @@ use core::mem;
 
 use bytes::Bytes;
 
+use self::watch::DistributorWatch;
 use super::status::{GroupStatus, RefusedUnsealed};
 use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
@@ -22,6 +25,7 @@ use crate::error::Refusal;
 use crate::id::Asked;
 use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot, Wanted};
 use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
+use crate::record::{Query, Record};
 use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
 use crate::time::{Duration, Instant, Now, soonest};
@@ -43,6 +47,9 @@ struct JoinedGroup {
     reported: Option<Result<SealPolicy, UnopenedReason>>,
     /// The prefixes under which this group seals nothing, from the distributor's last answer.
     restricted: Vec<String>,
+    watch: DistributorWatch,
+    /// Whether this node has published through the group.
+    has_sealed: bool,
 }
 
 impl JoinedGroup {
@@ -61,6 +68,16 @@ impl JoinedGroup {
             Some(at) if self.keyring.has_outlived_key(now.wall, at) => None,
             Some(_) => Some(Wanted::now(id)),
             None => Some(Wanted { id, published_at }),
+        }
+    }
+
+    /// Checks for a restart of the distributor, if that is due.
+    fn check_distributor(&mut self, now: Now) {
+        match (self.watch.handle_timeout(now.mono), self.group.distributor) {
+            (true, None) => self.watch.needs_lookup = true,
+            // Without the realm's key, a node cannot look up advertisements.
+            (true, Some(_)) if self.has_sealed => self.keyring.pull_now(now),
+            _ => {}
         }
     }
 
@@ -88,6 +105,7 @@ struct KeyRequest {
 pub(super) struct KeyPull {
     pub(super) ask: AskId,
     pub(super) group: GroupId,
+    pub(super) which: KeySelector,
     pub(super) realm: RealmId,
     pub(super) prefix: String,
     pub(super) body: Bytes,
@@ -117,7 +135,7 @@ pub(super) struct Groups {
     by_prefix: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
     requests: Arena<RequestId, KeyRequest>,
     timers: Deadlines<GroupId>,
-    /// When the client must next drain `poll_pull`.
+    /// When the client must next drain `poll_pull` and `poll_lookup`.
     pub(super) pulls_due: Option<Instant>,
     /// The most recent runs of facts that were refused for lack of a seal.
     unsealed: VecDeque<RefusedUnsealed>,
@@ -181,6 +199,7 @@ impl Groups {
         {
             joined.group = group.clone();
             joined.keyring.renew(now);
+            joined.watch.set_active(now.mono, group.pulls);
             return Ok(id);
         }
         if self.joined.len() >= limits.groups {
@@ -194,6 +213,8 @@ impl Groups {
         );
         self.joins += 1;
         keyring.join(now);
+        let mut watch = DistributorWatch::default();
+        watch.set_active(now.mono, group.pulls);
         let id = self.joined.insert(JoinedGroup {
             group: group.clone(),
             keyring,
@@ -202,6 +223,8 @@ impl Groups {
             seen_failures: 0,
             reported: None,
             restricted: Vec::new(),
+            watch,
+            has_sealed: false,
         });
         let prefixes = self.by_prefix.entry(group.realm).or_default();
         prefixes.insert(prefix.clone(), id);
@@ -281,6 +304,7 @@ impl Groups {
             let segments = prefix.split('/').count() as u8;
             return Err(Refusal::GroupRestricted { group, segments });
         }
+        joined.has_sealed = true;
         match joined.keyring.sealing(now, &node) {
             Ok(key) => Ok(Some(key)),
             Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
@@ -441,6 +465,11 @@ impl Groups {
                 Some(applied.map_or_else(|fault| fault.text(), |()| reason.text()))
             }
         };
+        if let (Ok(keys), None, KeySelector::Current) = (&answer, failure, request.which)
+            && joined.group.pulls
+        {
+            keyring.prefer(now, &keys.periods);
+        }
         Some((
             joined.update(request.group, failure.filter(|_| in_time)),
             in_time,
@@ -463,6 +492,10 @@ impl Groups {
         self.cancel_requests(|request| request.deadline <= now.mono);
         let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);
+        joined.check_distributor(now);
+        if joined.watch.needs_lookup {
+            self.pulls_due.get_or_insert_with(|| soon(now));
+        }
         let reason = UnopenedReason::NoDistributor.text();
         Some(joined.update(id, joined.has_new_failure().then_some(reason)))
     }
@@ -472,8 +505,7 @@ impl Groups {
         let Some(joined) = self.joined.get_mut(group) else {
             return;
         };
-        // `poll_item` can get here, and must not make a timer due.
-        let soon = now.mono.saturating_add(Duration::from_micros(1));
+        let soon = soon(now);
         while let Some(ask) = joined.keyring.poll_ask() {
             let (which, deadline) = (ask.which, ask.deadline);
             let request = KeyRequest {
@@ -509,6 +541,7 @@ impl Groups {
         // Any keyring call can expire a request. The waiting lanes must then be woken.
         let wake_at = soonest(joined.timer, Some(soon)).filter(|_| joined.has_new_failure());
         let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
+        let deadline = soonest(deadline, joined.watch.poll_timeout());
         self.timers.set(group, &mut joined.timer, deadline);
     }
 
@@ -525,12 +558,40 @@ impl Groups {
         Some(KeyPull {
             ask: AskId::about(Asked::Keys, id.index, id.generation),
             group: request.group,
+            which: request.which,
             realm: group.realm,
             prefix: group.prefix.clone(),
             body: pull.encode().into(),
             deadline: request.deadline,
             targets: group.distributor.into_iter().collect(),
         })
+    }
+
+    /// Returns the next lookup that checks for a restart of a group's distributor.
+    pub(super) fn poll_lookup(&mut self) -> Option<(GroupId, Query)> {
+        let mut all = self.joined.iter_mut();
+        let (id, joined) = all.find(|(_, joined)| joined.watch.needs_lookup)?;
+        joined.watch.needs_lookup = false;
+        let org = org_of(&joined.group.prefix).unwrap_or_default();
+        Some((id, Query::Distributors(joined.group.realm, org.into())))
+    }
+
+    /// Pulls again if the distributors have changed. The caller then calls `refresh`.
+    pub(super) fn handle_lookup(&mut self, now: Now, id: GroupId, advertisements: &[Record]) {
+        if let Some(joined) = self.joined.get_mut(id)
+            && joined.watch.has_changed(advertisements)
+        {
+            joined.keyring.pull_now(now);
+        }
+    }
+
+    /// Addresses a pull to the advertised distributors.
+    pub(super) fn address(&mut self, pull: &mut KeyPull, advertisements: &[Record]) {
+        pull.targets = advertisements.iter().map(Record::signer_node).collect();
+        if let (Some(joined), KeySelector::Current) = (self.joined.get_mut(pull.group), pull.which)
+        {
+            joined.watch.remember(advertisements);
+        }
     }
 
     pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {
@@ -558,6 +619,11 @@ impl Groups {
             + self.requests.memory();
         report.add("groups", self.joined.len(), limits.groups, bytes);
     }
+}
+
+/// The earliest time for a timer. `poll_item` can set one, and must not make it due.
+fn soon(now: Now) -> Instant {
+    now.mono.saturating_add(Duration::from_micros(1))
 }
 
 fn empty_slots<T: Default>(count: usize) -> Vec<T> {

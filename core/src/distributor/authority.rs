@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::NotReady;
-use crate::code::SourceRefusal;
+use crate::code::{RecordRefusal, SourceRefusal};
 use crate::crypto::Signer;
 use crate::record::{Record, RecordDraft, RecordError, Statement};
 use crate::{Duration, Instant, KeyId, Now};
@@ -23,6 +23,8 @@ struct Lease {
 #[derive(Debug)]
 pub(crate) struct Authority {
     lease: Option<Lease>,
+    /// The version of this run's advertisements. Members pull again when it changes.
+    version: Option<u64>,
     /// `None` while a renewal is in progress.
     pub(crate) renew_at: Option<Instant>,
     /// The result of the last renewal.
@@ -33,6 +35,7 @@ impl Authority {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             lease: None,
+            version: None,
             renew_at: Some(now),
             ready: Err(NotReady::Starting),
         }
@@ -51,7 +54,8 @@ impl Authority {
         found: Result<Vec<Record>, RecordError>,
         signer: &dyn Signer,
     ) -> Option<Record> {
-        match found.and_then(|records| advertise(now, &records, signer)) {
+        let version = *self.version.get_or_insert(now.wall.as_millis());
+        match found.and_then(|records| advertise(now, version, &records, signer)) {
             Ok((org_key, record)) => {
                 let millis = record.expires_at().since(now.wall).unsigned_abs();
                 let (start, length) = (now, Duration::from_millis(millis));
@@ -72,6 +76,9 @@ impl Authority {
     }
 
     pub(crate) fn finish_renewal(&mut self, now: Instant, result: Result<(), NotReady>) {
+        // An earlier run's clock was ahead. The next version comes from a later time.
+        let superseded = NotReady::Advertisement(RecordError::Refused(RecordRefusal::Superseded));
+        self.version.take_if(|_| result == Err(superseded));
         let wait = match (&result, &self.lease) {
             (Ok(()), Some(lease)) => (lease.length / 3).clamp(RETRY_AFTER, RENEW_EVERY),
             _ => RETRY_AFTER,
@@ -83,6 +90,7 @@ impl Authority {
 
 fn advertise(
     now: Now,
+    version: u64,
     records: &[Record],
     signer: &dyn Signer,
 ) -> Result<(KeyId, Record), RecordError> {
@@ -98,7 +106,8 @@ fn advertise(
             directory: directory.clone(),
             delegation: delegation.clone(),
         };
-        let draft = RecordDraft::new(directory.realm(), statement, now.wall);
+        let mut draft = RecordDraft::new(directory.realm(), statement, now.wall);
+        draft.version = version;
         return Ok((delegation.signer(), draft.sign(signer)?));
     }
     Err(RecordError::Denied(SourceRefusal::NotDelegated))

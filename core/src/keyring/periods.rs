@@ -33,6 +33,8 @@ pub struct PeriodSlot {
     /// The monotonic deadline for decrypting with this key.
     ends: Instant,
     state: State,
+    /// Whether the distributor's last answer about the current period had this one.
+    is_preferred: bool,
 }
 
 impl PeriodSlot {
@@ -45,11 +47,17 @@ impl PeriodSlot {
         seals_end: Instant::ORIGIN,
         ends: Instant::ORIGIN,
         state: State::Free,
+        is_preferred: false,
     };
 
     /// The last wall time at which the key decrypts.
     fn last_wall(&self) -> WallMs {
         self.accept_until.saturating_add(SKEW_MS)
+    }
+
+    /// Of several periods, the one with the greatest rank counts as the newest.
+    fn rank(&self) -> (bool, WallMs) {
+        (self.is_preferred, self.issued_at)
     }
 
     fn has_key(&self) -> bool {
@@ -155,15 +163,23 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         let found = self.used().iter().enumerate();
         let found = found.filter(|(_, slot)| slot.seals(now));
         found
-            .max_by_key(|(_, slot)| slot.issued_at)
+            .max_by_key(|(_, slot)| slot.rank())
             .map(|(at, _)| at as u16)
     }
 
     /// Returns the start and end of the newest period held.
     pub(super) fn newest(&self) -> Option<(WallMs, WallMs)> {
         let held = self.used().iter().filter(|slot| slot.state == State::Held);
-        let newest = held.max_by_key(|slot| slot.issued_at)?;
+        let newest = held.max_by_key(|slot| slot.rank())?;
         Some((newest.issued_at, newest.publish_until))
+    }
+
+    /// Ranks these periods above all others.
+    #[cfg(feature = "alloc")]
+    pub(super) fn prefer(&mut self, periods: &[KeyPeriod]) {
+        for slot in self.slots.as_mut().iter_mut().take(self.slots_used) {
+            slot.is_preferred = periods.iter().any(|one| one.key.id() == slot.key.id());
+        }
     }
 
     /// Inserts a period unless it is already held. A full table evicts a recalled period, or else
@@ -199,7 +215,7 @@ impl<P: AsRef<[PeriodSlot]> + AsMut<[PeriodSlot]>> Periods<P> {
         slot.accept_until = period.accept_until;
         slot.seals_end = mono_at(now, period.publish_until);
         slot.ends = mono_at(now, period.accept_until.saturating_add(SKEW_MS + 1));
-        slot.state = State::Held;
+        (slot.state, slot.is_preferred) = (State::Held, false);
         if now.wall > slot.last_wall() {
             (slot.state, slot.ends) = (State::Recalled, now.mono.saturating_add(RECALLED_FOR));
         }

@@ -3,6 +3,7 @@
 mod access;
 mod bursts;
 mod periods;
+mod restarts;
 
 use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::distributor::{DistributorConfig, DistributorStatus};

@@ -12,7 +12,7 @@ use crate::client::groups::KeyPull;
 use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
 use crate::distributor::{self, Distributor, DistributorConfig, DistributorStatus, NotReady};
 use crate::keyring::AnswerReader;
-use crate::record::{Found, Query, Record, RecordError, Stored};
+use crate::record::{Found, Query, RecordError, Stored};
 use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
 
 impl Client {
@@ -109,8 +109,14 @@ impl Client {
     pub(super) fn distribution_found(&mut self, waiter: Waiter, found: Found) {
         match waiter {
             Waiter::Distributors(mut pull) => {
-                pull.targets = found.iter().flatten().map(Record::signer_node).collect();
+                self.groups.address(&mut pull, &found.unwrap_or_default());
                 self.call_distributor(pull);
+            }
+            Waiter::Restart(group) => {
+                if let Ok(advertisements) = found {
+                    self.groups.handle_lookup(self.now, group, &advertisements);
+                    self.groups.refresh(self.now, group, &mut self.actions);
+                }
             }
             Waiter::Membership(service, request, pull) => {
                 let answer = match self.distribution.behind(service) {
@@ -149,9 +155,14 @@ impl Client {
         }
     }
 
-    /// Starts the pulls that the keyrings have asked for. Without a link, they wait for one.
+    /// Starts the lookups and pulls that the groups have asked for. Without a link, they wait.
     pub(super) fn start_pulls(&mut self) {
         self.groups.pulls_due = None;
+        while self.calls.is_connected()
+            && let Some((group, query)) = self.groups.poll_lookup()
+        {
+            self.look_up(query, Waiter::Restart(group));
+        }
         while self.calls.is_connected()
             && let Some(pull) = self.groups.poll_pull()
         {

@@ -2,10 +2,10 @@
 
 use alloc::boxed::Box;
 
-use crate::AskId;
 use crate::call::{RequestId, ServiceId};
 use crate::client::groups::KeyPull;
 use crate::distributor::AuthorizedPull;
+use crate::{AskId, GroupId};
 
 /// Why the client itself finds or stores records.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub(super) enum Purpose {
 pub(super) enum Waiter {
     /// A member's pull needs the advertised distributors.
     Distributors(KeyPull),
+    /// A member checks whether its group's distributor has restarted.
+    Restart(GroupId),
     /// The distributor needs a caller's membership.
     Membership(ServiceId, RequestId, AuthorizedPull),
     /// The distributor checks its delegation, or stores its advertisement.

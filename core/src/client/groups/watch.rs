@@ -1,0 +1,58 @@
+//! Notices that a group's distributor has restarted, and may have lost its keys.
+//!
+//! A distributor keeps the version of its advertisement for a whole run. Members therefore watch
+//! that record at their stations, which costs the distributor nothing.
+
+use alloc::vec::Vec;
+
+use crate::record::Record;
+use crate::{Duration, Instant, KeyId};
+
+/// Leaves the timeout of one pull before a minute has passed.
+const CHECK_EVERY: Duration = Duration::from_secs(45);
+
+#[derive(Debug, Default)]
+pub(super) struct DistributorWatch {
+    /// The distributors that were advertised at the last pull, each with its version.
+    runs: Vec<(KeyId, u64)>,
+    check_at: Option<Instant>,
+    /// Whether the advertisements are yet to be looked up.
+    pub(super) needs_lookup: bool,
+}
+
+impl DistributorWatch {
+    /// Starts or stops the checks. Running ones keep their time.
+    pub(super) fn set_active(&mut self, now: Instant, active: bool) {
+        let next = self
+            .check_at
+            .unwrap_or_else(|| now.saturating_add(CHECK_EVERY));
+        self.check_at = active.then_some(next);
+    }
+
+    /// Remembers the advertisements with which a pull starts.
+    pub(super) fn remember(&mut self, advertisements: &[Record]) {
+        self.runs = runs(advertisements).collect();
+    }
+
+    pub(super) fn has_changed(&self, advertisements: &[Record]) -> bool {
+        !runs(advertisements).eq(self.runs.iter().copied())
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    /// Returns whether a check is due, and schedules the next.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
+        let is_due = self.check_at.is_some_and(|at| at <= now);
+        if is_due {
+            self.check_at = Some(now.saturating_add(CHECK_EVERY));
+        }
+        is_due
+    }
+}
+
+fn runs(advertisements: &[Record]) -> impl Iterator<Item = (KeyId, u64)> {
+    let records = advertisements.iter();
+    records.map(|record| (record.signer(), record.version()))
+}
