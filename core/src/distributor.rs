@@ -8,6 +8,7 @@ mod authority;
 mod config;
 mod keys;
 mod pull;
+mod storage;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -21,11 +22,13 @@ pub use self::config::{DistributorConfig, Restriction};
 use self::keys::GroupKeys;
 pub use self::pull::Pull;
 pub(crate) use self::pull::{org_of, procedure};
-use crate::call::CallError;
+pub use self::storage::KeySnapshot;
+use self::storage::{Secret, Storage};
+use crate::call::{CallError, RequestId, ServiceId};
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::Profile;
 use crate::grant::{Capability, Grant, split_token};
-use crate::keyring::{KeySelector, write_restricting_answer};
+use crate::keyring::{KeyPeriod, KeySelector, write_restricting_answer};
 use crate::record::{Query, RecordError};
 use crate::{ConfigError, Entropy, KeyId, NodeId, Now};
 
@@ -96,6 +99,8 @@ pub(crate) struct Distributor {
     profile: Profile,
     realm_key: KeyId,
     keys: GroupKeys,
+    /// `None` if the keys exist only in memory.
+    storage: Option<Storage>,
     pulls: BTreeMap<&'static str, u64>,
     restricted_pulls: BTreeMap<String, BTreeMap<&'static str, u64>>,
 }
@@ -114,12 +119,40 @@ impl Distributor {
             profile,
             realm_key,
             keys: GroupKeys::new(config.rotation.as_millis() as u64, config.max_groups),
+            storage: None,
             pulls: BTreeMap::new(),
             restricted_pulls: restricted
                 .map(|prefix| (prefix.clone(), BTreeMap::new()))
                 .collect(),
             config,
         })
+    }
+
+    /// Takes over the keys of an earlier run, and hands out only stored keys from now on.
+    pub(crate) fn use_store(&mut self, now: Now, stored: Option<&[u8]>) -> Result<(), ConfigError> {
+        self.storage = Some(Storage::default());
+        let owns = |prefix: &str| self.config.owns(prefix);
+        let restore = |bytes| self.keys.restore(now, bytes, self.config.realm, owns);
+        stored.map_or(Some(()), restore).ok_or(ConfigError {
+            setting: "stored",
+            must: "a whole snapshot of this realm and organisation",
+        })
+    }
+
+    /// Returns the keys if they have changed since the last stored snapshot.
+    pub(crate) fn unstored_keys(&self, service: ServiceId) -> Option<KeySnapshot> {
+        let revision = self.keys.revision();
+        (!self.storage.as_ref()?.has(revision)).then(|| KeySnapshot {
+            service,
+            revision,
+            bytes: self.keys.encode(self.config.realm),
+        })
+    }
+
+    /// Returns the answers that have waited for this snapshot.
+    pub(crate) fn handle_stored(&mut self, snapshot: &KeySnapshot) -> Vec<(RequestId, Secret)> {
+        let storage = self.storage.as_mut();
+        storage.map_or_else(Vec::new, |storage| storage.handle_stored(snapshot.revision))
     }
 
     /// Runs the checks that need no lookup. Returns the lookup to make, or the text of the refusal.
@@ -176,14 +209,16 @@ impl Distributor {
         }
     }
 
-    /// Completes a pull. Returns the encoded answer, or the text of the refusal.
+    /// Completes a pull. Returns the encoded answer, or the text of the refusal. Without either,
+    /// the answer waits for the store.
     pub(crate) fn handle_membership(
         &mut self,
         now: Now,
+        request: RequestId,
         pull: &AuthorizedPull,
         membership: Result<(), RecordError>,
         entropy: &mut Entropy,
-    ) -> Result<Zeroizing<Vec<u8>>, &'static str> {
+    ) -> Result<Option<Secret>, &'static str> {
         use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
         let prefix = &pull.prefix;
         let periods = match (membership, pull.which) {
@@ -200,14 +235,28 @@ impl Distributor {
             }
         };
         let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
+        let answer = self.encode_answer(prefix, &periods);
+        let revision = self.keys.revision_of(prefix, &periods);
+        let answer = match &mut self.storage {
+            Some(storage) if !storage.has(revision) => {
+                let held = storage.hold(revision, request, answer);
+                held.ok_or_else(|| self.count(prefix, NoDistributor.text()))?;
+                None
+            }
+            _ => Some(answer),
+        };
         self.count(prefix, pull.outcome);
+        Ok(answer)
+    }
+
+    fn encode_answer(&self, prefix: &str, periods: &[KeyPeriod]) -> Secret {
         let restriction = self.config.restriction(prefix);
         let policy = restriction.map_or(self.config.policy, |_| SealPolicy::Required);
         let restricted = self.config.refusing_below(prefix);
         let capacity = ANSWER_CAPACITY + config::encoded_len(restricted.iter().copied());
         let mut answer = Zeroizing::new(Vec::with_capacity(capacity));
-        write_restricting_answer(policy, prefix, &periods, &restricted, &mut *answer);
-        Ok(answer)
+        write_restricting_answer(policy, prefix, periods, &restricted, &mut *answer);
+        answer
     }
 
     /// Counts an outcome and returns it.

@@ -1,4 +1,6 @@
-//! The key periods of a distributor's groups. Keys are random, and exist only in memory.
+//! The key periods of a distributor's groups. Keys are random.
+
+mod snapshot;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -25,6 +27,8 @@ struct Period {
     start: WallMs,
     end: WallMs,
     created: Now,
+    /// The first revision of the keys that has this period.
+    revision: u64,
 }
 
 impl Period {
@@ -51,7 +55,13 @@ struct Group {
 
 impl Group {
     /// Creates the periods that are due, and returns how many of the newest ones to hand out.
-    fn rotate(&mut self, now: Now, rotation_ms: u64, entropy: &mut Entropy) -> usize {
+    fn rotate(
+        &mut self,
+        now: Now,
+        rotation_ms: u64,
+        revision: &mut u64,
+        entropy: &mut Entropy,
+    ) -> usize {
         let ahead_ms = rotation_ms / 3;
         let mut newest_first = self.periods.iter().rev();
         // The monotonic clock ends a period that the wall clock keeps stepping back into.
@@ -77,12 +87,14 @@ impl Group {
         if self.periods.len() == MAX_PERIODS {
             self.periods.pop_front();
         }
+        *revision += 1;
         self.periods.push_back(Period {
             id: draw(entropy),
             secret: Some(Box::new(Zeroizing::new(entropy.draw()))),
             start,
             end: start.saturating_add(rotation_ms),
             created: now,
+            revision: *revision,
         });
         1 + usize::from(now.wall < start)
     }
@@ -92,6 +104,8 @@ pub(super) struct GroupKeys {
     groups: BTreeMap<String, Group>,
     rotation_ms: u64,
     max_groups: usize,
+    /// Grows whenever a key is created or wiped.
+    revision: u64,
 }
 
 impl GroupKeys {
@@ -100,6 +114,7 @@ impl GroupKeys {
             groups: BTreeMap::new(),
             rotation_ms,
             max_groups,
+            revision: 0,
         }
     }
 
@@ -119,7 +134,7 @@ impl GroupKeys {
             creator: member,
             periods: VecDeque::new(),
         });
-        let count = group.rotate(now, self.rotation_ms, entropy);
+        let count = group.rotate(now, self.rotation_ms, &mut self.revision, entropy);
         let periods = group.periods.range(group.periods.len() - count..);
         let mut keys = Vec::with_capacity(MOST_PERIODS);
         keys.extend(periods.filter_map(|period| period.key(now)));
@@ -137,16 +152,32 @@ impl GroupKeys {
         prefix: &str,
         id: [u8; 8],
     ) -> Result<KeyPeriod, UnopenedReason> {
-        let group = self.groups.get(prefix);
-        let period = group.and_then(|group| group.periods.iter().find(|period| period.id == id));
-        period
+        self.find(prefix, &id)
             .ok_or(UnopenedReason::UnknownPeriod)?
             .key(now)
             .ok_or(UnopenedReason::PeriodExpired)
     }
 
+    fn find(&self, prefix: &str, id: &[u8; 8]) -> Option<&Period> {
+        let mut periods = self.groups.get(prefix)?.periods.iter();
+        periods.find(|period| period.id == *id)
+    }
+
+    pub(super) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The first revision that has all these keys.
+    pub(super) fn revision_of(&self, prefix: &str, keys: &[KeyPeriod]) -> u64 {
+        let periods = keys
+            .iter()
+            .filter_map(|key| self.find(prefix, key.key().id()));
+        periods.map(|period| period.revision).max().unwrap_or(0)
+    }
+
     /// Wipes expired keys. Their ids stay for one more rotation.
     pub(super) fn sweep(&mut self, now: Now) {
+        let before = self.keys();
         self.groups.retain(|_, group| {
             group.periods.retain_mut(|period| {
                 let expired_for = period.since_end(now).saturating_sub(OPENS_MS);
@@ -155,6 +186,7 @@ impl GroupKeys {
             });
             !group.periods.is_empty()
         });
+        self.revision += u64::from(self.keys() < before);
     }
 
     pub(super) fn len(&self) -> usize {

@@ -4,6 +4,7 @@ mod access;
 mod bursts;
 mod periods;
 mod restarts;
+mod storage;
 
 use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::distributor::{DistributorConfig, DistributorStatus};

@@ -1,11 +1,14 @@
 //! The handle of a running key distributor, for all drivers.
 
+#[cfg(feature = "files")]
+pub(crate) mod writer;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 
 use tidings::distributor::{DistributorConfig, DistributorStatus};
-use tidings::{Client, ConfigError, NodeId};
+use tidings::{Client, ConfigError, NodeId, Now};
 
 use crate::removed_file::HEADER;
 use crate::{ClientRef, RemovedFile, StateFileError};
@@ -20,6 +23,9 @@ pub struct Distributor {
     file: RemovedFile,
     /// The nodes that the file listed when it was last read.
     listed: BTreeSet<NodeId>,
+    /// Its writer ends when this is dropped.
+    #[cfg(feature = "files")]
+    store: Option<std::sync::Arc<crate::files::KeyStore>>,
 }
 
 impl Distributor {
@@ -32,15 +38,26 @@ impl Distributor {
         config: DistributorConfig,
         file: RemovedFile,
     ) -> Result<Self, DistributorError> {
+        Self::start_by(client, config, file, Client::start_distributor)
+    }
+
+    fn start_by(
+        client: ClientRef,
+        config: DistributorConfig,
+        file: RemovedFile,
+        start: impl FnOnce(&mut Client, Now, DistributorConfig) -> Result<(), ConfigError>,
+    ) -> Result<Self, DistributorError> {
         let listed = file.read()?;
         let config = config.removed(listed.iter().copied());
         client
-            .with(|client, now| client.start_distributor(now, config))
+            .with(|client, now| start(client, now, config))
             .map_err(DistributorError::Config)?;
         Ok(Self {
             client,
             file,
             listed,
+            #[cfg(feature = "files")]
+            store: None,
         })
     }
 
@@ -92,6 +109,9 @@ impl Distributor {
 
 impl Drop for Distributor {
     fn drop(&mut self) {
+        // The next call wakes the writer, which must then find the store gone.
+        #[cfg(feature = "files")]
+        drop(self.store.take());
         self.client.with(Client::stop_distributor);
     }
 }
@@ -108,6 +128,9 @@ pub enum DistributorError {
     NoHeader,
     /// The file cannot be read.
     Read(ErrorKind),
+    /// The key store cannot be read, or belongs to another distributor.
+    #[cfg(feature = "files")]
+    Store(crate::files::FileError),
     /// The file exceeds 16 MiB.
     TooLarge,
     /// The file cannot be locked or replaced.
@@ -127,6 +150,8 @@ impl fmt::Display for DistributorError {
                 "its first line is not {HEADER}; check that it is the right file, saved as UTF-8"
             ),
             Self::Read(kind) => write!(f, "{kind}; check the path and its permissions"),
+            #[cfg(feature = "files")]
+            Self::Store(error) => error.fmt(f),
             Self::TooLarge => {
                 f.write_str("it exceeds 16 MiB; delete the nodes whose grants have expired")
             }

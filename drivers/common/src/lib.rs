@@ -59,6 +59,9 @@ pub use connection_limits::{
 pub use counters::IoCounters;
 #[doc(hidden)]
 pub use deprecated::*;
+#[cfg(feature = "files")]
+#[doc(hidden)]
+pub use distributor::writer::KeyWriter;
 pub use distributor::{Distributor, DistributorError};
 pub use epoch::{EpochFile, EpochFileError};
 pub use error::{StartError, WaitError};

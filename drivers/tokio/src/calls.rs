@@ -52,6 +52,34 @@ impl Node {
     ) -> Result<Distributor, DistributorError> {
         Distributor::start(self.client_ref(), config, removed)
     }
+
+    /// Like [`start_distributor`](Self::start_distributor), with keys that outlast a restart
+    /// (feature `files`). No member gets a key before it is in the store. A write that fails is
+    /// logged, and repeated every second.
+    ///
+    /// # Errors
+    /// As for `start_distributor`, or the store's file cannot be used.
+    #[cfg(feature = "files")]
+    pub fn start_distributor_with_store(
+        &self,
+        config: DistributorConfig,
+        removed: RemovedFile,
+        store: crate::files::KeyStore,
+    ) -> Result<Distributor, DistributorError> {
+        let (distributor, writer) =
+            Distributor::start_with_store(self.client_ref(), config, removed, store)?;
+        let node = self.clone();
+        self.engine().runtime.spawn(async move {
+            while let Some(snapshot) = node.next(|client| writer.poll(client)).await.flatten() {
+                let writer = writer.clone();
+                let written = tokio::task::spawn_blocking(move || writer.write(&snapshot)).await;
+                if !matches!(written, Ok(Some(()))) {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        });
+        Ok(distributor)
+    }
 }
 
 /// A procedure that a node serves, also after it reconnects. Dropping the handle ends the service.

@@ -10,7 +10,9 @@ use super::purpose::{Purpose, Waiter};
 use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::client::groups::KeyPull;
 use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
-use crate::distributor::{self, Distributor, DistributorConfig, DistributorStatus, NotReady};
+use crate::distributor::{
+    self, Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady,
+};
 use crate::keyring::AnswerReader;
 use crate::record::{Found, Query, RecordError, Stored};
 use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
@@ -29,6 +31,52 @@ impl Client {
         now: Now,
         config: DistributorConfig,
     ) -> Result<(), ConfigError> {
+        self.host_distributor(now, config, |_, _| Ok(()))
+    }
+
+    /// Like [`start_distributor`](Self::start_distributor), with keys that outlast a restart.
+    /// `stored` is the last snapshot of an earlier run.
+    ///
+    /// The driver must store what [`unstored_keys`](Self::unstored_keys) returns. No member gets a
+    /// key before that.
+    ///
+    /// # Errors
+    /// As for `start_distributor`, or `stored` is no snapshot of this realm and organisation.
+    pub fn start_distributor_with_store(
+        &mut self,
+        now: Now,
+        config: DistributorConfig,
+        stored: Option<&[u8]>,
+    ) -> Result<(), ConfigError> {
+        self.host_distributor(now, config, |own, now| own.use_store(now, stored))
+    }
+
+    /// Returns the distributor's keys while its store lacks a new one, or still has an expired one.
+    /// No action announces that, so poll after each input while no write is in progress.
+    ///
+    /// Replace the previous snapshot atomically, and then call [`keys_stored`](Self::keys_stored).
+    pub fn unstored_keys(&self) -> Option<KeySnapshot> {
+        let (service, distributor) = self.distribution.hosted.as_ref()?;
+        distributor.unstored_keys(*service)
+    }
+
+    /// Confirms that a snapshot is stored durably, and sends the answers that have waited for it.
+    pub fn keys_stored(&mut self, now: Now, snapshot: &KeySnapshot) {
+        self.advance_clock(now);
+        if let Some(distributor) = self.distribution.behind(snapshot.service) {
+            for (request, answer) in distributor.handle_stored(snapshot) {
+                self.queue_reply(request, Response::Success(&answer));
+            }
+            self.update_calls();
+        }
+    }
+
+    fn host_distributor(
+        &mut self,
+        now: Now,
+        config: DistributorConfig,
+        prepare: impl FnOnce(&mut Distributor, Now) -> Result<(), ConfigError>,
+    ) -> Result<(), ConfigError> {
         const UNAVAILABLE: ConfigError = ConfigError {
             setting: "distributor",
             must: "the only one on an open node that has room for a service",
@@ -42,7 +90,9 @@ impl Client {
             return Err(UNAVAILABLE);
         }
         let (realm, procedure) = (config.realm, distributor::procedure(&config.org));
-        let distributor = Distributor::new(now, config, self.config.signer.0.profile(), realm_key)?;
+        let profile = self.config.signer.0.profile();
+        let mut distributor = Distributor::new(now, config, profile, realm_key)?;
+        prepare(&mut distributor, now)?;
         let service = self.serve(now, realm, &procedure).or(Err(UNAVAILABLE))?;
         self.distribution.hosted = Some((service, Box::new(distributor)));
         self.update_calls();
@@ -121,12 +171,14 @@ impl Client {
             Waiter::Membership(service, request, pull) => {
                 let answer = match self.distribution.behind(service) {
                     Some(own) => {
-                        own.handle_membership(self.now, &pull, found.map(drop), &mut self.entropy)
+                        let (now, entropy) = (self.now, &mut self.entropy);
+                        own.handle_membership(now, request, &pull, found.map(drop), entropy)
                     }
                     None => Err(UnopenedReason::NoDistributor.text()),
                 };
                 match answer {
-                    Ok(answer) => self.queue_reply(request, Response::Success(&answer)),
+                    Ok(Some(answer)) => self.queue_reply(request, Response::Success(&answer)),
+                    Ok(None) => None,
                     Err(refusal) => self.queue_reply(request, Response::Failure(refusal)),
                 };
             }

@@ -8,7 +8,8 @@ use clap::{Args, Subcommand};
 use tidings::distributor::{DistributorConfig, DistributorStatus, NotReady, Restriction};
 use tidings::record::RecordError;
 use tidings::{NodeId, RealmId};
-use tidings_tokio::{Distributor, DistributorError, RemovedFile, StaticResolver};
+use tidings_common::files::KeyStore;
+use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile, StaticResolver};
 use tokio::time::Instant;
 
 use crate::files::keyfile;
@@ -65,6 +66,10 @@ pub(crate) struct RunArgs {
     /// The file of removed nodes; created if missing [default: KEYFILE.removed]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
     removed: Option<PathBuf>,
+    /// Store the keys in this folder until they end, so that a restart loses none [default: only in
+    /// memory]
+    #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
+    data: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) node: NodeArgs,
 }
@@ -106,37 +111,88 @@ fn edit(args: &RemovalArgs, removed: bool) -> Result<(), Failure> {
 }
 
 async fn serve(args: &RunArgs) -> Result<(), Failure> {
-    let config = args.config()?;
-    let Some(key) = &args.node.key else {
-        return Err(Failure::usage(
-            "cannot distribute keys: a temporary key has no delegation. add --key FILE",
-        ));
-    };
-    let path = &args
-        .removed
-        .clone()
-        .unwrap_or_else(|| key.with_added_extension("removed"));
-    let node = node::start(&args.node, false, StaticResolver::new())?;
-    let file = RemovedFile::new(path);
-    if file.create().map_err(|error| failure(path, &error))? {
-        log(format_args!(
-            "created {} with no removed nodes",
-            path.display()
-        ));
-    }
-    let mut distributor = node
-        .start_distributor(config, file)
-        .map_err(|error| failure(path, &error))?;
-    keyfile::log_identity(node.id(), Some(key));
+    let (removed, data) = (args.removed.as_deref(), args.data.as_deref());
+    let mut service = Service::start(args.config()?, &args.node, removed, data)?;
+    keyfile::log_identity(service.node.id(), args.node.key.as_deref());
     let running = async {
-        node::connected(&node, &args.node).await?;
-        watch(&mut distributor, path).await;
+        node::connected(&service.node, &args.node).await?;
+        service.watch().await;
         Ok::<_, Failure>(())
     };
     Shutdown::cancels(running).await.transpose()?;
-    distributor.status().inspect(|status| log(counts(status)));
-    node::close(&node).await;
+    service.close().await;
     Ok(())
+}
+
+/// A running distributor with its node.
+pub(super) struct Service {
+    node: Node,
+    distributor: Distributor,
+    removed: PathBuf,
+}
+
+impl Service {
+    pub(super) fn start(
+        config: DistributorConfig,
+        args: &NodeArgs,
+        removed: Option<&Path>,
+        data: Option<&Path>,
+    ) -> Result<Self, Failure> {
+        let Some(key) = &args.key else {
+            return Err(Failure::usage(
+                "cannot distribute keys: a temporary key has no delegation. add --key FILE",
+            ));
+        };
+        let removed = removed.map_or_else(|| key.with_added_extension("removed"), Path::to_owned);
+        let store = data.map(KeyStore::open).transpose()?;
+        let node = node::start(args, false, StaticResolver::new())?;
+        let file = RemovedFile::new(&removed);
+        if file.create().map_err(|error| failure(&removed, &error))? {
+            log(format_args!(
+                "created {} with no removed nodes",
+                removed.display()
+            ));
+        }
+        let started = match store {
+            Some(store) => node.start_distributor_with_store(config, file, store),
+            None => node.start_distributor(config, file),
+        };
+        Ok(Self {
+            distributor: started.map_err(|error| failure(&removed, &error))?,
+            node,
+            removed,
+        })
+    }
+
+    /// Applies changes to the removed file, and logs each change of state.
+    pub(super) async fn watch(&mut self) {
+        let [mut removed, mut ready, mut counted] = [const { String::new() }; 3];
+        let mut counted_at = Instant::now();
+        loop {
+            let reloaded = self.distributor.reload();
+            let Some(status) = self.distributor.status() else {
+                return;
+            };
+            let line = match reloaded.map_err(|error| failure(&self.removed, &error)) {
+                Ok(()) => format!("removed nodes: {}", status.removed),
+                Err(failure) => format!("{failure}. the previous list still applies"),
+            };
+            log_change(&mut removed, line);
+            log_change(&mut ready, readiness(&status));
+            if counted_at.elapsed() >= COUNTS_INTERVAL {
+                counted_at = Instant::now();
+                log_change(&mut counted, counts(&status));
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Logs the counts, and closes the node.
+    pub(super) async fn close(self) {
+        let status = self.distributor.status();
+        status.inspect(|status| log(counts(status)));
+        node::close(&self.node).await;
+    }
 }
 
 impl RunArgs {
@@ -167,8 +223,10 @@ impl RunArgs {
 }
 
 fn failure(file: &Path, error: &DistributorError) -> Failure {
-    let DistributorError::Config(error) = error else {
-        return Failure::usage(format!("cannot use {}: {error}", file.display()));
+    let error = match error {
+        DistributorError::Config(error) => error,
+        DistributorError::Store(error) => return error.clone().into(),
+        other => return Failure::usage(format!("cannot use {}: {other}", file.display())),
     };
     let name = match error.setting {
         "org" => "the organisation".to_owned(),
@@ -179,29 +237,6 @@ fn failure(file: &Path, error: &DistributorError) -> Failure {
         "cannot distribute keys: {name} must be {}. correct it",
         error.must
     ))
-}
-
-/// Applies changes to the removed file, and logs each change of state.
-async fn watch(distributor: &mut Distributor, file: &Path) {
-    let [mut removed, mut ready, mut counted] = [const { String::new() }; 3];
-    let mut counted_at = Instant::now();
-    loop {
-        let reloaded = distributor.reload();
-        let Some(status) = distributor.status() else {
-            return;
-        };
-        let line = match reloaded {
-            Ok(()) => format!("removed nodes: {}", status.removed),
-            Err(error) => format!("{}. the previous list still applies", failure(file, &error)),
-        };
-        log_change(&mut removed, line);
-        log_change(&mut ready, readiness(&status));
-        if counted_at.elapsed() >= COUNTS_INTERVAL {
-            counted_at = Instant::now();
-            log_change(&mut counted, counts(&status));
-        }
-        tokio::time::sleep(CHECK_INTERVAL).await;
-    }
 }
 
 fn log_change(last: &mut String, line: String) {

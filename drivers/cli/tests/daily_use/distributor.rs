@@ -165,6 +165,44 @@ fn a_restricted_topic_is_published_only_through_its_own_group() {
 }
 
 #[test]
+fn stored_keys_outlast_a_kill_and_none_is_handed_out_unstored() {
+    let org = Org::new();
+    let site = &org.realm.site;
+    let distributor = org.distributor("--data keys").awaits("is ready");
+    org.distributor("--data keys")
+        .exits(2)
+        .logged("another run");
+    // A folder in the place of the temporary file makes every write fail.
+    let obstacle = site.folder.join("keys/periods.keys.new");
+    std::fs::create_dir(&obstacle).unwrap();
+    let publisher = org.member("alice", "pub demo/acme/a --wait 60s");
+    let publisher = publisher.awaits("waiting up to");
+    let distributor = distributor.awaits("no new key until it is stored");
+    assert!(!publisher.err().contains("sealed for"));
+    std::fs::remove_dir(&obstacle).unwrap();
+    let publisher = publisher.awaits("sealed for");
+    let stored = site.read("keys/periods.keys");
+
+    drop(distributor);
+    let distributor = org.distributor("--data keys").awaits("is ready");
+    let reader = org.member("alice", "sub demo/acme/a --from members --count 1");
+    let reader = reader.awaits("carried by");
+    publisher.feed("hello\n").exits(0);
+    assert_eq!(reader.exits(0).out(), "hello\n");
+    assert_eq!(site.read("keys/periods.keys"), stored);
+
+    drop(distributor);
+    org.start(0, "distributor run other --key keys.key --data keys")
+        .exits(2)
+        .logged("another realm or organisation");
+    let mut damaged = stored.into_bytes();
+    let key = damaged.len() - 120;
+    damaged[key] = if damaged[key] == b'0' { b'1' } else { b'0' };
+    site.write("keys/periods.keys", damaged);
+    org.distributor("--data keys").exits(2).logged("damaged");
+}
+
+#[test]
 fn the_removed_file_keeps_comments_and_is_never_read_in_part() {
     let (realm, node) = (Realm::new(), "ab".repeat(32));
     let edit = |code, verb| realm.run(code, &format!("distributor {verb} list {node}"));

@@ -1,0 +1,69 @@
+//! Holds back answers until the driver has stored their keys.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use zeroize::Zeroizing;
+
+use crate::call::{RequestId, ServiceId};
+
+/// The most answers that wait. Further pulls are refused until the store has caught up.
+const MAX_HELD: usize = 1024;
+
+/// An encoded answer, or an encoded snapshot.
+pub(crate) type Secret = Zeroizing<Vec<u8>>;
+
+/// All keys of a distributor, for its driver to store.
+///
+/// The bytes are secret. They are wiped on drop, and hidden from `Debug` output.
+pub struct KeySnapshot {
+    pub(crate) service: ServiceId,
+    /// The number of changes that it includes.
+    pub(super) revision: u64,
+    pub(super) bytes: Secret,
+}
+
+impl KeySnapshot {
+    /// The bytes to store. Every later release accepts them.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl fmt::Debug for KeySnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeySnapshot").finish_non_exhaustive()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Storage {
+    /// The revision of the last stored snapshot.
+    stored: u64,
+    /// Each answer with the revision that it waits for.
+    held: Vec<(u64, RequestId, Secret)>,
+}
+
+impl Storage {
+    pub(super) fn has(&self, revision: u64) -> bool {
+        revision <= self.stored
+    }
+
+    /// Returns `None` if there is no room.
+    pub(super) fn hold(&mut self, revision: u64, request: RequestId, answer: Secret) -> Option<()> {
+        (self.held.len() < MAX_HELD).then(|| self.held.push((revision, request, answer)))
+    }
+
+    /// Returns the answers that a stored snapshot releases.
+    pub(super) fn handle_stored(&mut self, revision: u64) -> Vec<(RequestId, Secret)> {
+        self.stored = self.stored.max(revision);
+        let released = self.held.extract_if(.., |held| held.0 <= revision);
+        released.map(|held| (held.1, held.2)).collect()
+    }
+}
+
+impl fmt::Debug for Storage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Storage").finish_non_exhaustive()
+    }
+}

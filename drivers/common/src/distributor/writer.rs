@@ -1,0 +1,63 @@
+//! Starts a distributor on a key store, and writes its snapshots.
+
+use std::sync::{Arc, Weak};
+
+use tidings::Client;
+use tidings::distributor::{DistributorConfig, KeySnapshot};
+
+use super::{Distributor, DistributorError};
+use crate::files::KeyStore;
+use crate::{ClientRef, RemovedFile};
+
+impl Distributor {
+    /// Starts a distributor for a driver, which must then run the writer.
+    #[doc(hidden)]
+    pub fn start_with_store(
+        client: ClientRef,
+        config: DistributorConfig,
+        file: RemovedFile,
+        store: KeyStore,
+    ) -> Result<(Self, KeyWriter), DistributorError> {
+        let stored = store.load().map_err(DistributorError::Store)?;
+        let stored = stored.as_deref().map(Vec::as_slice);
+        let started = Self::start_by(client.clone(), config, file, |client, now, config| {
+            client.start_distributor_with_store(now, config, stored)
+        });
+        let mut distributor = started.map_err(|error| match error {
+            DistributorError::Config(error) if error.setting == "stored" => {
+                DistributorError::Store(store.refuse("it is of another realm or organisation"))
+            }
+            other => other,
+        })?;
+        let store = Arc::downgrade(distributor.store.insert(Arc::new(store)));
+        Ok((distributor, KeyWriter { client, store }))
+    }
+}
+
+/// Carries a distributor's snapshots to its store.
+#[derive(Clone, Debug)]
+pub struct KeyWriter {
+    client: ClientRef,
+    store: Weak<KeyStore>,
+}
+
+impl KeyWriter {
+    /// Returns the next snapshot to write, or `Some(None)` once the distributor has stopped.
+    pub fn poll(&self, client: &Client) -> Option<Option<KeySnapshot>> {
+        match self.store.strong_count() {
+            0 => Some(None),
+            _ => client.unstored_keys().map(Some),
+        }
+    }
+
+    /// Blocks until a snapshot is on disk, and confirms it. Logs a failure, and returns `None`.
+    pub fn write(&self, snapshot: &KeySnapshot) -> Option<()> {
+        if let Err(error) = self.store.upgrade()?.save(snapshot.as_bytes()) {
+            tracing::warn!(target: "tidings", "members get no new key until it is stored: {error}");
+            return None;
+        }
+        self.client
+            .with(|client, now| client.keys_stored(now, snapshot));
+        Some(())
+    }
+}

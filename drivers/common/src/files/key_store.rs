@@ -1,0 +1,99 @@
+//! The file in which a distributor keeps its keys.
+//!
+//! It is one line: `tidings-periods-v1`, a space, and in hex a snapshot followed by its SHA-256.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use crate::formats::FileError;
+use crate::formats::secret::{hex, read_secret, write_new};
+use crate::{StateFile, StateFileLock};
+
+const NAME: &str = "periods.keys";
+const HEAD: &str = "tidings-periods-v1";
+const MAX_BYTES: u64 = 2 << 30;
+
+/// A distributor's keys on disk, as in `tidings distributor run --data`.
+///
+/// The file is `periods.keys`. On Unix it has mode 0600. Whoever can read it can open the
+/// organisation's sealed publications.
+#[derive(Debug)]
+pub struct KeyStore {
+    path: PathBuf,
+    _lock: StateFileLock,
+}
+
+impl KeyStore {
+    /// Creates the folder if it is missing, and locks the file for this run.
+    ///
+    /// # Errors
+    /// The folder is not writable, or another distributor uses it.
+    pub fn open(folder: impl AsRef<Path>) -> Result<Self, FileError> {
+        let path = folder.as_ref().join(NAME);
+        let lock = || {
+            fs::create_dir_all(folder)?;
+            StateFile::new(&path)?.try_lock()
+        };
+        let store = Self {
+            _lock: lock().map_err(|error| unusable(&path, error))?,
+            path,
+        };
+        // A crash may have left keys there, which nothing else would erase.
+        fs::remove_file(store.temporary()).ok();
+        Ok(store)
+    }
+
+    /// Reads the last snapshot, if there is one.
+    pub(crate) fn load(&self) -> Result<Option<Zeroizing<Vec<u8>>>, FileError> {
+        if matches!(self.path.try_exists(), Ok(false)) {
+            return Ok(None);
+        }
+        let text = read_secret(&self.path, "periods", "distributor run --data", MAX_BYTES)?;
+        let snapshot = decode(&text).map(Some);
+        snapshot.ok_or_else(|| self.refuse("it is damaged, or from a newer release"))
+    }
+
+    /// Replaces the snapshot, and waits until it is on disk.
+    pub(crate) fn save(&self, snapshot: &[u8]) -> Result<(), FileError> {
+        let (digits, digest) = (hex(snapshot), hex(&Sha256::digest(snapshot)));
+        let line = Zeroizing::new([HEAD, " ", &digits, &digest, "\n"].concat());
+        let temporary = self.temporary();
+        fs::remove_file(&temporary).ok();
+        write_new(&temporary, "periods", &line)?;
+        let replace = || {
+            fs::rename(&temporary, &self.path)?;
+            #[cfg(unix)]
+            fs::File::open(self.path.with_file_name("."))?.sync_all()?;
+            Ok(())
+        };
+        replace().map_err(|error: crate::StateFileError| unusable(&self.path, error))
+    }
+
+    /// The error for a file whose content cannot be used.
+    pub(crate) fn refuse(&self, why: &str) -> FileError {
+        let next = "move it away to start with new keys; facts under the old ones then stay sealed";
+        unusable(&self.path, format_args!("{why}. {next}"))
+    }
+
+    fn temporary(&self) -> PathBuf {
+        self.path.with_added_extension("new")
+    }
+}
+
+fn decode(text: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let digits = text.trim().strip_prefix(HEAD)?;
+    let digits = digits.strip_prefix(char::is_whitespace)?.trim_start();
+    let mut bytes = Zeroizing::new(vec![0; digits.len() / 2]);
+    base16ct::mixed::decode(digits, &mut bytes).ok()?;
+    let (snapshot, digest) = bytes.split_last_chunk::<32>()?;
+    let length = (Sha256::digest(snapshot)[..] == digest[..]).then_some(snapshot.len())?;
+    bytes.truncate(length);
+    Some(bytes)
+}
+
+fn unusable(file: &Path, why: impl std::fmt::Display) -> FileError {
+    FileError::new(format!("cannot use {}: {why}", file.display()))
+}
