@@ -67,7 +67,7 @@ pub fn config_error(file: &Path, faults: &[Fault]) -> FileError {
 }
 
 /// Quotes a TOML string.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
     for c in text.chars() {
