@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use commands::cli::{self, Command};
 use commands::{
-    bench, config, conformance, demo, distributor, explain, group, manual, membership, publish,
-    station, subscribe, top, verify,
+    bench, config, conformance, demo, distributor, explain, group, invite, manual, membership,
+    publish, station, subscribe, top, up, verify,
 };
 use files::keyfile;
 use terminal::exit::{self, Exit, Failure};
@@ -51,6 +51,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Explain { code } => explain::run(code.as_deref()),
         Command::Group(command) => group::run(command),
         Command::Id { file } => exit::print(&format!("{}\n", keyfile::load(&file)?.node_id())),
+        Command::Invite(args) => block_on(invite::run(args)),
         Command::Keygen { file } => {
             let key = keyfile::generate(&file)?;
             exit::print(&format!("{}\n", key.node_id()))
@@ -63,6 +64,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Station(args) => block_on(station::run(args)),
         Command::Sub(args) => block_on(subscribe::run(args)),
         Command::Top(args) => block_on(top::run(args)),
+        Command::Up(args) => block_on(up::run(args)),
         Command::Verify(args) => verify::run(&args),
     }
 }

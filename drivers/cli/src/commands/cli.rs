@@ -11,11 +11,13 @@ use super::conformance::ConformanceArgs;
 use super::demo::args::DemoArgs;
 use super::distributor::DistributorCommand;
 use super::group::GroupCommand;
+use super::invite::InviteArgs;
 use super::membership::{OrgCommand, RealmCommand, RecordCommand};
 use super::publish::args::PubArgs;
 use super::station::StationArgs;
 use super::subscribe::args::SubArgs;
 use super::top::TopArgs;
+use super::up::UpArgs;
 use super::verify::VerifyArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -72,6 +74,8 @@ pub(crate) enum Command {
         #[arg(value_parser = parse::path_flag())]
         file: PathBuf,
     },
+    /// Admit a member to the realm of tidings up and write its files, or revoke one
+    Invite(InviteArgs),
     /// Create a secret key in FILE and its epoch file FILE.epoch; keep the two together
     Keygen {
         /// The key file to create; an existing file is never overwritten
@@ -101,6 +105,8 @@ pub(crate) enum Command {
     Sub(SubArgs),
     /// Show the links, peers, topics, rates and lag of a station, live
     Top(TopArgs),
+    /// Run a private realm from one folder until Ctrl-C: a station, the renewal and a distributor
+    Up(UpArgs),
     /// Check the signatures and the completeness of a file from sub --json --signed
     Verify(VerifyArgs),
 }
@@ -108,7 +114,7 @@ pub(crate) enum Command {
 impl Command {
     /// Whether this subcommand runs unattended, so that it logs warnings by default.
     fn is_service(&self) -> bool {
-        matches!(self, Self::Distributor(_) | Self::Station(_))
+        matches!(self, Self::Distributor(_) | Self::Station(_) | Self::Up(_))
     }
 
     /// The node options, if this subcommand runs a node.

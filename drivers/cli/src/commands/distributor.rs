@@ -116,7 +116,7 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
     keyfile::log_identity(service.node.id(), args.node.key.as_deref());
     let running = async {
         node::connected(&service.node, &args.node).await?;
-        service.watch().await;
+        service.watch(|| {}).await;
         Ok::<_, Failure>(())
     };
     Shutdown::cancels(running).await.transpose()?;
@@ -164,8 +164,9 @@ impl Service {
         })
     }
 
-    /// Applies changes to the removed file, and logs each change of state.
-    pub(super) async fn watch(&mut self) {
+    /// Applies changes to the removed file, and logs each change of state. Calls `on_ready` after
+    /// each check that finds the distributor ready.
+    pub(super) async fn watch(&mut self, mut on_ready: impl FnMut()) {
         let [mut removed, mut ready, mut counted] = [const { String::new() }; 3];
         let mut counted_at = Instant::now();
         loop {
@@ -179,6 +180,9 @@ impl Service {
             };
             log_change(&mut removed, line);
             log_change(&mut ready, readiness(&status));
+            if status.ready.is_ok() {
+                on_ready();
+            }
             if counted_at.elapsed() >= COUNTS_INTERVAL {
                 counted_at = Instant::now();
                 log_change(&mut counted, counts(&status));

@@ -9,13 +9,18 @@ mod lapses;
 mod renew;
 mod stations;
 
-use tidings::WallMs;
+use std::path::PathBuf;
+use std::time::Duration;
+
 use tidings::grant::{Capability, Grant};
 use tidings::record::{Statement, Subject};
+use tidings::{NodeId, WallMs};
 
-use self::args::GrantArgs;
+use self::args::{DeliveryArgs, GrantArgs};
 pub(crate) use self::args::{OrgCommand, RealmCommand, RecordCommand};
-use self::issuer::Issuer;
+pub(crate) use self::issue::save;
+pub(crate) use self::issuer::Issuer;
+pub(crate) use self::renew::{Renewal, is_too_old};
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -101,6 +106,15 @@ pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     }
 }
 
+/// Issues a renewable statement, and sends it to the stations of a configuration file.
+pub(crate) async fn send(
+    issuer: &Issuer,
+    statement: Statement,
+    config: PathBuf,
+) -> Result<Exit, Failure> {
+    issue::run(issuer, vec![statement], None, DeliveryArgs::to(config)).await
+}
+
 fn print_id(issuer: &Issuer) -> Result<Exit, Failure> {
     print(&format!("{}\n", issuer.public_name()))
 }
@@ -110,9 +124,19 @@ fn print_grant(
     capability: Capability<'_>,
     args: &GrantArgs,
 ) -> Result<Exit, Failure> {
+    print(&grant(issuer, capability, args.node, args.life)?)
+}
+
+/// Signs and lists a grant, and returns the content of its file.
+pub(crate) fn grant(
+    issuer: &Issuer,
+    capability: Capability<'_>,
+    node: NodeId,
+    life: Duration,
+) -> Result<String, Failure> {
     let now = WallMs::new(format::now());
-    let end = now.saturating_add(args.life.as_millis() as u64);
-    let grant = Grant::new(issuer.realm(), capability, args.node, now, end).sign(&issuer.key);
+    let end = now.saturating_add(life.as_millis() as u64);
+    let grant = Grant::new(issuer.realm(), capability, node, now, end).sign(&issuer.key);
     let grant = grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))?;
     if let Err(failure) = issuer.remember_grant(&grant) {
         log(format_args!(
@@ -120,9 +144,8 @@ fn print_grant(
         ));
     }
     log(format_args!(
-        "granted to {} until {}",
-        args.node,
+        "granted to {node} until {}",
         format::utc(end.as_millis())
     ));
-    print(&signedfile::line(signedfile::GRANT, &grant))
+    Ok(signedfile::line(signedfile::GRANT, &grant))
 }

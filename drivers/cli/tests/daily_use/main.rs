@@ -20,3 +20,4 @@ mod rules;
 mod signals;
 mod site;
 mod streams;
+mod up;

@@ -216,6 +216,18 @@ pub(crate) struct DeliveryArgs {
     pub(super) to: StationsArgs,
 }
 
+impl DeliveryArgs {
+    /// Sends to the stations of a configuration file.
+    pub(super) fn to(config: PathBuf) -> Self {
+        let to = StationsArgs {
+            config: Some(config),
+            stations: Vec::new(),
+            wait: None,
+        };
+        Self { offline: false, to }
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct StationsArgs {
     /// Read settings from the [node] table of this file; flags take precedence

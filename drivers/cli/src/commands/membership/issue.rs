@@ -67,6 +67,11 @@ pub(super) async fn run(
     Ok(exit.max(check_saved(saved)))
 }
 
+/// Lists a renewable statement, and leaves it to the renewal to send it.
+pub(crate) fn save(issuer: &Issuer, statement: Statement) -> Result<(), Failure> {
+    issuer.remember(&sign_all(issuer, vec![statement], None)?)
+}
+
 /// Logs that issued records are missing from the key's list, and returns the exit code.
 fn check_saved(saved: Result<(), Failure>) -> Exit {
     let Err(failure) = saved else {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings::crypto::{Profile, SecretKey};
 use tidings::grant::Grant;
-use tidings::record::{Record, RecordDraft, RecordKey, key_id};
-use tidings::{RealmId, WallMs};
+use tidings::record::{Record, RecordDraft, RecordKey, Subject, key_id};
+use tidings::{KeyId, RealmId, WallMs};
 use tidings_common::{StateFile, StateFileError};
 
 use crate::files::{keyfile, textfile};
@@ -54,7 +54,7 @@ pub(super) struct Issued {
 }
 
 #[derive(Debug)]
-pub(super) struct Issuer {
+pub(crate) struct Issuer {
     pub(super) key: SecretKey,
     realm_name: String,
     /// `None` for a realm's key.
@@ -64,7 +64,7 @@ pub(super) struct Issuer {
 
 impl Issuer {
     /// Creates an empty list, and the key unless it exists.
-    pub(super) fn create(
+    pub(crate) fn create(
         file: &Path,
         realm_name: String,
         org: Option<String>,
@@ -90,7 +90,7 @@ impl Issuer {
         Ok(issuer)
     }
 
-    pub(super) fn open(file: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open(file: &Path) -> Result<Self, Failure> {
         let list = file.with_added_extension("records");
         if !list.exists() {
             let why = format!(
@@ -114,7 +114,7 @@ impl Issuer {
         })
     }
 
-    pub(super) fn open_realm(file: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open_realm(file: &Path) -> Result<Self, Failure> {
         let issuer = Self::open(file)?;
         match issuer.org {
             None => Ok(issuer),
@@ -126,7 +126,7 @@ impl Issuer {
     }
 
     /// Also returns the organisation's name.
-    pub(super) fn open_org(file: &Path) -> Result<(Self, String), Failure> {
+    pub(crate) fn open_org(file: &Path) -> Result<(Self, String), Failure> {
         let issuer = Self::open(file)?;
         match issuer.org.clone() {
             Some(org) => Ok((issuer, org)),
@@ -137,12 +137,17 @@ impl Issuer {
         }
     }
 
-    pub(super) fn realm(&self) -> RealmId {
+    pub(crate) fn realm(&self) -> RealmId {
         RealmId::of_name(&self.realm_name)
     }
 
+    /// The realm and the id of this key.
+    pub(crate) fn trust(&self) -> (RealmId, KeyId) {
+        (self.realm(), key_id(&self.key))
+    }
+
     /// `REALM=KEYID` or `org:NAME=KEYID`.
-    pub(super) fn public_name(&self) -> String {
+    pub(crate) fn public_name(&self) -> String {
         let key = key_id(&self.key);
         match &self.org {
             Some(org) => format!("org:{org}={key}"),
@@ -173,6 +178,17 @@ impl Issuer {
             merge(&mut all, Issued { record, renew });
         }
         Ok(all)
+    }
+
+    /// The latest record about a subject.
+    pub(crate) fn listed(&self, subject: &Subject) -> Result<Option<Record>, Failure> {
+        let key = subject.key(self.realm(), key_id(&self.key));
+        Ok(self.issued()?.remove(&key).map(|issued| issued.record))
+    }
+
+    pub(crate) fn tombstones(&self) -> Result<Vec<Record>, Failure> {
+        let records = self.issued()?.into_values().map(|issued| issued.record);
+        Ok(records.filter(Record::is_tombstone).collect())
     }
 
     /// Adds the records that supersede the listed ones, and drops those that no station retains.

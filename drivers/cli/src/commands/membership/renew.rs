@@ -1,6 +1,9 @@
 //! `tidings record renew`: extends short-lived records, and restores any that a station has lost.
 
+use std::time::Duration;
+
 use tidings::WallMs;
+use tidings::record::Record;
 
 use super::args::RenewArgs;
 use super::inspect;
@@ -8,6 +11,7 @@ use super::issuer::{Issued, Issuer};
 use super::lapses::Lapses;
 use super::stations::Stations;
 use crate::commands::monitor::Monitor;
+use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
@@ -19,23 +23,15 @@ const MAX_AGE_MS: i64 = 30 * 86_400_000;
 
 pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let issuers = args.files.iter().map(|file| Issuer::open(file));
-    let mut issuers = issuers.collect::<Result<Vec<_>, _>>()?;
-    // A station needs an organisation's directory before its delegations.
-    issuers.sort_by_key(|issuer| issuer.org.is_some());
-    let stations = Stations::start(args.stations.load()?)?;
-    let mut lapses = Lapses::new(args.every);
+    let issuers = issuers.collect::<Result<Vec<_>, _>>()?;
+    let mut renewal = Renewal::start(issuers, args.stations.load()?, args.every)?;
     if let Some(address) = args.metrics {
-        Monitor::bind(address)?.start(lapses.metrics());
+        Monitor::bind(address)?.start(renewal.lapses.metrics());
     }
     let rounds = Shutdown::cancels(async {
-        let mut verbose = true;
-        loop {
-            lapses.check(&issuers);
-            let exit = round(&issuers, &stations, verbose).await;
-            let Some(every) = args.every else { break exit };
-            tokio::time::sleep(every).await;
-            verbose = exit != Exit::Done;
-        }
+        let exit = renewal.round().await;
+        renewal.repeat().await;
+        exit
     });
     let on_signal = if args.every.is_some() {
         Exit::Done
@@ -43,28 +39,74 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
         Exit::NoStation
     };
     let exit = rounds.await.unwrap_or(on_signal);
-    node::close(&stations.node).await;
+    renewal.close().await;
     Ok(exit)
 }
 
-/// Serves each issuer once. Unless `verbose` is set, it logs only changes and failures.
-async fn round(issuers: &[Issuer], stations: &Stations, verbose: bool) -> Exit {
-    let report = |failure: Failure| {
-        log(&failure);
-        failure.exit
-    };
-    if let Err(failure) = stations.reconnect().await {
-        return report(failure);
+/// The renewal of some keys' records, with its node.
+pub(crate) struct Renewal {
+    issuers: Vec<Issuer>,
+    stations: Stations,
+    lapses: Lapses,
+    every: Option<Duration>,
+    /// Whether the next round also logs that nothing has changed.
+    verbose: bool,
+}
+
+impl Renewal {
+    pub(crate) fn start(
+        mut issuers: Vec<Issuer>,
+        node: NodeArgs,
+        every: Option<Duration>,
+    ) -> Result<Self, Failure> {
+        // A station needs an organisation's directory before its delegations.
+        issuers.sort_by_key(|issuer| issuer.org.is_some());
+        Ok(Self {
+            issuers,
+            stations: Stations::start(node)?,
+            lapses: Lapses::new(every),
+            every,
+            verbose: true,
+        })
     }
-    let mut exit = Exit::Done;
-    for issuer in issuers {
-        exit = exit.max(
-            renew(issuer, stations, verbose)
-                .await
-                .unwrap_or_else(report),
-        );
+
+    /// Runs a round after each interval. Without an interval, it returns at once.
+    pub(crate) async fn repeat(&mut self) {
+        while let Some(every) = self.every {
+            tokio::time::sleep(every).await;
+            self.round().await;
+        }
     }
-    exit
+
+    /// Serves each issuer once, and logs every failure.
+    pub(crate) async fn round(&mut self) -> Exit {
+        self.lapses.check(&self.issuers);
+        let report = |failure: Failure| {
+            log(&failure);
+            failure.exit
+        };
+        let mut exit = Exit::Done;
+        match self.stations.reconnect().await {
+            Ok(()) => {
+                for issuer in &self.issuers {
+                    let renewed = renew(issuer, &self.stations, self.verbose).await;
+                    exit = exit.max(renewed.unwrap_or_else(report));
+                }
+            }
+            Err(failure) => exit = report(failure),
+        }
+        self.verbose = exit != Exit::Done;
+        exit
+    }
+
+    pub(crate) async fn close(self) {
+        node::close(&self.stations.node).await;
+    }
+}
+
+/// Whether a record must be issued again, because no renewal extends it any more.
+pub(crate) fn is_too_old(record: &Record) -> bool {
+    WallMs::new(format::now()).since(record.issued_at()) >= MAX_AGE_MS
 }
 
 async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Exit, Failure> {
@@ -72,7 +114,7 @@ async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Ex
     let (mut exit, mut current) = (Exit::Done, Vec::new());
     for Issued { mut record, renew } in issuer.issued()?.into_values() {
         let age = now.since(record.issued_at());
-        if renew && age >= MAX_AGE_MS {
+        if renew && is_too_old(&record) {
             let name = inspect::name(&record.statement().subject());
             log(format_args!(
                 "cannot renew {name}: its record is over 30 days old. issue it again, or revoke it"

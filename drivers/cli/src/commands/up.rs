@@ -1,0 +1,167 @@
+//! `tidings up`: runs the station, the renewal and the distributor of one folder.
+
+pub(super) mod folder;
+mod setup;
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use tidings::distributor::DistributorConfig;
+use tidings::{RecordWrites, topic};
+use tidings_common::{ListenAddress, RecordStore};
+use tidings_tokio::StationServer;
+
+use self::folder::{Folder, Realm};
+use super::distributor::Service;
+use super::membership::Renewal;
+use super::station::{RunningStation, StationArgs};
+use crate::settings::config::Config;
+use crate::settings::node_args::NodeArgs;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+use crate::values::{parse, realm};
+
+const RENEW_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("config", |arg| arg.hide(true)),
+    mut_arg("reload", |arg| arg.help("On SIGHUP, read peers, trust, admission and permissions from DIR/station.toml again")),
+    mut_arg("listen", |arg| arg.help("Where to listen, in this run and later ones: tls://HOST:PORT, or tcp://HOST:PORT for this host only [default: tcp://127.0.0.1:7400]")),
+    mut_arg("key", |arg| arg.help("The station's key file [default: DIR/station.key]")),
+    mut_arg("admit", |arg| arg.help("Who may subscribe and publish in a realm, or in all others; repeatable [default: members in the group's realm, and none elsewhere]"))
+)]
+pub(crate) struct UpArgs {
+    /// The folder for keys, settings and data; created if missing
+    #[arg(value_parser = parse::path_flag())]
+    dir: PathBuf,
+    /// The sealed group, as REALM/ORGANISATION, such as demo/acme; only a new folder needs it
+    #[arg(long, value_name = "PREFIX", value_parser = parse_group)]
+    group: Option<String>,
+    #[command(flatten)]
+    station: StationArgs,
+}
+
+/// Runs `tidings up`.
+pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
+    let (folder, mut flags) = (Folder::new(args.dir), args.station);
+    let config = folder.station_file();
+    if flags.config.replace(config.clone()).is_some() {
+        return Err(Failure::usage(format!(
+            "cannot use --config: up reads {}. put the settings there",
+            config.display()
+        )));
+    }
+    let (realm, _lock) = setup::prepare(&folder, args.group.as_deref())?;
+    let saved = Config::load_or_default(Some(&config))?.station.listen;
+    let saved = saved.and_then(|listen| ListenAddress::parse(&listen).ok());
+    if let (Some(listen), Some(saved)) = (&mut flags.listen, saved) {
+        keep_port(listen, saved.socket.port());
+    }
+    store_revocations(&realm, &flags)?;
+
+    let Some(station) = RunningStation::start(flags).await? else {
+        return Ok(Exit::Done);
+    };
+    let server = station.server();
+    let listen = server.address().replace(&format!("{}@", server.id()), "");
+    if ListenAddress::parse(&listen).ok() != saved {
+        setup::save_listen(&folder, &listen)?;
+    }
+    setup::save_address(&folder, &realm, &local_address(server))?;
+    let mut result = Ok(());
+    let services = async { result = run_services(&folder, realm, &listen).await };
+    station.serve(services).await;
+    result.map(|()| Exit::Done)
+}
+
+/// Runs the renewal and the distributor until a signal.
+async fn run_services(folder: &Folder, realm: Realm, listen: &str) -> Result<(), Failure> {
+    let config = DistributorConfig::new(realm.issuer.realm(), realm.org());
+    let mut greeting = Some(greeting(folder, &realm, listen));
+    let node = |key| {
+        let mut args = NodeArgs {
+            config: Some(folder.operator_file()),
+            key,
+            ..NodeArgs::default()
+        };
+        args.apply_config().map(|()| args)
+    };
+    let issuers = vec![realm.issuer, realm.org_issuer];
+    let mut renewal = Renewal::start(issuers, node(None)?, Some(RENEW_EVERY))?;
+    // The distributor needs its delegation at the station.
+    Shutdown::cancels(renewal.round()).await;
+    let (node, data) = (node(Some(folder.distributor_key()))?, folder.data());
+    let mut distributor = Service::start(config, &node, None, Some(&data))?;
+    // The services keep running if standard output is closed.
+    let greet = || drop(greeting.take().map(|text| print(&text)));
+    Shutdown::cancels(async { tokio::join!(renewal.repeat(), distributor.watch(greet)) }).await;
+    tokio::join!(renewal.close(), distributor.close());
+    Ok(())
+}
+
+fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
+    format!(
+        "listening on {listen}\ngroup {} is ready\nCtrl-C stops it. in another terminal:\n\n  \
+         {} invite {folder} NAME\n\n",
+        realm.group,
+        format::program(),
+    )
+}
+
+/// Replaces port 0 with the port of the last run, which the members' files name.
+fn keep_port(listen: &mut String, port: u16) {
+    if let Some(host) = listen.trim().strip_suffix(":0") {
+        *listen = format!("{host}:{port}");
+    }
+}
+
+/// Stores the tombstones that were issued while the station was stopped. It would otherwise serve
+/// those members until the first renewal.
+fn store_revocations(realm: &Realm, flags: &StationArgs) -> Result<(), Failure> {
+    let mut writes = RecordWrites::default();
+    writes.put = realm.issuer.tombstones()?;
+    writes.put.extend(realm.org_issuer.tombstones()?);
+    let data = flags.clone().into_settings()?.admission.data;
+    // The station's start explains a store that does not open.
+    if let Some(data) = data.filter(|_| !writes.put.is_empty())
+        && let Ok(mut store) = RecordStore::open(&data)
+        && store.write(&writes).is_err()
+    {
+        log("warning: revocations take effect only with the first renewal");
+    }
+    Ok(())
+}
+
+/// The address at which this host reaches the station.
+fn local_address(server: &StationServer) -> String {
+    let bound = server.local_addr();
+    let ip = match bound {
+        _ if !bound.ip().is_unspecified() => return server.address(),
+        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    let local = SocketAddr::new(ip, bound.port()).to_string();
+    server.address().replace(&bound.to_string(), &local)
+}
+
+/// The first two segments also appear in rules such as `REALM=members`.
+fn parse_group(text: &str) -> Result<String, String> {
+    let group = parse::prefix(text)?;
+    let mut segments = group.split('/');
+    let (Some(name), Some(org)) = (segments.next(), segments.next()) else {
+        return Err(format!("add an organisation, as in {group}/acme"));
+    };
+    realm::parse(name)?;
+    if topic::is_system(&group) || group.contains(|c: char| c.is_whitespace() || ",=".contains(c)) {
+        return Err("write it without a leading _, spaces, commas and =".into());
+    }
+    if org.len() > 255 || topic::check_filter(&format!("{group}/**")).is_err() {
+        return Err("it leaves no room for topics. choose a shorter one".into());
+    }
+    Ok(group)
+}

@@ -1,0 +1,132 @@
+//! The files in the folder of `tidings up`.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use tidings_common::files::NodeConfig;
+use tidings_common::{StateFile, StateFileError};
+
+use crate::commands::membership::Issuer;
+use crate::files::tomlfile::quoted;
+use crate::terminal::exit::Failure;
+
+#[derive(Debug)]
+pub(crate) struct Folder(PathBuf);
+
+/// The keys of a folder, and the group that they serve.
+#[derive(Debug)]
+pub(crate) struct Realm {
+    pub(crate) group: String,
+    pub(crate) issuer: Issuer,
+    pub(crate) org_issuer: Issuer,
+}
+
+impl Folder {
+    pub(crate) fn new(path: PathBuf) -> Self {
+        Self(path)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// The `[node]` table with the group, the realm's key and the station's address. `up` writes
+    /// the group first, the key once all keys exist, and the address once it listens.
+    pub(crate) fn operator_file(&self) -> PathBuf {
+        self.0.join("operator.toml")
+    }
+
+    pub(super) fn station_file(&self) -> PathBuf {
+        self.0.join("station.toml")
+    }
+
+    pub(super) fn realm_key(&self) -> PathBuf {
+        self.0.join("realm.key")
+    }
+
+    pub(super) fn org_key(&self) -> PathBuf {
+        self.0.join("org.key")
+    }
+
+    pub(super) fn station_key(&self) -> PathBuf {
+        self.0.join("station.key")
+    }
+
+    pub(super) fn distributor_key(&self) -> PathBuf {
+        self.0.join("distributor.key")
+    }
+
+    pub(super) fn data(&self) -> PathBuf {
+        self.0.join("data")
+    }
+
+    /// Holds `NAME.id` for each invited node.
+    pub(crate) fn members(&self) -> PathBuf {
+        self.0.join("members")
+    }
+
+    /// Reads the operator's file, if there is one.
+    pub(crate) fn operator(&self) -> Result<Option<NodeConfig>, Failure> {
+        let file = Some(self.operator_file()).filter(|file| file.exists());
+        Ok(file.map(NodeConfig::load).transpose()?)
+    }
+
+    /// Opens the keys, and checks that they are the ones which the members trust.
+    pub(crate) fn realm(&self, operator: &NodeConfig) -> Result<Realm, Failure> {
+        self.require(&[self.realm_key(), self.org_key()])?;
+        let issuer = Issuer::open_realm(&self.realm_key())?;
+        let (org_issuer, org) = Issuer::open_org(&self.org_key())?;
+        let realm = Realm {
+            group: operator.group.clone().unwrap_or_default(),
+            issuer,
+            org_issuer,
+        };
+        if !operator.trust.contains(&realm.issuer.trust()) || realm.org() != org {
+            return Err(Failure::usage(format!(
+                "cannot use {self}: its keys do not match the trust and the group in operator.toml. restore the folder"
+            )));
+        }
+        Ok(realm)
+    }
+
+    /// Fails if a key is missing. A new one would lock all members out.
+    pub(super) fn require(&self, keys: &[PathBuf]) -> Result<(), Failure> {
+        match keys.iter().find(|key| !key.exists()) {
+            Some(key) => Err(Failure::usage(format!(
+                "cannot use {self}: {} is missing. restore it, or start again in a new folder",
+                key.display()
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Folder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.display().fmt(f)
+    }
+}
+
+impl Realm {
+    pub(crate) fn org(&self) -> &str {
+        self.group.split('/').nth(1).unwrap_or_default()
+    }
+
+    /// The start of a configuration file for a node of this realm.
+    pub(crate) fn node_table(&self, stations: &[String]) -> String {
+        let stations = Vec::from_iter(stations.iter().map(|address| quoted(address))).join(", ");
+        let (trust, group) = (quoted(&self.issuer.public_name()), quoted(&self.group));
+        format!("[node]\nstations = [{stations}]\ntrust = [{trust}]\ngroup = {group}\n")
+    }
+}
+
+/// Replaces a file atomically.
+pub(crate) fn write(file: &Path, text: &str) -> Result<(), Failure> {
+    StateFile::new(file)
+        .and_then(|state| state.replace(text.as_bytes()))
+        .map_err(|error| unwritable(file, error))
+}
+
+pub(crate) fn unwritable(path: &Path, error: impl Into<StateFileError>) -> Failure {
+    Failure::usage(format!("cannot write {}: {}", path.display(), error.into()))
+}
