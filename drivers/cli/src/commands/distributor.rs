@@ -115,7 +115,7 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
     let mut service = Service::start(args.config()?, &args.node, removed, data)?;
     keyfile::log_identity(service.node.id(), args.node.key.as_deref());
     let running = async {
-        node::connected(&service.node, &args.node).await?;
+        service.connected(&args.node).await?;
         service.watch(|| {}).await;
         Ok::<_, Failure>(())
     };
@@ -162,6 +162,11 @@ impl Service {
             node,
             removed,
         })
+    }
+
+    /// Waits for the stations of `args`.
+    pub(super) async fn connected(&self, args: &NodeArgs) -> Result<(), Failure> {
+        node::connected(&self.node, args).await
     }
 
     /// Applies changes to the removed file, and logs each change of state. Calls `on_ready` after

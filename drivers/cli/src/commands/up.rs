@@ -97,6 +97,8 @@ async fn run_services(folder: &Folder, realm: Realm, listen: &str) -> Result<(),
     Shutdown::cancels(renewal.round()).await;
     let (node, data) = (node(Some(folder.distributor_key()))?, folder.data());
     let mut distributor = Service::start(config, &node, None, Some(&data))?;
+    // If this fails, the distributor logs why it is not ready, and keeps trying.
+    Shutdown::cancels(distributor.connected(&node)).await;
     // The services keep running if standard output is closed.
     let greet = || drop(greeting.take().map(|text| print(&text)));
     Shutdown::cancels(async { tokio::join!(renewal.repeat(), distributor.watch(greet)) }).await;

@@ -14,6 +14,9 @@
 //!
 //! `log-v1/` holds the first format of a kept realm. `NODE` published 1, 2 and 3 on `demo/a`, and
 //! then x on `demo/b`.
+//!
+//! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
+//! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -22,10 +25,16 @@ mod common;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::{Station, Subscriber, folder, run, stderr, stdout};
+use common::{Running, Station, Subscriber, folder, run, stderr, stdout, tidings, wait_until};
 use serde_json::Value;
+use tidings::distributor::DistributorConfig;
+use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
+use tidings_common::files::KeyStore;
+use tidings_common::{ClientRef, Distributor, RemovedFile, generate_key, generate_seeds};
 use tidings_tokio::{EpochFile, LogStore, RealmId, RecordStore, RecordStoreError, Retention};
 
 const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
@@ -45,11 +54,7 @@ impl Files {
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests/compatibility")
             .join(set);
-        for entry in fs::read_dir(fixtures).unwrap().map(Result::unwrap) {
-            let path = copy.join(entry.file_name());
-            fs::copy(entry.path(), &path).unwrap();
-            fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-        }
+        copy_privately(&fixtures, &copy);
         Self(copy)
     }
 
@@ -75,6 +80,19 @@ impl Files {
 
         let output = fs::read_to_string(self.path("output")).unwrap();
         output.lines().map(|line| line.parse().unwrap()).collect()
+    }
+}
+
+fn copy_privately(from: &Path, to: &Path) {
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let path = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            fs::create_dir(&path).unwrap();
+            copy_privately(&entry.path(), &path);
+        } else {
+            fs::copy(entry.path(), &path).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+        }
     }
 }
 
@@ -213,4 +231,47 @@ fn a_kept_log_keeps_its_entries_and_its_last_values() {
     station.close();
     let store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
     assert!(store.contents().extent.last > 4);
+}
+
+#[test]
+fn a_folder_of_up_keeps_its_station_and_its_members() {
+    const STATION: &str = "9ab1db52446cc3981f3cbc78b842278e84e068f97e817ada21d85c9e5b32b1c2";
+    const ALICE: &str = "5f3f3cbe3ba866b8c9dfb66322a5a49fea95aef1c1d9e92f1ef7de067094fbac";
+    let files = Files::of("up-v1");
+    let read = |name| fs::read_to_string(files.path(name)).unwrap();
+    let on_a_free_port = read("station.toml").replace(":7400", ":0");
+    fs::write(files.path("station.toml"), on_a_free_port).unwrap();
+    let mut up = tidings(&["up", &files.path(""), "--group", "demo/acme"]);
+    let _up = Running::start(up.stdout(Stdio::null()).stderr(Stdio::null()));
+    wait_until(|| !read("operator.toml").contains(":7400"));
+    assert!(read("operator.toml").contains(STATION));
+    let revoked = run(&["invite", &files.path(""), "--revoke", "alice"]);
+    let line = format!("member {ALICE}: revoked");
+    assert!(stdout(&revoked).starts_with(&line), "{}", stderr(&revoked));
+}
+
+/// The distributor starts just after the first key has ended, so it rewrites the second.
+#[test]
+fn a_key_store_keeps_its_keys_and_their_ends() {
+    const FIRST_END: u64 = 1_798_268_424_140;
+    const SECOND_KEY: &str = "40656b13d7c0c2e1037a65d082b954e53fea2c1c7d82303f126df3b1d2901fad";
+    let (files, realm) = (Files::of("up-v1"), RealmId::of_name("demo"));
+    let now = Now::new(Instant::ORIGIN, WallMs::new(FIRST_END + 70 * 60_000 + 1));
+    let config = ClientConfig::new(generate_key().unwrap()).station(None);
+    let config = config.trust(realm, KeyId::new([1; 32])).build().unwrap();
+    let (seed, entropy) = generate_seeds().unwrap();
+    let client = Arc::new(Mutex::new(Client::new(config, seed, entropy, now)));
+    let shared = Arc::clone(&client);
+    let (distributor, _) = Distributor::start_with_store(
+        ClientRef::new(move |visit| visit(&mut shared.lock().unwrap(), now)),
+        DistributorConfig::new(realm, "acme"),
+        RemovedFile::new(files.path("distributor.key.removed")),
+        KeyStore::open(files.path("data")).unwrap(),
+    )
+    .unwrap();
+    assert_eq!(distributor.status().unwrap().keys, 2);
+    while client.lock().unwrap().handle_timeout(now) == Turn::More {}
+    assert_eq!(distributor.status().unwrap().keys, 1);
+    let snapshot = client.lock().unwrap().unstored_keys().unwrap();
+    assert!(base16ct::lower::encode_string(snapshot.as_bytes()).contains(SECOND_KEY));
 }
