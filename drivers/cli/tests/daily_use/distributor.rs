@@ -137,13 +137,69 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
     org.distributor("--rotation 5s")
         .exits(2)
         .logged("--rotation must be 1 minute");
-    org.distributor("--refusing demo/acme/pay")
-        .awaits("protects groups, not topics");
     org.distributor("--refusing demo/other")
         .exits(2)
         .logged("second segment");
     org.start(0, "distributor run acme --key bob.key")
         .awaits("org delegate --distributor");
+}
+
+#[test]
+fn a_restricted_topic_is_published_only_through_its_own_group() {
+    let org = Org::new();
+    let distributor = org.distributor("--refusing demo/acme/pay");
+    let _distributor = distributor.awaits("is ready");
+    let bob = org.member("bob", "sub demo/acme/** --from members");
+    let bob = bob.awaits("carried by");
+    org.member("alice", "pub demo/acme/pay/x -m salary")
+        .exits(2)
+        .logged("restricts the topic's first 3 segments");
+    let grant = format!("realm grant realm.key {} demo/acme/pay", org.bob);
+    let grant = org.realm.run(0, &grant).out();
+    org.realm.site.write("pay.grant", grant);
+    let flags = "--key bob.key --grant pay.grant --group demo/acme/pay";
+    org.start(0, &format!("pub demo/acme/pay/x -m salary {flags}"))
+        .exits(0);
+    org.member("alice", "pub demo/acme/news -m news").exits(0);
+    assert_eq!(bob.awaits("unopened").awaits("news\n").out(), "news\n");
+}
+
+#[test]
+fn stored_keys_outlast_a_kill_and_none_is_handed_out_unstored() {
+    let org = Org::new();
+    let site = &org.realm.site;
+    let distributor = org.distributor("--data keys").awaits("is ready");
+    org.distributor("--data keys")
+        .exits(2)
+        .logged("another run");
+    // A folder in the place of the temporary file makes every write fail.
+    let obstacle = site.folder.join("keys/periods.keys.new");
+    std::fs::create_dir(&obstacle).unwrap();
+    let publisher = org.member("alice", "pub demo/acme/a --wait 60s");
+    let publisher = publisher.awaits("waiting up to");
+    let distributor = distributor.awaits("no new key until it is stored");
+    assert!(!publisher.err().contains("sealed for"));
+    std::fs::remove_dir(&obstacle).unwrap();
+    let publisher = publisher.awaits("sealed for");
+    let stored = site.read("keys/periods.keys");
+
+    drop(distributor);
+    let distributor = org.distributor("--data keys").awaits("is ready");
+    let reader = org.member("alice", "sub demo/acme/a --from members --count 1");
+    let reader = reader.awaits("carried by");
+    publisher.feed("hello\n").exits(0);
+    assert_eq!(reader.exits(0).out(), "hello\n");
+    assert_eq!(site.read("keys/periods.keys"), stored);
+
+    drop(distributor);
+    org.start(0, "distributor run other --key keys.key --data keys")
+        .exits(2)
+        .logged("another realm or organisation");
+    let mut damaged = stored.into_bytes();
+    let key = damaged.len() - 120;
+    damaged[key] = if damaged[key] == b'0' { b'1' } else { b'0' };
+    site.write("keys/periods.keys", damaged);
+    org.distributor("--data keys").exits(2).logged("damaged");
 }
 
 #[test]
