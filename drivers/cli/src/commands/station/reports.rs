@@ -12,7 +12,7 @@ use tracing::Level;
 use crate::terminal::format::count;
 use crate::terminal::stderr::log_event;
 
-/// Logs the core's diagnostics. It reports the first of a kind at once, and then a count every 10 s.
+/// Logs the core's diagnostics: the first of a kind at once, and then a count every 10 s.
 #[derive(Clone, Default)]
 pub(super) struct ReportLog(Arc<OnceLock<Weak<StationServer>>>);
 

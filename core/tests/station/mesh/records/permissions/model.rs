@@ -142,8 +142,8 @@ impl Model {
         let mut sealed = self.rules.sealed.iter();
         let needs_seal = sealed.any(|filter| topics(filter).contains(topic));
         self.refusal(&[], sender, topic)
-            .or(self.refusal(&self.rules.publish, publisher, topic))
-            .or(needs_seal.then_some("not_sealed"))
+            .or_else(|| self.refusal(&self.rules.publish, publisher, topic))
+            .or_else(|| needs_seal.then_some("not_sealed"))
     }
 }
 
