@@ -16,6 +16,7 @@ mod monitor;
 pub(crate) mod publish;
 pub(crate) mod station;
 pub(crate) mod subscribe;
+#[cfg(feature = "top")]
 pub(crate) mod top;
 pub(crate) mod up;
 pub(crate) mod verify;

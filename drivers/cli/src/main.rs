@@ -17,7 +17,7 @@ use std::time::Duration;
 use commands::cli::{self, Command};
 use commands::{
     bench, config, conformance, demo, distributor, explain, group, invite, manual, membership,
-    publish, station, subscribe, top, up, verify,
+    publish, station, subscribe, up, verify,
 };
 use files::keyfile;
 use terminal::exit::{self, Exit, Failure};
@@ -63,7 +63,8 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Record(command) => block_on(membership::record(command)),
         Command::Station(args) => block_on(station::run(args)),
         Command::Sub(args) => block_on(subscribe::run(args)),
-        Command::Top(args) => block_on(top::run(args)),
+        #[cfg(feature = "top")]
+        Command::Top(args) => block_on(commands::top::run(args)),
         Command::Up(args) => block_on(up::run(args)),
         Command::Verify(args) => verify::run(&args),
     }

@@ -1,5 +1,7 @@
 //! Starts nodes and stations from their settings.
 
+#[cfg_attr(not(feature = "backbone"), path = "startup/no_backbone.rs")]
+pub(crate) mod backbone;
 pub(crate) mod failure;
 pub(crate) mod node;
 pub(crate) mod sealing;

@@ -16,6 +16,7 @@ use super::membership::{OrgCommand, RealmCommand, RecordCommand};
 use super::publish::args::PubArgs;
 use super::station::StationArgs;
 use super::subscribe::args::SubArgs;
+#[cfg(feature = "top")]
 use super::top::TopArgs;
 use super::up::UpArgs;
 use super::verify::VerifyArgs;
@@ -104,6 +105,7 @@ pub(crate) enum Command {
     /// Subscribe, print facts in order, and report any that may be missing
     Sub(SubArgs),
     /// Show the links, peers, topics, rates and lag of a station, live
+    #[cfg(feature = "top")]
     Top(TopArgs),
     /// Run a private realm from one folder until Ctrl-C: a station, the renewal and a distributor
     Up(UpArgs),

@@ -13,6 +13,7 @@ mod station_cases;
 mod station_rig;
 mod subscriber_cases;
 mod subscription;
+#[cfg_attr(not(feature = "vectors"), path = "conformance/no_vectors.rs")]
 mod vectors;
 mod wait;
 

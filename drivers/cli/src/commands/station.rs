@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tidings_common::RecordStoreHealth;
-use tidings_nats::Health;
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::monitor::Monitor;
 use super::monitor::snapshot::{Observed, rejected_connections};
 use crate::files::keyfile;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
+use crate::startup::backbone::Health;
 use crate::startup::node::counter;
 use crate::startup::station::{NO_MESH_KEY, key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use tidings::RealmId;
 use tidings_common::RecordStoreHealth;
-use tidings_nats::{BackboneError, Health};
 use tidings_tokio::{LogStore, RecordStore, Retention, StationServer, StationServerBuilder};
 
+use super::backbone::{self, Health};
 use super::failure::start_failure;
 use crate::files::keyfile;
 use crate::settings::station::StationPart;
@@ -56,7 +56,7 @@ pub(crate) async fn start(
     let mut records = None;
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
-        true => Shutdown::cancels(start_on_backbone(settings, builder, health)).await,
+        true => Shutdown::cancels(backbone::start(settings, builder, health)).await,
         false => Some(start_locally(settings, builder, &mut records).await),
     };
     let station = started.transpose()?;
@@ -73,40 +73,6 @@ pub(crate) fn warn_if_exposed(settings: &StationPart, station: &StationServer) {
             "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
         ));
     }
-}
-
-async fn start_on_backbone(
-    station: &StationPart,
-    builder: StationServerBuilder,
-    health: Health,
-) -> Result<StationServer, Failure> {
-    let refuse = |why: &str| Failure::usage(format!("cannot join the backbone: {why}"));
-    let settings = &station.backbone;
-    if settings.servers.is_empty() {
-        return Err(refuse(
-            "no server is named. add --backbone nats://HOST:PORT",
-        ));
-    }
-    if settings.realms.is_empty() && station.keep.is_empty() {
-        return Err(refuse("no realm is named. add --backbone-realm NAME"));
-    }
-    if let Some(why) = station.backbone_conflict() {
-        return Err(refuse(why));
-    }
-    let started = async {
-        let mut backbone = settings.build()?.wait_for_nats(true).report_to(health);
-        if let Some(bytes) = station.keep.bytes() {
-            backbone = backbone.keep_bytes(bytes);
-        }
-        for (name, retention) in station.keep.realms() {
-            backbone = backbone.keep(RealmId::of_name(name), retention.age);
-        }
-        backbone.start(builder).await
-    };
-    started.await.map_err(|error| match error {
-        BackboneError::Station(error) => start_failure(&error),
-        other => refuse(&other.to_string()),
-    })
 }
 
 /// Starts the station, with its stores if it has a data folder.

@@ -89,3 +89,9 @@ pub(crate) fn print(text: &str) -> Result<Exit, Failure> {
         Err(error) => output_failed(&error),
     }
 }
+
+/// The message for something that needs a feature which this build lacks.
+#[cfg(not(all(feature = "backbone", feature = "vectors")))]
+pub(crate) fn missing_feature(name: &str) -> String {
+    format!("this build lacks the feature {name}. install tidings with its default features")
+}

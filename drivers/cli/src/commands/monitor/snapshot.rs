@@ -25,7 +25,7 @@ pub(crate) struct Observed {
     pub(crate) started: Instant,
     /// `None` without a data folder.
     pub(crate) records: Option<RecordStoreHealth>,
-    pub(crate) backbone: tidings_nats::Health,
+    pub(crate) backbone: crate::startup::backbone::Health,
     pub(crate) limits: StationLimits,
 }
 
