@@ -305,6 +305,14 @@ impl Records {
         records.filter(|record| !self.storage.is_pending(&record.slot()))
     }
 
+    pub(super) fn tombstones(&self) -> impl Iterator<Item = &Record> {
+        self.table.iter().filter(|record| record.is_tombstone())
+    }
+
+    pub(super) fn has_realm_key(&self) -> bool {
+        !self.config.realm_keys.is_empty()
+    }
+
     /// Stores those of the `lost` records again that are still held. Returns their number.
     pub(super) fn handle_lost(&mut self, lost: &[Record], holes: u64) -> usize {
         let mut rewritten = 0;

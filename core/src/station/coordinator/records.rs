@@ -46,6 +46,17 @@ impl Station {
         self.records.stored()
     }
 
+    /// Returns the tombstones that the station holds, whether or not they are stored yet.
+    pub fn tombstones(&self) -> impl Iterator<Item = &Record> {
+        self.records.tombstones()
+    }
+
+    /// Whether the station [trusts](crate::StationConfig::trust) the key of any realm. Only such a
+    /// station can admit members.
+    pub fn has_realm_key(&self) -> bool {
+        self.records.has_realm_key()
+    }
+
     /// Reports that storage lacks the `lost` records, and that it has `holes` unreadable entries
     /// that were not reported before.
     ///

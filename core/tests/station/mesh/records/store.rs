@@ -209,3 +209,77 @@ fn a_tombstone_is_forgotten_only_when_both_clocks_agree() {
         [tombstone.slot()]
     );
 }
+
+/// A station with a store, and a node that submits records to it.
+fn with_storage() -> (MeshNet, usize) {
+    let mut mesh = MeshNet::of([trusting(0, 1).store_records(true)]);
+    let node = mesh.trusting_node(&[0]);
+    (mesh, node)
+}
+
+fn submit(mesh: &mut MeshNet, node: usize, statement: Statement) -> Record {
+    let record = mesh.sign(REALM_KEY, statement);
+    let now = mesh.now();
+    mesh.client(node).put_record(now, &record).unwrap();
+    mesh.run(1000);
+    record
+}
+
+/// Answers the station's next write, and returns its records.
+fn write(mesh: &mut MeshNet, stored: bool) -> Vec<Record> {
+    let (now, station) = (mesh.now(), &mut mesh.stations[0]);
+    let writes = station.poll_record_writes().unwrap();
+    station.handle_records_written(now, stored);
+    mesh.run(1000);
+    writes.put
+}
+
+#[test]
+fn a_tombstone_counts_at_once_but_as_stored_only_after_its_write() {
+    let (mut mesh, node) = with_storage();
+    let stored = |mesh: &MeshNet| Vec::from_iter(mesh.stations[0].stored_records().cloned());
+    let kept = submit(&mut mesh, node, membership(8));
+    let replaced = submit(&mut mesh, node, membership(9));
+    assert_eq!(stored(&mesh), []);
+    write(&mut mesh, true);
+    assert_eq!(stored(&mesh), [kept.clone(), replaced]);
+    assert_eq!(mesh.stations[0].tombstones().count(), 0);
+
+    let tombstone = submit(&mut mesh, node, withdrawn(membership(9)));
+    for is_stored in [false, true] {
+        assert_eq!(stored(&mesh), std::slice::from_ref(&kept));
+        assert!(mesh.stations[0].tombstones().eq([&tombstone]));
+        write(&mut mesh, is_stored);
+    }
+    assert_eq!(stored(&mesh), [kept, tombstone]);
+}
+
+#[test]
+fn a_lost_record_is_written_again_unless_it_was_replaced() {
+    let (mut mesh, node) = with_storage();
+    submit(&mut mesh, node, membership(8));
+    let replaced = submit(&mut mesh, node, membership(9));
+    write(&mut mesh, true);
+    let tombstone = submit(&mut mesh, node, withdrawn(membership(9)));
+    write(&mut mesh, true);
+    let unknown = mesh.sign(REALM_KEY, membership(7));
+
+    let station = &mut mesh.stations[0];
+    assert_eq!(station.handle_records_lost(&[replaced, unknown], 2), 0);
+    assert!(station.poll_record_writes().is_none());
+    let lost = [tombstone];
+    assert_eq!(station.handle_records_lost(&lost, 1), 1);
+    assert_eq!(station.stored_records().count(), 1);
+    let counters = station.status().counters;
+    for counter in [("record_holes", 3), ("records_rewritten", 1)] {
+        assert!(counters.contains(&counter), "{counters:?}");
+    }
+    assert_eq!(write(&mut mesh, true), lost);
+    assert_eq!(mesh.stations[0].stored_records().count(), 2);
+}
+
+#[test]
+fn a_station_tells_whether_it_has_a_realm_key() {
+    assert!(station(trusting(0, 1)).has_realm_key());
+    assert!(!station(member(0, 1)).has_realm_key());
+}
