@@ -7,6 +7,7 @@ mod external;
 mod interface;
 mod kept;
 mod losses;
+mod milestones;
 mod output;
 mod rings;
 

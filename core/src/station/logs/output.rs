@@ -20,8 +20,6 @@ use crate::wire::{
 const MAX_BYTES: usize = 16 * 1024;
 /// The longest event that is copied instead of shared.
 const MAX_COPIED: usize = EventStart::MOST + EVENT_REST + COPIED_BODY;
-/// A replay sends a `progress` after this many bytes, so that the subscriber's floor rises.
-pub(super) const PROGRESS_BYTES: usize = 512 * 1024;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct OutputCounts {

@@ -9,7 +9,8 @@ use super::resume::Replay;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::losses::{Losses, OpenLoss, age};
-use crate::station::logs::output::{Output, PROGRESS_BYTES};
+use crate::station::logs::milestones::Milestones;
+use crate::station::logs::output::Output;
 use crate::wire::{Freshness, Position, Via};
 use crate::{RunId, WallMs, topic};
 
@@ -43,14 +44,9 @@ pub(super) struct Reader {
     announced: Option<RunId>,
     /// A replay drops exactly the copies that its count has left out.
     replayed: Option<Recent>,
-    /// The end of a replay after which the subscriber is still behind.
-    progress_at: Option<u64>,
-    /// The offset after which `replayed` is due.
-    replay_end: Option<u64>,
+    milestones: Milestones,
     /// While the reader sends last values, the last topic that it has passed.
     last_topic: Option<Arc<str>>,
-    /// The bytes of history that were sent since the last `progress`.
-    unconfirmed: usize,
     /// A rollback concerns the subscriber only if it lost entries from this time on.
     began: WallMs,
     losses: Losses,
@@ -75,7 +71,11 @@ impl Reader {
         Self {
             replayed: Some(Recent::default()),
             lag: replay.count,
-            progress_at: (!replay.is_complete).then_some(replay.until),
+            milestones: Milestones {
+                // Only a subscriber that is still behind needs a `progress` there.
+                counted: (!replay.is_complete).then_some(replay.until),
+                ..Milestones::default()
+            },
             ..Self::new(replay.from)
         }
     }
@@ -92,7 +92,7 @@ impl Reader {
 
     /// Makes this a reader of the history up to `end`.
     pub(super) fn read_history(&mut self, end: Place, wants_last_values: bool) {
-        self.replay_end = Some(end.offset());
+        self.milestones.replay_end = Some(end.offset());
         self.last_topic = wants_last_values.then(|| "".into());
     }
 
@@ -166,32 +166,16 @@ impl Reader {
         if values.is_incomplete(out.now.wall) {
             self.losses.add(to, OpenLoss::unknown(oldest), out);
         }
-        (self.last_topic, self.replay_end) = (None, log.cache.end().map(|end| end.offset()));
+        self.last_topic = None;
+        self.milestones.replay_end = log.cache.end().map(|end| end.offset());
         None
-    }
-
-    /// Sends the `progress` that ends a count or a replay, or that is due after many bytes.
-    /// `offset` is how far the reader has come.
-    fn write_milestones(
-        &mut self,
-        to: &mut Cursor,
-        place: Place,
-        offset: u64,
-        out: &mut Output<'_>,
-    ) {
-        let is_counted = self.progress_at.take_if(|end| offset >= *end).is_some();
-        let is_replayed = self.replay_end.take_if(|end| offset >= *end).is_some();
-        if is_counted || is_replayed || self.unconfirmed >= PROGRESS_BYTES {
-            self.write_progress(to, place, out);
-        }
-        if is_replayed {
-            out.replayed(to);
-        }
     }
 
     fn write_events(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
         while let Some(mut place) = self.place.filter(|place| place.offset() < self.last_wanted) {
-            self.write_milestones(to, place, place.offset(), out);
+            if let Some(milestone) = self.milestones.reach(place.offset()) {
+                milestone.write(to, out, |to, out| self.write_progress(to, place, out));
+            }
             if out.is_full() {
                 return Stop::OutputFull;
             }
@@ -217,8 +201,10 @@ impl Reader {
                 Step::End => break,
             }
         }
-        if let Some(end) = self.replay_end.and_then(|_| cache.end()) {
-            self.write_milestones(to, end, u64::MAX, out);
+        if let Some(end) = self.milestones.replay_end.and_then(|_| cache.end())
+            && let Some(milestone) = self.milestones.reach(u64::MAX)
+        {
+            milestone.write(to, out, |to, out| self.write_progress(to, end, out));
         }
         (self.place, self.last_wanted, self.replayed, self.lag) = (None, 0, None, 0);
         Stop::CaughtUp
@@ -239,7 +225,7 @@ impl Reader {
         } else if self.may_send(to, place, item, out) {
             let index = place.index - 1;
             self.write_checkpoint(to, Place { index, ..place }, out);
-            self.unconfirmed += to.floor().map_or(0, |_| item.object.len());
+            self.milestones.unconfirmed += to.floor().map_or(0, |_| item.object.len());
             out.event(to, Via::Mesh, place.offset(), &item.object);
         }
     }
@@ -269,7 +255,7 @@ impl Reader {
 
     fn write_progress(&mut self, to: &mut Cursor, place: Place, out: &mut Output<'_>) {
         self.losses.write(to, out);
-        self.unconfirmed = 0;
+        self.milestones.unconfirmed = 0;
         self.write_checkpoint(to, place, out);
         out.progress(to, place.offset(), age(out.now.wall, place.stored_at));
     }

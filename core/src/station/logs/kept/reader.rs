@@ -10,7 +10,8 @@ use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::Written;
 use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
-use crate::station::logs::output::{Output, PROGRESS_BYTES};
+use crate::station::logs::milestones::Milestones;
+use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
 use crate::time::Duration;
 use crate::wire::{Freshness, Position, Via};
@@ -56,12 +57,7 @@ pub(super) struct Reader {
     since: WallMs,
     /// The run in the subscriber's position.
     run: RunId,
-    /// The number after which a `progress` is due.
-    counted: Option<u64>,
-    /// The number after which `replayed` is due.
-    replay_end: Option<u64>,
-    /// The bytes that were sent since the last `progress`.
-    unconfirmed: usize,
+    milestones: Milestones,
     losses: Losses,
     /// When a live subscription began, and otherwise 0. Earlier holes do not concern it.
     began: WallMs,
@@ -80,9 +76,11 @@ impl Reader {
             pages: Pages::default(),
             since: beginning.since,
             run: beginning.position.run,
-            counted: beginning.counted,
-            replay_end: wants.history.then_some(last),
-            unconfirmed: 0,
+            milestones: Milestones {
+                counted: beginning.counted,
+                replay_end: wants.history.then_some(last),
+                unconfirmed: 0,
+            },
             losses: Losses(beginning.loss),
             began: if beginning.is_live {
                 beginning.since
@@ -203,10 +201,12 @@ impl Reader {
                 if let Some(start) = self.last_values.take_if(|start| self.after >= *start) {
                     // The stream has the last values that have changed meanwhile.
                     (self.after, self.pages) = (start, Pages::default());
-                    self.replay_end = Some(log.extent.last);
+                    self.milestones.replay_end = Some(log.extent.last);
                 }
             }
-            self.write_milestones(to, log, out);
+            if let Some(milestone) = self.reached().and_then(|at| self.milestones.reach(at)) {
+                milestone.write(to, out, |to, out| self.write_progress(to, log, out));
+            }
             if self.is_at_end() {
                 return false;
             }
@@ -240,28 +240,15 @@ impl Reader {
         filter.is_none_or(|filter| topic::matches(filter, &entry.topic))
     }
 
-    /// Sends the `progress` that ends a count or a replay, or that is due after many bytes.
+    /// How far the reader has come in the stream. `None` while it sends last values.
     #[inline]
-    fn write_milestones(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
-        if self.last_values.is_some() {
-            return;
-        }
+    fn reached(&self) -> Option<u64> {
         let at = if self.is_at_end() {
             u64::MAX
         } else {
             self.after
         };
-        let is_counted = self.counted.take_if(|end| at >= *end).is_some();
-        let is_replayed = self.replay_end.take_if(|end| at >= *end).is_some();
-        if is_counted || is_replayed || self.unconfirmed >= PROGRESS_BYTES {
-            // The frames of this turn must still end with a due `progress`.
-            let is_due = to.progress_due;
-            self.write_progress(to, log, out);
-            to.progress_due = is_due;
-        }
-        if is_replayed {
-            out.replayed(to);
-        }
+        self.last_values.is_none().then_some(at)
     }
 
     fn write_fetched(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
@@ -343,7 +330,7 @@ impl Reader {
             if offset > 0 {
                 self.write_checkpoint(to, log.runs.of(offset), offset - 1, out);
             }
-            self.unconfirmed += if is_history {
+            self.milestones.unconfirmed += if is_history {
                 publication.object.len()
             } else {
                 0
@@ -360,7 +347,7 @@ impl Reader {
     #[cold]
     fn write_progress(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
         self.losses.write(to, out);
-        (to.progress_due, self.unconfirmed) = (false, 0);
+        (to.progress_due, self.milestones.unconfirmed) = (false, 0);
         let now = out.now.wall;
         let (offset, is_complete) = match self.last_values {
             Some(start) => (start, false),
