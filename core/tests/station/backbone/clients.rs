@@ -1,11 +1,11 @@
 //! What real clients receive from three stations.
 
 use tidings::sim::ExternalLog;
-use tidings::{Notice, Outcome};
+use tidings::{ClientConfig, Notice, OnFull, Outcome, Subscribe};
 
 use super::cluster::{BackboneCluster, PUBLISHER};
-use crate::common::pubsub::{facts, notices};
-use crate::common::{open, words};
+use crate::common::pubsub::{facts, notices, publish};
+use crate::common::{open, signer, words};
 
 #[test]
 fn faults_of_links_stations_and_appends_lose_and_reorder_nothing() {
@@ -147,4 +147,73 @@ fn a_station_that_missed_a_rollback_learns_of_it_from_the_log() {
     let (resumed, new) = (cluster.reader(&[2], resume), cluster.reader(&[2], open()));
     assert_eq!(words(&cluster.items(resumed)), ["resumed", "gap"]);
     assert_eq!(words(&cluster.items(new)), [""; 0]);
+}
+
+/// Two publishers take turns with these numbers. That fills a station's cache many times.
+fn publish_in_turns(cluster: &mut BackboneCluster, numbers: std::ops::Range<u64>) {
+    let key = signer(1000 + numbers.start);
+    let publishers = [PUBLISHER, cluster.net.client(ClientConfig::new(key), &[1])];
+    cluster.run(2000);
+    for (number, publisher) in numbers.zip(publishers.into_iter().cycle()) {
+        publish(&mut cluster.net, publisher, number).unwrap();
+        cluster.run(50);
+    }
+}
+
+/// Checks that a resume gives one gap, and then each of these numbers once.
+fn assert_gap_and_then(
+    cluster: &mut BackboneCluster,
+    station: usize,
+    resume: &Subscribe,
+    expected: impl Iterator<Item = u64>,
+) {
+    let reader = cluster.reader(&[station], resume.clone().on_full(OnFull::Pause));
+    let items = cluster.items(reader);
+    let context = format!("station {station}: {:?}", words(&items));
+    assert_eq!(words(&items)[0], "gap", "{context}");
+    // A publisher's numbers also show what the gap has taken.
+    let is_skip = |notice: &Notice| matches!(notice, Notice::Skipped { .. });
+    assert!(notices(&items)[1..].iter().all(is_skip), "{context}");
+    let mut numbers = facts(&items);
+    numbers.sort_unstable();
+    assert!(numbers.into_iter().eq(expected), "{context}");
+}
+
+#[test]
+fn all_that_is_stored_follows_the_gap_of_a_position_that_has_left_the_log() {
+    // A log that was created again is shorter than the position, or has grown past it.
+    for (is_new, end) in [(false, 200), (true, 120), (true, 200)] {
+        let mut cluster = BackboneCluster::new(1, &[0]);
+        let late_driver = cluster.drivers[2].take();
+        let (_, resume) = cluster.read_and_commit();
+        publish_in_turns(&mut cluster, 50..60);
+        match is_new {
+            true => cluster.log.roll_back(0),
+            false => cluster.log.age_out(0),
+        }
+        for driver in cluster.drivers.iter_mut().flatten() {
+            driver.next = None;
+        }
+        publish_in_turns(&mut cluster, 100..end);
+        cluster.drivers[2] = late_driver;
+        cluster.run(100);
+        for station in [2, 1] {
+            assert_gap_and_then(&mut cluster, station, &resume, 100..end);
+        }
+    }
+}
+
+#[test]
+fn what_a_rollback_has_spared_follows_its_gap() {
+    let mut cluster = BackboneCluster::new(1, &[0]);
+    let (_, resume) = cluster.read_and_commit();
+    publish_in_turns(&mut cluster, 100..150);
+    let spared = cluster.log.last;
+    publish_in_turns(&mut cluster, 150..200);
+    cluster.log.roll_back(spared);
+    for driver in cluster.drivers.iter_mut().flatten() {
+        driver.next = None;
+    }
+    cluster.run(10_000);
+    assert_gap_and_then(&mut cluster, 2, &resume, 100..150);
 }

@@ -2,8 +2,9 @@
 
 use tidings::{Item, Publish, Subscribe};
 use tidings_tokio::Subscription;
+use tokio::time::timeout;
 
-use crate::common::Station;
+use crate::common::{Station, TIMEOUT};
 use crate::nats::{Nats, log_stream, shell};
 use crate::nodes::{connect, publish, read_three, read_until, realm, request, subscribe};
 use crate::watched::Watched;
@@ -82,7 +83,7 @@ async fn a_stream_that_was_rolled_back_and_has_regrown_is_a_gap() {
     let Some(mut nats) = Nats::start("") else {
         return;
     };
-    read_three(&nats.station(&[])).await;
+    subscribe(&nats.station(&[]), request("demo/a")).await;
     nats.restart(shell("cp -R store backup"));
     let station = nats.station(&[]);
     let (reader, resume) = read_three(&station).await;
@@ -109,6 +110,44 @@ async fn a_position_that_has_left_the_stream_gives_a_gap_and_then_all_that_is_st
     let mut reader = subscribe(&late, resume).await;
     publish(&node, 9..10).await;
     assert_eq!(read_until(&mut reader, "9").await, "gap 6 7 8 9");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_stored_facts_of_two_publishers_follow_a_gap() {
+    for is_deleted in [false, true] {
+        let Some(nats) = Nats::start("") else { return };
+        let station = Watched::start(&nats.url(), &[]);
+        let (_, resume) = read_three(&station).await;
+        let nodes = [connect(&station).await, connect(&station).await];
+        publish(&nodes[0], 3..20).await;
+        let jetstream = nats.jetstream().await;
+        if is_deleted {
+            jetstream.delete_stream(log_stream()).await.unwrap();
+            station.logs("backbone_log_changed");
+        } else {
+            let stream = jetstream.get_stream(log_stream()).await.unwrap();
+            stream.purge().await.unwrap();
+        }
+        for (number, node) in (20..40).zip(nodes.iter().cycle()) {
+            publish(node, number..number + 1).await;
+        }
+        // This station has none of these entries in its cache.
+        let late = nats.station(&[]);
+        let mut reader = subscribe(&late, resume).await;
+        assert_eq!(read_until(&mut reader, "gap").await, "gap");
+        let mut numbers = Vec::new();
+        for _ in 20..40 {
+            match timeout(TIMEOUT, reader.next()).await {
+                Ok(Some(Item::Fact(fact))) => numbers.push(fact.decode::<u64>().unwrap()),
+                other => panic!("{other:?} after {numbers:?}"),
+            }
+        }
+        println!("{numbers:?}");
+        // Only each publisher's own facts have an order.
+        numbers.sort_by_key(|number| number % 2);
+        let expected = (20..40).step_by(2).chain((21..40).step_by(2));
+        assert_eq!(numbers, Vec::from_iter(expected));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

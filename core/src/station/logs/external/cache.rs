@@ -120,22 +120,13 @@ impl Cache {
         Some(Place::new(later.min_by_key(|entry| entry.sequence)?, 0))
     }
 
-    /// The start of the first cached entry that has at least this number or this stored time.
-    pub(super) fn first_from(&self, sequence: u64, since: WallMs) -> Option<Place> {
-        let segments = self.pages.iter().chain([&self.tail]);
-        let firsts = segments.filter_map(|segment| {
-            let mut entries = segment.entries.iter();
-            entries.find(|entry| entry.sequence >= sequence || entry.stored_at >= since)
-        });
-        Some(Place::new(firsts.min_by_key(|entry| entry.sequence)?, 0))
-    }
-
-    /// In each segment, the last entry that was stored before a time, and the first that was not.
-    pub(super) fn around(&self, time: WallMs) -> impl Iterator<Item = [Option<&ParsedEntry>; 2]> {
+    /// In each segment, the last entry that is too early, and the first that is not.
+    pub(super) fn around(
+        &self,
+        is_early: impl Fn(&ParsedEntry) -> bool,
+    ) -> impl Iterator<Item = [Option<&ParsedEntry>; 2]> {
         self.pages.iter().chain([&self.tail]).map(move |segment| {
-            let index = segment
-                .entries
-                .partition_point(|entry| entry.stored_at < time);
+            let index = segment.entries.partition_point(&is_early);
             [index.checked_sub(1), Some(index)].map(|index| segment.entries.get(index?))
         })
     }

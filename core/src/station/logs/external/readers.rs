@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::cache::{Cache, Place};
 use super::reader::{Reader, Stop, View};
-use super::resume::{Resume, Verdict};
+use super::resume::{Replay, Resume, Verdict};
 use super::search::{Answered, Search};
 use crate::RunId;
 use crate::station::cursor::Cursor;
@@ -25,9 +25,9 @@ enum State {
     /// Waits until the station reads back its entry with this number. The station then knows every
     /// position that another station can have handed out.
     Syncing(u64, Option<Position>),
-    /// The place is where reading starts if the resume fails.
+    /// The place is where the live stream begins.
     Resuming(Resume, Place),
-    /// Looks for the start of its history. The place is where that history ends.
+    /// Looks for the start of its history, or of what follows a gap. The place is where that ends.
     Searching(Search, Place),
     Reading(Reader),
 }
@@ -139,7 +139,7 @@ impl Readers {
             };
             let State::Syncing(_, Some(position)) = *state else {
                 if let (Some(History::Since), Some(since)) = (history, since) {
-                    *state = State::Searching(Search::new(since, live), live);
+                    *state = State::Searching(Search::new(since, None, live), live);
                     self.search(cursor, cache, None, effects);
                 } else {
                     self.accept(
@@ -153,13 +153,11 @@ impl Readers {
                 continue;
             };
             let from = Place::at_offset(position.offset, checked.then_some(position.run));
-            if (checked || position.run == self.run)
-                && (self.floor..=live.sequence).contains(&from.sequence)
-            {
+            if (checked || position.run == self.run) && from.sequence <= live.sequence {
                 *state = State::Resuming(Resume::new(now, from), live);
                 self.resume(now, cursor, cache, None, effects);
             } else {
-                self.expire(cursor, from, live, cache, effects);
+                self.expire(cursor, [from, live], cache, None, effects);
             }
         }
     }
@@ -176,13 +174,23 @@ impl Readers {
         now: Instant,
         cursor: CursorId,
         cache: &Cache,
-        read: Option<u64>,
+        read: Option<Answered>,
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(Subscription { filter, state, .. }) = self.table.get_mut(&cursor)
+        if let Some(Subscription {
+            filter,
+            state,
+            since,
+            ..
+        }) = self.table.get_mut(&cursor)
             && let State::Resuming(ref mut resume, live) = *state
         {
-            match resume.advance(now, cache, filter, read) {
+            match resume.advance(now, cache, filter, read.map(|read| read.from)) {
+                // The log has the position, but has lost some of what followed it.
+                Verdict::Covered(Replay { from, .. }) if from.sequence < self.floor => {
+                    let start = if since.is_some() { from } else { live };
+                    self.accept_after_gap(cursor, [start, live], effects);
+                }
                 Verdict::Covered(replay) => {
                     let end = Place::at_offset(replay.until, replay.from.check);
                     let outcome = ResumeOutcome::Resumed {
@@ -196,7 +204,7 @@ impl Readers {
                         effects,
                     );
                 }
-                Verdict::Expired(from) => self.expire(cursor, from, live, cache, effects),
+                Verdict::Expired(from) => self.expire(cursor, [from, live], cache, read, effects),
                 Verdict::Needs(sequence) => {
                     self.blocked.insert(cursor, sequence);
                 }
@@ -215,6 +223,9 @@ impl Readers {
             && let State::Searching(ref mut search, live) = subscription.state
         {
             match search.advance(cache, read) {
+                Ok((start, _)) if search.follows_failed_resume() => {
+                    self.accept_after_gap(cursor, [start, live], effects);
+                }
                 Ok((start, loss)) => {
                     let since = subscription.since.unwrap_or_default();
                     let reader = Reader::new(start).beginning_at(since).after_loss(loss);
@@ -227,18 +238,33 @@ impl Readers {
         }
     }
 
+    /// After a failed resume, a paced subscription gets what the log still has for it.
     fn expire(
         &mut self,
         cursor: CursorId,
-        from: Place,
-        live: Place,
+        [from, live]: [Place; 2],
         cache: &Cache,
+        read: Option<Answered>,
         effects: &mut Vec<Effect>,
     ) {
-        let since = self.table.get(&cursor).and_then(|found| found.since);
-        let retained = since.and_then(|since| cache.first_from(from.sequence, since));
-        let start = retained.filter(|first| first.offset() < live.offset());
-        let start = start.unwrap_or(live);
+        if let Some(subscription) = self.table.get_mut(&cursor)
+            && let Some(since) = subscription.since
+        {
+            let search = Search::new(since, Some(from.sequence), live);
+            subscription.state = State::Searching(search, live);
+            self.search(cursor, cache, read, effects);
+        } else {
+            self.accept_after_gap(cursor, [live; 2], effects);
+        }
+    }
+
+    /// The subscriber takes the outcome for a gap that reaches to the present.
+    fn accept_after_gap(
+        &mut self,
+        cursor: CursorId,
+        [start, live]: [Place; 2],
+        effects: &mut Vec<Effect>,
+    ) {
         let oldest = start.offset() + 1;
         let outcome = ResumeOutcome::Expired { oldest };
         let reader = Reader::new(start).beginning_at(live.stored_at.saturating_add(1));
@@ -293,8 +319,9 @@ impl Readers {
             self.wake(cursor, effects, |reader| {
                 reader.skip_if_gone(cache, read.from)
             });
-            self.resume(now, cursor, cache, Some(read.from), effects);
+            // A resume that fails starts its own search, so it comes second.
             self.search(cursor, cache, Some(read), effects);
+            self.resume(now, cursor, cache, Some(read), effects);
         }
     }
 

@@ -1,6 +1,9 @@
 //! Finds the first entry that was stored at or after a time, by bisection.
+//!
+//! After a failed resume, the search also stops at the entry with the position's number.
 
 use super::cache::{Cache, Place};
+use super::entry::ParsedEntry;
 use crate::WallMs;
 use crate::code::SkipReason;
 use crate::station::logs::losses::OpenLoss;
@@ -15,6 +18,8 @@ pub(super) struct Answered {
 #[derive(Debug)]
 pub(super) struct Search {
     since: WallMs,
+    /// The number in the position of a failed resume.
+    position: Option<u64>,
     /// The end of the latest entry that is known to be too early.
     before: Option<Place>,
     /// The start of the earliest entry that is known not to be.
@@ -25,13 +30,18 @@ pub(super) struct Search {
 
 impl Search {
     /// Nothing at or after `live` is too early.
-    pub(super) fn new(since: WallMs, live: Place) -> Self {
+    pub(super) fn new(since: WallMs, position: Option<u64>, live: Place) -> Self {
         Self {
             since,
+            position,
             before: None,
             after: live,
             upper: live.sequence,
         }
+    }
+
+    pub(super) fn follows_failed_resume(&self) -> bool {
+        self.position.is_some()
     }
 
     /// Returns where to start, and what is lost before that. The error is a number to read first.
@@ -40,9 +50,14 @@ impl Search {
         cache: &Cache,
         read: Option<Answered>,
     ) -> Result<(Place, Option<OpenLoss>), u64> {
-        let read = read.filter(|read| read.from == self.next_read());
-        let lower = self.lower();
-        for [before, after] in cache.around(self.since) {
+        // A log that could not be read at the position is not tried again.
+        let gives_up = |read: &Answered| read.has_failed && Some(read.from) == self.position;
+        let read = read.filter(|read| read.from == self.next_read() || gives_up(read));
+        let (lower, since, position) = (self.lower(), self.since, self.position);
+        let is_early = |entry: &ParsedEntry| {
+            entry.stored_at < since && position.is_none_or(|position| entry.sequence < position)
+        };
+        for [before, after] in cache.around(is_early) {
             let range = self.lower()..self.after.sequence;
             if let Some(entry) = before.filter(|entry| range.contains(&entry.sequence)) {
                 self.before = Some(Place::new(entry, entry.items.len()));
@@ -61,6 +76,9 @@ impl Search {
         }
         if self.lower() < self.upper {
             return Err(self.next_read());
+        }
+        if self.follows_failed_resume() {
+            return Ok((self.after, None));
         }
         let is_cut =
             self.before.is_none() && self.after.sequence > 1 && self.since > WallMs::new(0);
