@@ -7,8 +7,8 @@
 //! [`Station::poll_backbone`], and passes the results to [`Station::handle_backbone`]. It also
 //! *follows* each log, which means that it passes on every new entry in order.
 //!
-//! The station verifies all that it delivers. It detects outages, missing entries and reused numbers
-//! itself, so the driver only has to retry.
+//! The station verifies all that it delivers. It detects outages, missing entries and reused
+//! numbers itself, so the driver only has to retry.
 
 use alloc::string::String;
 use alloc::vec::Vec;

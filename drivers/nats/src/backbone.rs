@@ -16,6 +16,7 @@ use crate::connection::{Connection, parse_server};
 use crate::layout::Layout;
 use crate::link::Link;
 use crate::login::Login;
+use crate::others::Others;
 use crate::records::Records;
 use crate::requests::Requests;
 use crate::stream::{LONG_PAUSE, Stream, Warnings};
@@ -245,10 +246,15 @@ impl Backbone {
         station.with(|station, _| station.set_records_available(false));
 
         let mut tasks = JoinSet::new();
-        let (current, mut changes) = watch::channel([false; 2]);
+        let (current, mut changes) = watch::channel([false; 3]);
         let records = Records {
             station: station.clone(),
             streams,
+            others: Others {
+                station: station.clone(),
+                link: Arc::clone(&link),
+                subject: layout.records_subject().into(),
+            },
             current,
         };
         tasks.spawn(records.run());

@@ -78,6 +78,12 @@ impl Layout {
         }
     }
 
+    /// The subject on which stations reach each other about records. It lies among those of
+    /// anycast, so that it needs no further permission.
+    pub(crate) fn records_subject(&self) -> String {
+        format!("tidings.{}.one.records", self.name)
+    }
+
     /// The subject of an anycast topic or filter. NATS matches these as a station matches topics.
     pub(crate) fn anycast_subject(&self, realm: RealmId, filter: &str) -> String {
         // A leading wildcard must not match system topics.

@@ -31,6 +31,7 @@ mod layout;
 mod link;
 mod login;
 mod logs;
+mod others;
 mod pages;
 mod payload;
 mod records;

@@ -76,9 +76,7 @@ impl Link {
     ) -> Attempt<T> {
         let mut state = self.is_connected.clone();
         // The client drops events when it has too many, so its own state has the last word.
-        if timeout(limit, state.wait_for(|up| *up)).await.is_err()
-            && self.client.connection_state() != State::Connected
-        {
+        if timeout(limit, state.wait_for(|up| *up)).await.is_err() && !self.is_connected() {
             return Err(self.unanswered("there is no connection to NATS"));
         }
         let deadline = async {
@@ -96,6 +94,10 @@ impl Link {
             _ = state.changed() => Err(Fault::passing("the connection to NATS broke")),
             () = deadline => Err(self.unanswered("NATS does not answer")),
         }
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.client.connection_state() == State::Connected
     }
 
     fn unanswered(&self, cause: &str) -> Fault {
@@ -155,7 +157,7 @@ fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Heal
     }
 }
 
-/// NATS reports these errors for the connection, and leaves the request that caused them unanswered.
+/// NATS reports these errors for the connection, and does not answer the request that caused them.
 fn lasting_problem(event: &Event) -> Option<(Source, String, Option<Duration>)> {
     let refusal = match event {
         Event::ServerError(ServerError::Other(text)) => text.replace(char::is_control, " "),

@@ -1,8 +1,8 @@
 //! The longest message that NATS takes from this station.
 //!
-//! An account's `max_payload` may be below the server's. NATS announces it in a second `INFO`, which
-//! async-nats ignores, and closes a connection that exceeds it. So the station measures the limit
-//! once a long message has failed.
+//! An account's `max_payload` may be below the server's. NATS announces it in a second `INFO`,
+//! which async-nats ignores, and closes a connection that exceeds it. So the station measures the
+//! limit once a long message has failed.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

@@ -13,16 +13,16 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tidings::Station;
 use tidings::backbone::Entry;
-use tidings::code::RecordRefusal;
 use tidings::record::Record;
 use tidings_tokio::StationHandle;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::audit::Audit;
 use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault};
 use crate::layout::SHORT_RECORD_AGE;
+use crate::others::{Others, restore};
 use crate::stream::Stream;
 
 /// The interval at which the state of a stream is compared with what the station has read.
@@ -32,17 +32,20 @@ const AUDIT_INTERVAL: Duration = Duration::from_mins(10);
 /// A station stops answering from its records if it has been unable to update them for this long.
 const MAX_STALENESS: Duration = Duration::from_secs(20);
 /// NATS may have restarted just before this station. The other stations get this long to reconnect
-/// and to write back a lost tombstone, before this one admits a member.
+/// and to pass on a lost tombstone, before this one admits a member.
 const GRACE: Duration = Duration::from_secs(3);
 /// The index of the stream with the memberships and the tombstones.
 const LONG: usize = 1;
+/// The index that stands for the other stations, after those of the streams.
+const OTHERS: usize = 2;
 
 pub(crate) struct Records {
     pub(crate) station: StationHandle,
     /// The streams of the short-lived and of the long-lived records.
     pub(crate) streams: [Stream; 2],
-    /// Whether the station is up to date with each stream.
-    pub(crate) current: watch::Sender<[bool; 2]>,
+    pub(crate) others: Others,
+    /// Whether the station is up to date with each stream, and with the other stations.
+    pub(crate) current: watch::Sender<[bool; 3]>,
 }
 
 /// What the station knows about one stream from earlier readings.
@@ -55,17 +58,47 @@ struct Progress {
 
 impl Records {
     pub(crate) async fn run(self) {
-        tokio::join!(self.write(), self.follow(0), self.follow(LONG));
+        tokio::join!(
+            self.write(),
+            self.follow(0),
+            self.follow(LONG),
+            self.consult()
+        );
     }
 
     async fn write(&self) {
         while let Some(writes) = self.station.next(Station::poll_record_writes).await {
-            let appends = writes.put.iter().map(|record| {
-                self.append(stream_of(record), Bytes::copy_from_slice(record.as_bytes()))
+            let appends = writes.put.iter().map(async |record| {
+                let bytes = Bytes::copy_from_slice(record.as_bytes());
+                let is_stored = self.append(stream_of(record), bytes.clone()).await;
+                if !is_stored {
+                    self.others.announce(bytes).await;
+                }
+                is_stored
             });
             let stored = !join_all(appends).await.contains(&false);
             self.station
                 .with(|station, now| station.handle_records_written(now, stored));
+        }
+    }
+
+    /// Asks the other stations for what the streams may lack, and then serves them in turn.
+    async fn consult(&self) {
+        let mut changes = self.current.subscribe();
+        let has_read = changes.wait_for(|current| !current[..OTHERS].contains(&false));
+        has_read.await.ok();
+        let has_members = self.station.with(|station, _| {
+            let is_long = |record| stream_of(record) == LONG;
+            station.has_realm_key() || station.stored_records().any(is_long)
+        });
+        let consulted = async {
+            let wait = if has_members { GRACE } else { Duration::ZERO };
+            self.others.ask(wait).await?;
+            self.set_current(OTHERS, true);
+            self.others.serve().await
+        };
+        if let Err(error) = consulted.await {
+            tracing::error!(%error, "cannot reach the other stations; restart this one");
         }
     }
 
@@ -105,18 +138,12 @@ impl Records {
         let state = stream.state().await?;
         let mut audit = Audit::new(held, &state, stream.last_readable(&state).await?);
         let mut consumer = stream.consumer(0).await?;
-        let mut read = self.read_to(&mut audit, stream, &mut consumer, 0).await?;
+        let read = self.read_all(&mut audit, stream, &mut consumer).await?;
         let has_holes = audit.holes > 0;
         self.repair(progress, audit);
         if is_first && has_holes {
             // An empty message asks the running stations to read the stream again.
             self.append(index, Bytes::new()).await;
-        }
-        if is_first && index == LONG && state.messages > 0 {
-            sleep(GRACE).await;
-            let state = stream.state().await?;
-            let mut rest = Audit::new(Vec::new(), &state, stream.last_readable(&state).await?);
-            read = self.read_to(&mut rest, stream, &mut consumer, read).await?;
         }
         stream.succeeded("follow");
         self.read_on(progress, &mut consumer, state, read).await?;
@@ -124,14 +151,14 @@ impl Records {
         Ok(())
     }
 
-    /// Reads from after `read` to the end of an audit. Returns the number of the last entry.
-    async fn read_to(
+    /// Reads to the end of an audit. Returns the number of the last entry.
+    async fn read_all(
         &self,
         audit: &mut Audit,
         stream: &Stream,
         consumer: &mut Consumer,
-        mut read: u64,
     ) -> Attempt<u64> {
+        let mut read = 0;
         while read < audit.end {
             let entry = consumer.next(CHECK_INTERVAL).await?;
             let entry = entry.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
@@ -213,17 +240,8 @@ impl Records {
     }
 
     fn restore(&self, entry: &Entry) {
-        if entry.bytes.is_empty() {
-            return;
-        }
-        match self
-            .station
-            .with(|station, now| station.restore_record(now, &entry.bytes))
-        {
-            Ok(()) | Err(RecordRefusal::Superseded | RecordRefusal::Expired) => {}
-            Err(reason) => {
-                tracing::warn!(%reason, entry.sequence, "refused a record from JetStream")
-            }
+        if !entry.bytes.is_empty() {
+            restore(&self.station, &entry.bytes, Some(entry.sequence));
         }
     }
 

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_nats::jetstream::consumer::pull;
 use async_nats::jetstream::stream::{Config, DiscardPolicy};
@@ -20,7 +20,7 @@ use crate::watched::Watched;
 const TOO_LARGE: Outcome = Outcome::Refused(PublishRefusal::TooLarge);
 
 /// Starts a server whose clients all use one account with these settings.
-fn with_account(settings: &str) -> Option<Nats> {
+pub(crate) fn with_account(settings: &str) -> Option<Nats> {
     Nats::start(&format!(
         "accounts {{ A {{ users: [{{user: me, password: any}}]\n{settings} }} }}\nno_auth_user: me"
     ))
@@ -160,7 +160,7 @@ async fn a_read_without_a_free_subscription_ends_in_a_gap() {
     assert_read_fails(&station, resume, "max_subscriptions").await;
 }
 
-fn with_small_store() -> Option<Nats> {
+pub(crate) fn with_small_store() -> Option<Nats> {
     Nats::start_plain("jetstream { store_dir: store, max_file_store: 3000000 }")
 }
 
@@ -270,4 +270,23 @@ async fn a_long_publication_on_a_slow_connection_is_stored_once() {
     assert!((900_000..1_000_000).contains(&stored), "{stored}");
     assert!(station.is_healthy());
     assert!(!station.log().contains("retrying"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "the backlog takes 25 s"]
+async fn a_backlog_on_a_slow_connection_is_no_outage() {
+    let Some(nats) = Nats::start("") else { return };
+    let (fast, slow) = (nats.station(&[]), Watched::start(&throttle(&nats), &[]));
+    let mut reader = subscribe(&slow, request("demo/a")).await;
+    let (node, delayed) = (connect(&fast).await, connect(&slow).await);
+    for _ in 0..7 {
+        assert!(is_routed(&node, large(900_000)).await);
+    }
+    // The station reads this entry back after the backlog, and so later than an outage begins.
+    let sent = Instant::now();
+    delayed.publish(fact(0)).await.unwrap();
+    assert_eq!(read_until(&mut reader, "0").await, "0");
+    assert!(sent.elapsed() > Duration::from_secs(15));
+    assert_eq!(slow.counter("backbone_outages"), 0);
+    assert!(slow.is_healthy());
 }
