@@ -34,7 +34,7 @@ async fn follow_once(
     stream: &Stream,
     head: &mut Option<u64>,
 ) -> Attempt<()> {
-    let last = stream.state().await?.last_sequence;
+    let last = stream.state_with(head.unwrap_or(0)).await?.last_sequence;
     let reachable = last.saturating_sub(MAX_CATCH_UP)..=last;
     let from = head.filter(|head| reachable.contains(head)).unwrap_or(last);
     let mut consumer = stream.consumer(from).await?;

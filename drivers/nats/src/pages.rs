@@ -58,7 +58,8 @@ impl Pages {
     }
 
     async fn read_once(&mut self, stream: &Stream, from: u64) -> Attempt<Vec<Entry>> {
-        let state = stream.state().await?;
+        // The station asks only for what lies before an entry that it has seen.
+        let state = stream.state_with(from + 1).await?;
         if state.messages == 0 || from >= state.last_sequence {
             return Ok(Vec::new());
         }

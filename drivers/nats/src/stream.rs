@@ -22,6 +22,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const LONG_PAUSE: Duration = Duration::from_millis(500);
 /// How long a starting station waits for a cluster to elect its leaders.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a new leader may take to apply the committed messages.
+const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a lasting fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
@@ -141,14 +143,28 @@ impl Stream {
 
     /// Asks the stream's leader for its state.
     pub(crate) async fn state(&self) -> Attempt<State> {
-        let info = self.info().await?;
-        // Without a leader, a replica may answer with an outdated state.
-        if info.config.num_replicas > 1
-            && info.cluster.is_none_or(|cluster| cluster.leader.is_none())
-        {
-            return Err(Fault::passing("the stream has no leader"));
+        self.state_with(0).await
+    }
+
+    /// Like `state`, for a stream that had a message with the number `known`.
+    ///
+    /// A new leader reports an earlier end until it has applied what its predecessor committed. So
+    /// a replicated stream gets some time to reach that number, before it counts as rolled back.
+    pub(crate) async fn state_with(&self, known: u64) -> Attempt<State> {
+        let started = Instant::now();
+        loop {
+            let info = self.info().await?;
+            let is_replicated = info.config.num_replicas > 1;
+            // Without a leader, a replica may answer with an outdated state.
+            if is_replicated && info.cluster.is_none_or(|cluster| cluster.leader.is_none()) {
+                return Err(Fault::passing("the stream has no leader"));
+            }
+            let may_be_behind = is_replicated && started.elapsed() < LEADER_CATCH_UP;
+            if info.state.last_sequence >= known || !may_be_behind {
+                return Ok(info.state);
+            }
+            sleep(RETRY_PAUSE).await;
         }
-        Ok(info.state)
     }
 
     /// The number of the last message in `state` that is neither deleted nor damaged, or else 0.

@@ -64,9 +64,7 @@ async fn a_purged_stream_is_a_gap() {
     assert_gap(&nats, resume, &[]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_stream_is_created_again_and_is_a_gap() {
-    let Some(nats) = Nats::start("") else { return };
+async fn assert_deletion_is_a_gap(nats: &Nats) {
     let station = nats.station(&[]);
     let (reader, resume) = read_three(&station).await;
     nats.jetstream()
@@ -75,7 +73,22 @@ async fn a_deleted_stream_is_created_again_and_is_a_gap() {
         .await
         .unwrap();
     assert_live_gap(&station, reader).await;
-    assert_gap(&nats, resume, &[40]).await;
+    assert_gap(nats, resume, &[40]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_stream_is_created_again_and_is_a_gap() {
+    if let Some(nats) = Nats::start("") {
+        assert_deletion_is_a_gap(&nats).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for elections, and 5 s for the new leader"]
+async fn a_replicated_stream_that_stays_shorter_is_a_gap() {
+    if let Some(cluster) = Nats::cluster() {
+        assert_deletion_is_a_gap(&cluster[0]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
