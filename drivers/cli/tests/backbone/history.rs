@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use async_nats::jetstream::stream::Config;
+use tidings::Item;
+
 use crate::common::{Station, publish_to, run, stderr, stdout};
 use crate::nats::{Nats, log_stream};
+use crate::nodes::{realm, request, subscribe};
 
 fn publish(station: &Station, topic: &str, lines: &str) {
     let (code, log) = publish_to(topic, &["--station", &station.address], lines.as_bytes());
@@ -48,4 +52,59 @@ async fn a_station_without_keep_leaves_the_age_of_the_stream() {
     }
     let age = nats.config(&log_stream()).await.max_age;
     assert_eq!(age, Duration::from_mins(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
+    let Some(nats) = Nats::start("") else { return };
+    // The stream and its entries are built from the documented layout, as 0.1.1 wrote them.
+    let (jetstream, subject) = (
+        nats.jetstream().await,
+        format!("tidings.default.log.{}", realm()),
+    );
+    let config = Config {
+        name: log_stream(),
+        subjects: vec![subject.clone()],
+        description: Some("tidings layout 1".into()),
+        max_age: Duration::from_mins(65),
+        ..Config::default()
+    };
+    let stream = jetstream.create_stream(config).await.unwrap();
+    let signer = Station::start(&[]);
+    let mut reader = subscribe(&signer, request("demo/a")).await;
+    let mut entries = Vec::new();
+    for (number, lines) in (1_u64..).zip([&["1", "2"][..], &[], &["3"]]) {
+        let mut entry = [&b"TIDINGS\x01a writer"[..], &number.to_be_bytes()].concat();
+        for line in lines {
+            publish(&signer, "demo/a", line);
+            let Some(Item::Fact(fact)) = reader.next().await else {
+                panic!("a fact is expected")
+            };
+            entry.extend((fact.bytes().len() as u32).to_be_bytes());
+            entry.extend_from_slice(fact.bytes());
+        }
+        let sent = jetstream.publish(subject.clone(), entry.clone().into());
+        sent.await.unwrap().await.unwrap();
+        entries.push(entry);
+    }
+
+    let station = nats.station(&["--keep", "demo=7d"]);
+    for (start, expected) in [
+        (&["--since", "start"][..], "1\n2\n3\n"),
+        (&["--last"], "3\n"),
+    ] {
+        let (lines, log) = read(&station, start);
+        assert_eq!(lines, expected, "{start:?}: {log}");
+    }
+    for (sequence, entry) in (1..).zip(entries) {
+        assert_eq!(
+            stream.get_raw_message(sequence).await.unwrap().payload,
+            entry
+        );
+    }
+    let expected = Config {
+        max_age: Duration::from_hours(7 * 24),
+        ..stream.cached_info().config.clone()
+    };
+    assert_eq!(nats.config(&log_stream()).await, expected);
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::checks::{assert_complete, assert_only_late, assert_only_repeated, in_memory};
+use crate::checks::{assert_complete, assert_only_late, assert_only_repeated, faults, in_memory};
 use crate::commands::{Commands, Targets, Tidings};
 use crate::common::folder;
 use crate::nats::Nats;
@@ -15,7 +15,7 @@ use crate::relay::{Frozen, Relay};
 use crate::scripts::*;
 
 /// Stations that each begin at one of these servers.
-struct OnBackbone(Tidings, Vec<SocketAddr>);
+pub(crate) struct OnBackbone(pub(crate) Tidings, pub(crate) Vec<SocketAddr>);
 
 impl Commands for OnBackbone {
     fn ready(&self) -> [&'static str; 2] {
@@ -26,7 +26,8 @@ impl Commands for OnBackbone {
         let (key, server) = (self.0.key(folder, index), self.1[index]);
         let backbone = format!("--backbone nats://{server} --backbone-realm demo");
         let own = format!("--listen tcp://{at} --key {key} --backbone-batch-signatures");
-        self.0.command(folder, &format!("station {own} {backbone}"))
+        let line = format!("station {own} {backbone} {}", self.0.station);
+        self.0.command(folder, &line)
     }
 
     fn publisher(&self, folder: &Path, servers: &Targets, rate: Option<u32>) -> Command {
@@ -38,42 +39,36 @@ impl Commands for OnBackbone {
     }
 }
 
-fn start(servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
+fn start(commands: Tidings, servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
     let folder = folder("faults");
     println!("the logs are in {}", folder.display());
-    Pipeline::start(Box::new(OnBackbone(in_memory(), servers)), folder, layout)
+    Pipeline::start(Box::new(OnBackbone(commands, servers)), folder, layout)
 }
 
 fn start_cluster(layout: Layout) -> Option<(Vec<Nats>, Pipeline)> {
     let cluster = Nats::cluster()?;
-    let pipeline = start(cluster.iter().map(Nats::address).collect(), layout);
+    let pipeline = start(
+        in_memory(),
+        cluster.iter().map(Nats::address).collect(),
+        layout,
+    );
     Some((cluster, pipeline))
 }
 
 /// A fault of a lone station hits the first of two here, and the commands know both.
-fn play(fault: &Fault, divisor: u32, check: fn(&Tally)) {
+fn on_cluster(fault: &Fault, divisor: u32) -> Option<Tally> {
     let layout = match fault.layout {
         Layout::Lone => Layout::Failover,
         other => other,
     };
-    if let Some((_cluster, mut pipeline)) = start_cluster(layout) {
-        fault.play(&mut pipeline, divisor);
-        check(&pipeline.finish());
-    }
-}
-
-macro_rules! faults {
-    ($($name:ident: $fault:ident / $divisor:literal => $check:ident;)*) => {$(
-        #[test]
-        #[ignore = "starts a cluster, and takes up to a minute"]
-        fn $name() {
-            play(&$fault, $divisor, $check);
-        }
-    )*};
+    let (_cluster, mut pipeline) = start_cluster(layout)?;
+    fault.play(&mut pipeline, divisor);
+    Some(pipeline.finish())
 }
 
 // A station that rejoins can overtake the lines that the other one has yet to append.
 faults! {
+    [#[ignore = "starts a cluster, and takes up to a minute"] on_cluster,]
     killing_a_station_loses_nothing: SERVER_KILLED / 2 => assert_only_late;
     stopping_a_station_loses_nothing: SERVER_STOPPED / 2 => assert_only_late;
     publishing_before_a_station_starts_loses_nothing: SERVER_LATE / 1 => assert_only_late;
@@ -136,11 +131,24 @@ fn killing_each_nats_server_in_turn_loses_nothing() {
 #[test]
 #[ignore = "a station declares an outage after 15 s"]
 fn a_publisher_leaves_a_station_that_has_lost_nats() {
+    cut_off_each_station(in_memory());
+}
+
+#[test]
+#[ignore = "a station declares an outage after 15 s"]
+fn a_publisher_that_uses_one_station_at_a_time_prefers_the_healthy_one() {
+    let (mut commands, config) = (in_memory(), folder("publisher").join("config"));
+    std::fs::write(&config, "[node]\nreplication_factor = 1\n").unwrap();
+    commands.publisher += &format!(" --config {}", config.display());
+    cut_off_each_station(commands);
+}
+
+fn cut_off_each_station(commands: Tidings) {
     let Some(nats) = Nats::start("") else { return };
     // Each station is cut off in turn, because either may have the publisher's oldest link.
     let relays = [(); 2].map(|()| Relay::start(&[nats.address()]));
     let servers = relays.iter().map(|relay| relay.addresses[0]);
-    let mut pipeline = start(servers.collect(), Layout::Failover);
+    let mut pipeline = start(commands, servers.collect(), Layout::Failover);
     publish_for(&mut pipeline, 3);
     for (index, relay) in relays.iter().enumerate() {
         relay.freeze(Frozen::Both);

@@ -9,6 +9,27 @@ use crate::party::{Ended, Party};
 use crate::pipeline::{Layout, Pipeline, Tally};
 use crate::scripts::Fault;
 
+/// Defines a module for each fault, with one test for each of the runs in the brackets.
+///
+/// A run gets the fault and its divisor. It returns `None` if a program that it needs is missing.
+macro_rules! faults {
+    ($runs:tt $($name:ident: $fault:ident / $divisor:literal => $check:ident;)*) => {$(
+        mod $name {
+            use super::*;
+
+            faults!(@tests $runs $fault $divisor $check);
+        }
+    )*};
+    (@tests [$($(#[$note:meta])* $run:ident,)*] $fault:ident $divisor:literal $check:ident) => {$(
+        #[test]
+        $(#[$note])*
+        fn $run() {
+            super::$run(&$fault, $divisor).iter().for_each($check);
+        }
+    )*};
+}
+pub(crate) use faults;
+
 pub(crate) fn in_memory() -> Tidings {
     Tidings::new(env!("CARGO_BIN_EXE_tidings"), "")
 }
@@ -88,6 +109,10 @@ pub(crate) fn assert_only_repeated(tally: &Tally) {
 #[track_caller]
 pub(crate) fn assert_only_late(tally: &Tally) {
     let received = &tally.received;
+    println!(
+        "{} of {} lines were late",
+        received.out_of_order, tally.lines
+    );
     assert_nothing_lost(tally);
     assert_eq!(received.repeated(), 0, "repeated");
     let mut notices = received.losses.iter().map(|loss| &loss.notice);

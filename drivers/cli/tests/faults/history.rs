@@ -6,10 +6,13 @@ use futures_util::{StreamExt, stream};
 use tidings::{Outcome, Publish, RealmId};
 use tidings_tokio::Node;
 
+use crate::backbone::OnBackbone;
 use crate::checks::{
     assert_complete, assert_no_loss_reported, kept, losses, publish, replay, start,
 };
+use crate::commands::Commands;
 use crate::common::{folder, wait_until};
+use crate::nats::Nats;
 use crate::party::Signal;
 use crate::pipeline::{Layout, Pipeline, Tally};
 
@@ -21,14 +24,17 @@ fn libfaketime() -> Option<String> {
 }
 
 /// The subscriber reads 100 lines, and then misses 100 on each of three days.
-fn resume_after_three_days(is_sealed: bool) -> Option<Tally> {
+///
+/// With `nats`, the station is on that backbone. Its clock cannot be shifted, so it takes all
+/// entries for those of the first day.
+fn resume_after_three_days(is_sealed: bool, nats: Option<&Nats>) -> Option<Tally> {
     let Some(library) = libfaketime() else {
         eprintln!("not run: install libfaketime");
         return None;
     };
     let (mut commands, folder) = (kept(), folder("faults"));
     let clock = folder.join("clock");
-    fs::write(&clock, "-3d").unwrap();
+    fs::write(&clock, "+0").unwrap();
     commands.environment = vec![
         ("LD_PRELOAD", library),
         ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
@@ -42,11 +48,15 @@ fn resume_after_three_days(is_sealed: bool) -> Option<Tally> {
         commands.publisher += " --keys keys --group demo/lines";
         commands.subscriber += " --keys keys --group demo/lines";
     }
-    let mut pipeline = Pipeline::start(Box::new(commands), folder, Layout::Lone);
+    let commands: Box<dyn Commands> = match nats {
+        Some(nats) => Box::new(OnBackbone(commands, vec![nats.address()])),
+        None => Box::new(commands),
+    };
+    let mut pipeline = Pipeline::start(commands, folder, Layout::Lone);
     publish(&mut pipeline, 0..100);
     pipeline.output.wait_for(99);
     pipeline.stop_subscriber(Signal::TERM);
-    for (first, next_day) in [(100, "-2d"), (200, "-1d"), (300, "+0")] {
+    for (first, next_day) in [(100, "+1d"), (200, "+2d"), (300, "+3d")] {
         publish(&mut pipeline, first..first + 100);
         pipeline.servers[0].stop(Signal::TERM);
         fs::write(&clock, next_day).unwrap();
@@ -62,7 +72,17 @@ fn resume_after_three_days(is_sealed: bool) -> Option<Tally> {
 
 #[test]
 fn a_subscriber_resumes_after_three_days_without_a_gap() {
-    if let Some(tally) = resume_after_three_days(false) {
+    if let Some(tally) = resume_after_three_days(false, None) {
+        assert_complete(&tally);
+        assert_eq!(tally.received.historic, 300);
+    }
+}
+
+#[test]
+fn a_subscriber_resumes_on_a_backbone_after_three_days_without_a_gap() {
+    if let Some(tally) =
+        Nats::start("").and_then(|nats| resume_after_three_days(false, Some(&nats)))
+    {
         assert_complete(&tally);
         assert_eq!(tally.received.historic, 300);
     }
@@ -70,7 +90,7 @@ fn a_subscriber_resumes_after_three_days_without_a_gap() {
 
 #[test]
 fn a_key_file_opens_what_was_sealed_three_days_ago() {
-    if let Some(tally) = resume_after_three_days(true) {
+    if let Some(tally) = resume_after_three_days(true, None) {
         // Each run of `pub` is a publisher of its own, whose facts wait for their own key.
         let mut numbers = tally.received.numbers.clone();
         numbers.sort_by_key(|number| number / 100);

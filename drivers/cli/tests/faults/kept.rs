@@ -4,33 +4,23 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::checks::{
-    assert_complete, assert_only_late, assert_only_repeated, assert_stored, kept, play, start,
+    assert_complete, assert_only_late, assert_only_repeated, assert_stored, faults, kept, play,
+    start,
 };
 use crate::party::Signal;
-use crate::pipeline::{Layout, Pipeline};
+use crate::pipeline::{Layout, Pipeline, Tally};
 use crate::scripts::*;
 
-/// Defines two tests for each fault. `short` divides the fault's figures, and `full` does not.
-macro_rules! faults {
-    ($($name:ident: $fault:ident / $divisor:literal => $check:ident;)*) => {$(
-        mod $name {
-            use super::*;
+fn short(fault: &Fault, divisor: u32) -> Option<Tally> {
+    Some(play(&kept(), fault, divisor).finish())
+}
 
-            #[test]
-            fn short() {
-                $check(&play(&kept(), &$fault, $divisor).finish());
-            }
-
-            #[test]
-            #[ignore = "takes up to three minutes"]
-            fn full() {
-                $check(&play(&kept(), &$fault, 1).finish());
-            }
-        }
-    )*};
+fn full(fault: &Fault, _: u32) -> Option<Tally> {
+    short(fault, 1)
 }
 
 faults! {
+    [short, #[ignore = "takes up to three minutes"] full,]
     killing_the_station_loses_nothing: SERVER_KILLED / 20 => assert_complete;
     stopping_the_station_loses_nothing: SERVER_STOPPED / 20 => assert_complete;
     publishing_before_the_station_starts_loses_nothing: SERVER_LATE / 10 => assert_complete;
