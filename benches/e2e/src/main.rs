@@ -3,6 +3,7 @@
 //! The program starts the servers, and runs itself again as each publisher and subscriber.
 //! `docs/performance.md` describes the method.
 
+mod backbone;
 mod client;
 mod faults;
 mod history;
@@ -66,6 +67,8 @@ enum Other {
     History(history::Args),
     /// Play everyday faults against each system, and count the lost and repeated lines
     Faults(faults::Args),
+    /// Compare a backbone's station without subscribers with the publisher's station
+    Backbone(backbone::Args),
     /// Run as a publisher or subscriber under faults
     #[command(hide = true)]
     Lines(faults::ClientArgs),
@@ -89,6 +92,7 @@ fn run(args: Args) -> Result<()> {
     match &args.other {
         Some(Other::History(history)) => return history::run(history, command()?),
         Some(Other::Faults(faults)) => return faults::run(faults, command()?),
+        Some(Other::Backbone(backbone)) => return backbone::run(backbone, command()?),
         Some(Other::Lines(client)) => return faults::run_client(client),
         None => {}
     }

@@ -27,7 +27,7 @@ impl Row {
 }
 
 /// The lowest, the median and the highest of at least one value.
-fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
+pub(crate) fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let last = values.len() - 1;
