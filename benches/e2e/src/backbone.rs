@@ -20,7 +20,7 @@ use crate::{Result, report};
 
 const TITLE: &str = "A station without subscribers";
 const TOPIC: &str = "bench/load/data";
-/// The most CPU that the idle station may use at full speed, as a share of the publisher's station.
+/// The most CPU that the idle station may use, as a share of the publisher's station.
 const TARGET: f64 = 0.2;
 
 #[derive(Debug, clap::Args)]
@@ -45,7 +45,7 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
     let mut table = String::from(
         "| Load | Publisher's station, µs | Other station, µs | Ratio |\n|---|--:|--:|--:|\n",
     );
-    let mut ratios = Vec::new();
+    let mut is_met = true;
     let slow = LoadName::Latency;
     for (title, load) in [("Full speed", fast), (slow.title(), slow.load())] {
         let mut samples = Vec::new();
@@ -58,14 +58,14 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
         let [low, ratio, high] = report::spread(samples.iter().map(|[busy, idle]| idle / busy));
         table +=
             &format!("| {title} | {busy:.1} | {idle:.1} | {ratio:.2} ({low:.2}–{high:.2}) |\n");
-        ratios.push(ratio);
+        is_met &= ratio <= TARGET;
     }
     println!("\n## {TITLE}\n\n{table}");
     if let Some(page) = &args.write {
         report::write(page, TITLE, &table)?;
     }
-    if ratios[0] > TARGET {
-        return Err(format!("the ratio at full speed exceeds the target of {TARGET}").into());
+    if !is_met {
+        return Err(format!("a median ratio exceeds the target of {TARGET}").into());
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::api::Api;
 use crate::connection::{Connection, parse_server};
+use crate::demand::Demand;
 use crate::layout::Layout;
 use crate::link::Link;
 use crate::login::Login;
@@ -265,6 +266,7 @@ impl Backbone {
             logs,
             pages: BTreeMap::new(),
             interests: BTreeMap::new(),
+            demand: Demand::default(),
             tasks,
         };
         tokio::spawn(requests.run());

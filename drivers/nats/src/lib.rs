@@ -24,6 +24,7 @@ mod audit;
 mod backbone;
 mod connection;
 mod consumer;
+mod demand;
 mod error;
 mod fault;
 mod health;

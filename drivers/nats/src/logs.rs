@@ -8,6 +8,7 @@ use tidings::backbone::Event;
 use tidings_tokio::StationHandle;
 use tokio::time::sleep;
 
+use crate::demand::Demand;
 use crate::fault::{Attempt, Kind};
 use crate::stream::Stream;
 
@@ -19,10 +20,10 @@ const MAX_CATCH_UP: u64 = 100_000;
 const CENSUS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Passes every new entry to the station. This never returns.
-pub(crate) async fn follow(station: StationHandle, realm: RealmId, stream: Stream) {
+pub(crate) async fn follow(station: StationHandle, realm: RealmId, stream: Stream, demand: Demand) {
     let mut head = None;
     loop {
-        if let Err(fault) = follow_once(&station, realm, &stream, &mut head).await {
+        if let Err(fault) = follow_once(&station, realm, &stream, &demand, &mut head).await {
             stream.pause_after("follow", &fault).await;
         }
     }
@@ -32,6 +33,7 @@ async fn follow_once(
     station: &StationHandle,
     realm: RealmId,
     stream: &Stream,
+    demand: &Demand,
     head: &mut Option<u64>,
 ) -> Attempt<()> {
     let last = stream.state_with(head.unwrap_or(0)).await?.last_sequence;
@@ -40,11 +42,9 @@ async fn follow_once(
     let mut consumer = stream.consumer(from).await?;
     stream.succeeded("follow");
     station.with(|station, now| station.handle_backbone(now, Event::Following { realm }));
-    while let Some(entry) = consumer.next(STUCK).await? {
+    while let Some(entry) = demand.pace(consumer.next(STUCK)).await? {
         *head = Some(entry.sequence);
         station.with(|station, now| station.handle_backbone(now, Event::Next { realm, entry }));
-        // The links send this entry before the next one is verified.
-        tokio::task::yield_now().await;
     }
     consumer.close().await;
     Ok(())

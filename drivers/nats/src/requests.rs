@@ -9,6 +9,7 @@ use tidings_tokio::StationHandle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinSet;
 
+use crate::demand::Demand;
 use crate::layout::Layout;
 use crate::link::Link;
 use crate::pages::Pages;
@@ -23,6 +24,7 @@ pub(crate) struct Requests {
     pub(crate) pages: BTreeMap<RealmId, Arc<Mutex<Pages>>>,
     /// Dropping a sender ends the subscription to its anycast subject.
     pub(crate) interests: BTreeMap<String, oneshot::Sender<()>>,
+    pub(crate) demand: Demand,
     pub(crate) tasks: JoinSet<()>,
 }
 
@@ -32,13 +34,19 @@ impl Requests {
         self.start_watchers();
         while let Some(request) = self.station.next(Station::poll_backbone).await {
             self.start(request).await;
+            self.demand.raise(!self.interests.is_empty());
             while self.tasks.try_join_next().is_some() {}
         }
     }
 
     fn start_watchers(&mut self) {
         for (realm, stream) in &self.logs {
-            let follower = logs::follow(self.station.clone(), *realm, stream.clone());
+            let follower = logs::follow(
+                self.station.clone(),
+                *realm,
+                stream.clone(),
+                self.demand.clone(),
+            );
             self.tasks.spawn(follower);
             self.tasks.spawn(logs::watch_subject(stream.clone()));
         }
