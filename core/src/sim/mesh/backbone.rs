@@ -58,6 +58,12 @@ impl Backbone {
         self.log.reads as u64
     }
 
+    /// The number of the oldest entry that the log has or will have.
+    pub(super) fn first(&self) -> u64 {
+        let first = self.log.entries.keys().next();
+        first.map_or(self.log.last + 1, |first| *first)
+    }
+
     /// Discards the driver of a station that has stopped.
     pub(super) fn stop(&mut self, station: usize) {
         self.paths[station].driver = LogDriver::default();

@@ -1,7 +1,8 @@
 //! The rules of a run with a mesh or a backbone.
 //!
 //! - `ledger`: an admitted publication is delivered, or a gap's window contains its admission.
-//!   `Skipped` does not suffice, because it cannot report a publisher's last publication.
+//!   `Skipped` does not suffice, because it cannot report a publisher's last publication. With
+//!   history, a subscription is also owed the earlier publications that the log still has.
 //! - `cause`: a gap needs a fault that can lose publications for that subscriber. Together with
 //!   `ledger`, this shows that a short partition loses nothing. On a backbone, a resume may fail
 //!   only after the log has lost entries.
@@ -125,6 +126,7 @@ impl Checker<'_> {
             Notice::Interrupted { .. }
             | Notice::Resumed { .. }
             | Notice::SubscriptionRefused { .. } => !self.is_spared(sub.node),
+            Notice::CaughtUp => self.scenario.has_history(),
             Notice::Ended { .. } => sub.ended.is_some(),
             // A publisher's sequence may take several paths, or lose a number on the way in.
             Notice::Skipped { .. } | Notice::Resynced { .. } => true,
@@ -184,9 +186,10 @@ impl Checker<'_> {
             let Some((_, last)) = made.admitted.last().filter(|_| self.is_owed(sub, made)) else {
                 continue;
             };
+            let due = sub.accepted.map_or(*last, |accepted| accepted.max(*last));
             let deadline = self
                 .is_spared(sub.node)
-                .then(|| last.saturating_add(DEADLINE));
+                .then(|| due.saturating_add(DEADLINE));
             if sub
                 .ended
                 .is_some_and(|end| deadline.is_none_or(|deadline| end <= deadline))
@@ -207,7 +210,8 @@ impl Checker<'_> {
         owed
     }
 
-    /// Whether a station of the subscriber's mesh admitted a publication after `subscribed`.
+    /// Whether a station of the subscriber's mesh admitted a publication after `subscribed`, or
+    /// the subscription's history has it.
     fn is_owed(&self, sub: &Sub, made: &Publication) -> bool {
         let stations = &self.scenario.nodes[sub.node].stations;
         let listed = |(origin, at): &(usize, Instant)| {
@@ -216,9 +220,13 @@ impl Checker<'_> {
                 .any(|station| self.disruptions.is_removed([*station, *origin], *at))
         };
         let first = made.admitted.first().map(|(_, at)| *at);
+        let is_history =
+            self.scenario.has_history() && !made.entries.is_empty() && !made.is_aged_out;
         !made.one
             && self.wants(sub, made)
-            && sub.accepted.is_some_and(|accepted| first > Some(accepted))
+            && sub
+                .accepted
+                .is_some_and(|accepted| is_history || first > Some(accepted))
             && made.admitted.iter().any(listed)
             && !self.may_vanish(stations, made)
     }

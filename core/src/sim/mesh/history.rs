@@ -26,6 +26,8 @@ pub(super) struct Publication {
     pub(super) admitted: Vec<(usize, Instant)>,
     /// The log entries that hold it and that no rollback has removed.
     pub(super) entries: Vec<u64>,
+    /// Whether the retention has removed one of those entries.
+    pub(super) is_aged_out: bool,
     /// Each station that had read it when a rollback removed it, with the time.
     pub(super) witnesses: Vec<(usize, Instant)>,
     /// The connection and the sender of each copy between stations.
@@ -199,6 +201,13 @@ impl History {
         }
         let line = format_args!("stored entry {sequence} with {numbers:?}");
         self.trace.line(now, Name::Station(station), line);
+    }
+
+    /// Records that the log has no entry below the number `first`.
+    pub(super) fn aged_out(&mut self, first: u64) {
+        for made in &mut self.publications {
+            made.is_aged_out |= made.entries.iter().any(|entry| *entry < first);
+        }
     }
 
     pub(super) fn rolled_back(&mut self, now: Instant, rollback: &Rollback) {

@@ -225,6 +225,12 @@ impl Scenario {
         }
     }
 
+    /// Whether the stations keep the realm of their backbone, and subscriptions start at its oldest
+    /// entry.
+    pub(super) fn has_history(&self) -> bool {
+        self.backbone && self.seed % 4 == 1
+    }
+
     pub(super) fn has_small_limits(&self) -> bool {
         self.stations
             .iter()

@@ -17,8 +17,8 @@ use crate::sim::net::{Kind, Net, Observation};
 use crate::sim::trace::Name;
 use crate::sim::{Fault, Options};
 use crate::{
-    ClientLimits, Duration, Instant, LinkState, Now, Publish, Sources, Station, StationConfig,
-    Subscribe,
+    ClientLimits, Duration, Instant, LinkState, Now, Publish, Sources, Start, Station,
+    StationConfig, Subscribe,
 };
 
 /// The seconds within which all links must return after the last fault.
@@ -96,6 +96,9 @@ impl<'a> World<'a> {
         let plan = &self.scenario.stations[station];
         let config = self.keys.station_config(station).limits(plan.limits());
         let mut config = config.batch_signatures(plan.batches);
+        if self.scenario.has_history() {
+            config = config.keep_on_backbone(Keys::realm(), Duration::from_secs(24 * 3600));
+        }
         if self.scenario.backbone {
             return config.backbone("sim", [Keys::realm()], MAX_ENTRY);
         }
@@ -317,8 +320,11 @@ impl<'a> World<'a> {
                 });
             }
             Op::Log(op) => {
-                if let Some(rollback) = self.backbone.as_mut().and_then(|log| log.apply(op)) {
-                    self.history.rolled_back(now, &rollback);
+                if let Some(log) = &mut self.backbone {
+                    match log.apply(op) {
+                        Some(rollback) => self.history.rolled_back(now, &rollback),
+                        None => self.history.aged_out(log.first()),
+                    }
                 }
             }
         }
@@ -405,6 +411,7 @@ impl<'a> World<'a> {
             ticket,
             admitted: Vec::new(),
             entries: Vec::new(),
+            is_aged_out: false,
             witnesses: Vec::new(),
             forwarded: Vec::new(),
             outcomes: Vec::new(),
@@ -415,11 +422,14 @@ impl<'a> World<'a> {
         if self.history.open_sub(node, filter).is_some() {
             return;
         }
-        let request = Subscribe::new(
+        let mut request = Subscribe::new(
             Keys::realm(),
             self.scenario.topics.filter(filter),
             Sources::Open,
         );
+        if self.scenario.has_history() {
+            request = request.history(Start::Oldest);
+        }
         let now = self.node_now(node);
         let id = self.net.at(node).subscribe(now, request);
         self.history.subs.push(Sub {
