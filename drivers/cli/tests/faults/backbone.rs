@@ -42,7 +42,12 @@ impl Commands for OnBackbone {
 fn start(commands: Tidings, servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
     let folder = folder("faults");
     println!("the logs are in {}", folder.display());
-    Pipeline::start(Box::new(OnBackbone(commands, servers)), folder, layout)
+    let mut pipeline = Pipeline::start(Box::new(OnBackbone(commands, servers)), folder, layout);
+    if layout == Layout::Failover {
+        // A request that is still unanswered has no position, so it cannot cover for a lost link.
+        pipeline.subscriber.wait_for_log("carried by 2 of 2");
+    }
+    pipeline
 }
 
 fn start_cluster(layout: Layout) -> Option<(Vec<Nats>, Pipeline)> {
