@@ -13,9 +13,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::api::Api;
 use crate::connection::{Connection, parse_server};
+use crate::demand::Demand;
 use crate::layout::Layout;
 use crate::link::Link;
 use crate::login::Login;
+use crate::others::Others;
 use crate::records::Records;
 use crate::requests::Requests;
 use crate::stream::{LONG_PAUSE, Stream, Warnings};
@@ -245,10 +247,15 @@ impl Backbone {
         station.with(|station, _| station.set_records_available(false));
 
         let mut tasks = JoinSet::new();
-        let (current, mut changes) = watch::channel([false; 2]);
+        let (current, mut changes) = watch::channel([false; 3]);
         let records = Records {
             station: station.clone(),
             streams,
+            others: Others {
+                station: station.clone(),
+                link: Arc::clone(&link),
+                subject: layout.records_subject().into(),
+            },
             current,
         };
         tasks.spawn(records.run());
@@ -259,6 +266,7 @@ impl Backbone {
             logs,
             pages: BTreeMap::new(),
             interests: BTreeMap::new(),
+            demand: Demand::default(),
             tasks,
         };
         tokio::spawn(requests.run());
