@@ -327,7 +327,7 @@ impl Records {
     }
 
     pub(super) fn has_realm_key(&self) -> bool {
-        !self.config.realm_keys.is_empty()
+        self.access.has_realm_key()
     }
 
     /// Stores those of the `lost` records again that are still held. Returns their number.

@@ -40,6 +40,10 @@ impl Access {
         self.members.recheck_all(now);
     }
 
+    pub(super) fn has_realm_key(&self) -> bool {
+        !self.rules.realm_keys.is_empty()
+    }
+
     pub(super) fn realm_key(&self, realm: &RealmId) -> Option<KeyId> {
         self.rules.realm_keys.get(realm).copied()
     }
