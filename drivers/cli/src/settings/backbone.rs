@@ -58,7 +58,7 @@ impl BackboneSettings {
     #[cfg(not(feature = "backbone"))]
     pub(crate) fn read(station: &mut Section<'_>, _: &Path, context: &mut Context<'_>) -> Self {
         if station.section("backbone", context).is_some() {
-            context.report(&station.key("backbone"), &missing_feature("backbone"));
+            context.report(&station.key("backbone"), missing_feature("backbone"));
         }
         Self::default()
     }
