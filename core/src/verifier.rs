@@ -232,3 +232,47 @@ impl Verifier {
             + self.roots.capacity() * size_of::<RootSlot>()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Seed;
+    use crate::crypto::{SecretKey, Signer};
+    use crate::wire::{BatchTree, Body, Draft};
+    use crate::{RealmId, WallMs};
+
+    #[test]
+    fn a_forged_root_is_remembered_and_spares_the_genuine_one() {
+        let key = SecretKey::from_seed([1; 32]);
+        let tbs = [1, 2, 3].map(|seq| {
+            let (mut tbs, body) = (Vec::new(), Body::Payload(&[0]));
+            let draft = Draft {
+                realm: RealmId::of_name("a"),
+                topic: "a/b",
+                publisher: key.node_id(),
+                epoch: None,
+                seq,
+                published_at: WallMs::new(1),
+                ttl_ms: None,
+                one: false,
+                body,
+            };
+            draft.encode_tbs(key.profile(), &mut tbs);
+            tbs
+        });
+        let tree = BatchTree::new(tbs[..2].iter().map(|tbs| PublicationHash::of_tbs(tbs)));
+        let batch = tree.unwrap().sign(&key).unwrap();
+        let [mut genuine, mut forged] = [Vec::new(), Vec::new()];
+        batch.write_object(0, &tbs[0], &mut genuine);
+        batch.write_object(0, &tbs[2], &mut forged);
+
+        let mut verifier = Verifier::new(key.profile(), 4, &mut Seed::new([2; 32]).fork("keys"));
+        let invalid = Err(ObjectFault::SignatureInvalid);
+        assert_eq!(verifier.verify_object(&forged), invalid);
+        let parsed = Publication::parse(&forged, key.profile()).unwrap();
+        assert_eq!(verifier.forged, parsed.signed_root(&parsed.hash()));
+        assert!(verifier.stranger.is_some() && verifier.is_empty());
+        assert_eq!(verifier.verify_object(&genuine), Ok(()));
+        assert_eq!(verifier.verify_object(&forged), invalid);
+    }
+}

@@ -212,7 +212,8 @@ fn first_seeds_pass() {
 fn first_seeds_pass_with_batches() {
     let (mut options, mut tally) = (Options::default(), Tally::default());
     options.batches = true;
-    for seed in 0..150 {
+    // In the last seed, a reader with room for one fact pauses its link inside a run.
+    for seed in (0..150).chain([1371]) {
         let outcome = run(seed, &options);
         assert!(
             outcome.broken.is_empty(),

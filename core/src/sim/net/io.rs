@@ -481,9 +481,9 @@ impl Net {
         Some(intake)
     }
 
-    /// Passes received bytes to the machine. Returns whether it consumed any.
+    /// Passes received bytes to the machine. Returns whether it handled any frame.
     pub(super) fn read(&mut self, index: usize, side: usize) -> bool {
-        let before = self.connections[index].pipes[side].taken;
+        let before = self.read_position(index, side);
         let failed = loop {
             match self.read_piece(index, side) {
                 None => return false,
@@ -492,9 +492,9 @@ impl Net {
                 Some(intake) => break intake.err(),
             }
         };
+        let has_advanced = self.read_position(index, side) != before;
         let Connection { hosts, pipes, .. } = &mut self.connections[index];
         let (host, pipe) = (&mut self.hosts[hosts[side]], &mut pipes[side]);
-        let taken = pipe.taken - before;
         host.dirty = true;
         host.inputs += 1;
         let unblocked = core::mem::take(&mut pipe.blocked);
@@ -517,7 +517,15 @@ impl Net {
                 self.hosts[writer].dirty = true;
             }
         }
-        taken > 0
+        has_advanced
+    }
+
+    /// The bytes that a machine has consumed, and the frames that it has handled of the next run.
+    fn read_position(&self, index: usize, side: usize) -> (u64, u8) {
+        let conn = &self.connections[index];
+        let (host, io) = (&self.hosts[conn.hosts[side]], conn.ends[side].as_ref());
+        let handled = io.map_or(0, |io| host.run_handled(io.link()));
+        (conn.pipes[side].taken, handled)
     }
 
     /// Retries paused links. A drained stream or a timer may have ended the pause.
