@@ -16,7 +16,7 @@
 //! | `--resending` | Simulate short link faults that must lose nothing. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
-//! | `--check-habits` | Require the same trace from a repeat and, without credit, from lazy reads. |
+//! | `--check-habits` | Require the same trace from a repeat and, without credit, lazy reads. |
 //! | `--real-keys` | Require the same trace with Ed25519. |
 //! | `--json` | Print one JSON object per line. |
 //! | `--threads N` | Use N threads. |

@@ -269,7 +269,8 @@ impl Links {
                 Some(QueuedFrame::Publish(ticket, id)) => {
                     let Signed { object, route } = signed(ticket)?;
                     let peer = link.peer().filter(|_| link.capabilities() & RUNS != 0);
-                    let max_len = peer.map(|peer| max_object(peer.max_frame));
+                    let paced = state.unanswered.run_bytes(object.len());
+                    let max_len = peer.map(|peer| max_object(peer.max_frame).min(paced));
                     let first = state.writing.len();
                     state.writing.push_back((0, ticket));
                     match max_len

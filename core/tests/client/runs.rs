@@ -3,10 +3,12 @@
 use tidings::code::ObjectFault;
 use tidings::sim::{FAKE_PROFILE, Net};
 use tidings::wire::cbor::Writer;
-use tidings::wire::{Event, Frame, Object, Publication, Via, capability};
+use tidings::wire::{
+    DEFAULT_MAX_FRAME, Event, Frame, Object, Publication, PublishedRun, Run, Via, capability,
+};
 use tidings::{
-    Batches, ClientConfig, Intake, Item, LinkError, OnFull, Outcome, Sources, StationConfig,
-    StationLimits, StationRef, Subscribe, Verification,
+    Batches, ClientConfig, Intake, Item, LinkError, OnFull, Outcome, Publish, Sources,
+    StationConfig, StationLimits, StationRef, Subscribe, Verification,
 };
 
 use crate::batch_verifying::{batch, verify};
@@ -95,6 +97,42 @@ fn links_that_pause_inside_their_runs_continue_at_the_next_member() {
     let expected: Vec<_> = (1..=50).map(|seq: u32| seq.to_string()).collect();
     assert_eq!((words, pauses > 10), (expected, true));
     assert_eq!(node.faults(ObjectFault::Duplicate), 40);
+}
+
+/// Returns the size of the first run in each of two bursts. The first is answered after `millis`.
+fn run_sizes(millis: u64) -> [usize; 2] {
+    let config = ClientConfig::new(signer(1)).batches(Batches::Sign);
+    let mut client = common::client(config.station(None));
+    let mut far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
+        settings.capabilities = capability::BATCH | capability::RUNS;
+    });
+    [0, millis].map(|start| {
+        for _ in 0..100 {
+            let request = Publish::new(realm(), common::TOPIC, &"x".repeat(200));
+            client.publish(at(start), request.unwrap()).expect("room");
+        }
+        let (bodies, mut run) = (far.read(&mut client, at(start)), Run::default());
+        let first = Frame::decode_with(&bodies[0], capability::RUNS).expect("a frame");
+        assert_eq!(run.expand(&first, DEFAULT_MAX_FRAME), Ok(true));
+        let size = run.frames().count();
+        let answer = Frame::PublishedRun(PublishedRun {
+            id: 1,
+            count: size as u8,
+            subscribers: 1,
+        });
+        assert_eq!(
+            far.frame(&mut client, at(millis), &answer),
+            Ok(Intake::Open)
+        );
+        size
+    })
+}
+
+#[test]
+fn runs_are_short_until_a_link_has_shown_that_it_is_fast() {
+    let ([first, fast], [_, slow]) = (run_sizes(10), run_sizes(3000));
+    assert!((2..=12).contains(&first), "{first}");
+    assert_eq!((fast, slow), (100, first));
 }
 
 fn crosses_a_station(publish_window: usize) {

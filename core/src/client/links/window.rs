@@ -15,6 +15,17 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 /// The number of unanswered publications at which a backlog begins. It ends when there are none.
 const BACKLOG: usize = 4;
 
+/// The bytes of publications that a run may have on a link of unknown speed.
+const SHORT_RUN: usize = 8 * 1024;
+
+/// The latest answers that arrived together, and how long the first of them had been the oldest.
+#[derive(Debug, Default)]
+struct Pace {
+    answers: u32,
+    waited: Duration,
+    oldest_since: Instant,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct PublishWindow {
     /// Request ids in ascending order, with their tickets.
@@ -22,6 +33,7 @@ pub(super) struct PublishWindow {
     /// The wait for the oldest publication, and the time of its next check.
     timer: Option<(AnswerTimer, Instant)>,
     has_backlog: bool,
+    pace: Pace,
     /// Whether the oldest publication has waited for [`OVERDUE_AFTER`].
     pub(super) is_overdue: bool,
     /// When the station last answered the oldest publication of the current backlog.
@@ -59,10 +71,26 @@ impl PublishWindow {
     pub(super) fn answer(&mut self, clock: ReadClock, id: u64) -> Option<Ticket> {
         let index = self.position(id)?;
         if index == 0 {
+            let pace = &mut self.pace;
+            let waited = clock.now.saturating_since(pace.oldest_since);
+            if !waited.is_zero() {
+                (pace.answers, pace.waited) = (0, waited);
+            }
+            pace.answers = pace.answers.saturating_add(1);
             self.restart_timer(clock);
             self.advanced_at = self.has_backlog.then_some(clock.now);
         }
         self.remove_at(index)
+    }
+
+    /// The bytes of publications that the next run may have, if each has about `len`.
+    ///
+    /// A station answers only after a whole run, so a run must cross its link well within the
+    /// timeout of an answer. It therefore holds what the link has lately carried in a second.
+    pub(super) fn run_bytes(&self, len: usize) -> usize {
+        let micros = self.pace.waited.as_micros().max(1);
+        let per_second = u128::from(self.pace.answers) * 1_000_000 / micros;
+        usize::try_from(per_second * len as u128).map_or(usize::MAX, |bytes| bytes.max(SHORT_RUN))
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Ticket> {
@@ -99,7 +127,7 @@ impl PublishWindow {
             AnswerTimer::start(clock),
             clock.now.saturating_add(OVERDUE_AFTER),
         ));
-        self.is_overdue = false;
+        (self.is_overdue, self.pace.oldest_since) = (false, clock.now);
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
