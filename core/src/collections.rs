@@ -8,6 +8,8 @@ pub(crate) mod hash_index;
 #[cfg(feature = "alloc")]
 pub(crate) mod interner;
 pub(crate) mod key;
+#[cfg(feature = "alloc")]
+pub(crate) mod name_map;
 mod range_set;
 pub mod ring;
 

@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use crate::RealmId;
+use crate::collections::name_map::NameMap;
 use crate::error::Refusal;
 use crate::time::WallMs;
 
@@ -18,14 +19,15 @@ type Scope = (RealmId, bool);
 struct Sequence {
     epoch: u64,
     last: u64,
-    /// The key of this sequence in `by_use`.
+    /// The value of `uses` at the latest use.
     used: u64,
 }
 
 /// The sequences of one publisher.
 #[derive(Debug)]
 pub(crate) struct Sequences {
-    by_topic: BTreeMap<Scope, BTreeMap<String, Sequence>>,
+    by_topic: BTreeMap<Scope, NameMap<Sequence>>,
+    /// Each sequence under one of its uses. Only an eviction moves it to its latest one.
     by_use: BTreeMap<u64, (Scope, String)>,
     uses: u64,
     last_epoch: u64,
@@ -126,25 +128,18 @@ impl Sequences {
         number: SequenceNumber,
     ) {
         self.last_epoch = self.last_epoch.max(number.epoch);
-        let topics = self.by_topic.entry((realm, one)).or_default();
-        if let Some(sequence) = topics.get_mut(topic) {
-            (sequence.epoch, sequence.last) = (number.epoch, number.seq);
-            if sequence.used != self.uses
-                && let Some(key) = self.by_use.remove(&sequence.used)
-            {
-                self.uses += 1;
-                sequence.used = self.uses;
-                self.by_use.insert(self.uses, key);
-            }
-            return;
-        }
         self.uses += 1;
         let sequence = Sequence {
             epoch: number.epoch,
             last: number.seq,
             used: self.uses,
         };
-        topics.insert(topic.to_owned(), sequence);
+        let topics = self.by_topic.entry((realm, one)).or_default();
+        if let Some(known) = topics.get_mut(topic) {
+            *known = sequence;
+            return;
+        }
+        topics.insert(topic, sequence);
         self.by_use
             .insert(self.uses, ((realm, one), topic.to_owned()));
         if self.len() > self.capacity {
@@ -153,13 +148,18 @@ impl Sequences {
     }
 
     fn evict_oldest(&mut self) {
-        if let Some((_, (scope, topic))) = self.by_use.pop_first()
+        while let Some((listed, (scope, topic))) = self.by_use.pop_first()
             && let Some(topics) = self.by_topic.get_mut(&scope)
         {
+            if let Some(sequence) = topics.get(&topic).filter(|known| known.used > listed) {
+                self.by_use.insert(sequence.used, (scope, topic));
+                continue;
+            }
             topics.remove(&topic);
             if topics.is_empty() {
                 self.by_topic.remove(&scope);
             }
+            return;
         }
     }
 

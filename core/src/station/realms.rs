@@ -15,6 +15,7 @@ use super::types::{
     new_run,
 };
 use crate::code::SubscribeRefusal;
+use crate::collections::name_map::NameMap;
 use crate::deadlines::Deadlines;
 use crate::limits::StationLimits;
 use crate::rng::Entropy;
@@ -64,7 +65,7 @@ struct Realm {
     run: RunId,
     /// Increases with every appended publication, every hole and every interest that ends.
     offset: u64,
-    topics: BTreeMap<String, TopicId>,
+    topics: NameMap<TopicId>,
     /// An exact topic is a filter without wildcards.
     interests: FilterTrie<Interest>,
     /// The lingering filters, by the time at which they end.
@@ -80,7 +81,7 @@ impl Realm {
         Self {
             run: new_run(entropy),
             offset: 0,
-            topics: BTreeMap::new(),
+            topics: NameMap::default(),
             interests: FilterTrie::default(),
             lingering: BTreeSet::new(),
             deadline: None,
@@ -89,9 +90,9 @@ impl Realm {
     }
 
     /// The topics with a log that `filter` matches.
-    fn matching_topics(&self, filter: &str) -> Vec<(&String, &TopicId)> {
+    fn matching_topics<'a>(&'a self, filter: &'a str) -> Vec<(&'a str, &'a TopicId)> {
         if !topic::has_wildcard(filter) {
-            return self.topics.get_key_value(filter).into_iter().collect();
+            return Vec::from_iter(self.topics.get(filter).map(|id| (filter, id)));
         }
         let all = self.topics.iter();
         all.filter(|(name, _)| topic::matches(filter, name))
@@ -432,7 +433,7 @@ impl Realms {
         };
         let count = |interest: &Interest| interest.subscribers.len();
         let mut names = BTreeMap::from_iter(realm.interests.entries(count));
-        names.extend(realm.topics.keys().map(|name| (name.clone(), 0)));
+        names.extend(realm.topics.iter().map(|(name, _)| (name.into(), 0)));
         let info = |(name, own): (String, usize)| TopicInfo {
             subscribers: match topic::has_wildcard(&name) {
                 true => own,
@@ -486,7 +487,7 @@ impl RealmIndex for Realms {
 
     fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
         if let Some(realm) = self.table.get_mut(id) {
-            realm.topics.insert(name.into(), topic);
+            realm.topics.insert(name, topic);
         }
     }
 

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::types::TopicId;
 use crate::collections::arena::Arena;
+use crate::collections::name_map::NameMap;
 use crate::{RealmId, SubscriptionId, topic};
 
 #[derive(Debug)]
@@ -21,7 +22,7 @@ struct Topic {
 #[derive(Debug, Default)]
 pub(super) struct Topics {
     topics: Arena<TopicId, Topic>,
-    by_name: BTreeMap<RealmId, BTreeMap<String, TopicId>>,
+    by_name: BTreeMap<RealmId, NameMap<TopicId>>,
 }
 
 impl Topics {
@@ -54,10 +55,7 @@ impl Topics {
             readers,
             references: 1,
         });
-        self.by_name
-            .entry(realm)
-            .or_default()
-            .insert(name.into(), id);
+        self.by_name.entry(realm).or_default().insert(name, id);
         id
     }
 
@@ -98,7 +96,7 @@ impl Topics {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let names = self.topics.iter().map(|(_, t)| 2 * t.name.capacity() + 64);
+        let names = self.topics.iter().map(|(_, t)| 2 * t.name.capacity() + 80);
         names.sum::<usize>() + self.topics.memory()
     }
 }
