@@ -127,7 +127,8 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
             self.resize(self.len.saturating_mul(2).max(4));
         }
         let index = self.index(self.len);
-        self.slots.as_mut()[index] = Some((item, bytes));
+        // The slot is empty. Dropping its value would read it, and wait for a cache miss.
+        core::mem::forget(self.slots.as_mut()[index].replace((item, bytes)));
         self.len += 1;
         self.bytes += bytes;
         position

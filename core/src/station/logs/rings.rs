@@ -47,8 +47,11 @@ pub(in crate::station) struct Rings {
     logs: Arena<TopicId, TopicLog>,
     /// The logs that each publisher has opened, oldest first.
     shares: Shares<(Instant, TopicId)>,
-    /// The logs that are not empty, by their size in bytes.
-    by_size: BTreeSet<(usize, TopicId)>,
+    /// The logs that are not empty, by their size in bytes. Only the byte budget needs that order,
+    /// so it is kept from when the budget is reached until half of it is free.
+    by_size: Option<BTreeSet<(usize, TopicId)>>,
+    /// The number of logs that are not empty.
+    filled: usize,
     bytes: usize,
     readers: ArenaMap<CursorId, Reader>,
     batches: BatchCache,
@@ -112,7 +115,7 @@ impl Rings {
 
     /// Up to `limit` logs that are empty and have no loss left to report.
     pub(in crate::station) fn empty_rings(&self, limit: usize) -> Vec<TopicId> {
-        let limit = limit.min(self.logs.len() - self.by_size.len());
+        let limit = limit.min(self.logs.len() - self.filled);
         let logs = self.logs.iter();
         let empty = logs.filter(|(_, log)| log.ring.is_empty() && log.is_fully_read());
         empty.map(|(topic, _)| topic).take(limit).collect()
@@ -179,7 +182,7 @@ impl Rings {
             self.warnings.push_back(warning);
         }
         while self.bytes > self.max_bytes
-            && let Some(&(_, largest)) = self.by_size.last()
+            && let Some((_, largest)) = self.largest()
         {
             self.update(largest, |log, counts| log.evict(SkipReason::Budget, counts));
         }
@@ -187,8 +190,7 @@ impl Rings {
 
     /// Evicts the expired publications at the start of every log.
     pub(in crate::station) fn expire(&mut self, wall: WallMs) {
-        let topics: Vec<TopicId> = self.by_size.iter().map(|(_, topic)| *topic).collect();
-        for topic in topics {
+        for topic in self.logs.handles() {
             self.update(topic, |log, evictions| log.expire(wall, evictions));
         }
         self.batches.expire(wall);
@@ -221,11 +223,29 @@ impl Rings {
     }
 
     fn resize(&mut self, topic: TopicId, before: usize, after: usize) {
-        if before != after {
-            self.by_size.remove(&(before, topic));
-            self.by_size.extend((after > 0).then_some((after, topic)));
-            self.bytes = self.bytes - before + after;
+        self.bytes = self.bytes - before + after;
+        self.filled = self.filled - usize::from(before > 0) + usize::from(after > 0);
+        self.by_size.take_if(|_| self.bytes < self.max_bytes / 2);
+        if let Some(by_size) = self.by_size.as_mut().filter(|_| before != after) {
+            by_size.remove(&(before, topic));
+            by_size.extend((after > 0).then_some((after, topic)));
         }
+    }
+
+    /// The size of the log from which the byte budget evicts, and that log.
+    fn largest(&mut self) -> Option<(usize, TopicId)> {
+        let by_size = self.by_size.get_or_insert_with(|| {
+            let sizes = self.logs.iter().map(|(id, log)| (log.ring.bytes(), id));
+            sizes.filter(|(bytes, _)| *bytes > 0).collect()
+        });
+        by_size.last().copied()
+    }
+
+    /// The bytes by which appending `length` would exceed the budget, and then the largest log.
+    #[inline]
+    fn excess(&mut self, length: usize) -> (usize, Option<(usize, TopicId)>) {
+        let excess = (self.bytes + length).saturating_sub(self.max_bytes);
+        (excess, (excess > 0).then(|| self.largest()).flatten())
     }
 
     /// The ring in which appending `length` bytes to `topic` would overrun an active subscriber of
@@ -237,12 +257,8 @@ impl Rings {
         length: usize,
     ) -> Option<TopicId> {
         // The byte budget evicts from the largest ring, which the same subscriber may read.
-        let excess = (self.bytes + length).saturating_sub(self.max_bytes);
-        let largest = self
-            .by_size
-            .last()
-            .filter(|_| excess > 0)
-            .map(|(_, id)| *id);
+        let (excess, largest) = self.excess(length);
+        let largest = largest.map(|(_, id)| id);
         let own = self.would_overrun(topic, length).then_some(topic);
         own.into_iter().chain(largest).find(|ring| {
             let mut losers = self
@@ -299,7 +315,8 @@ impl Rings {
     /// The bytes that the logs allocate, without the publications.
     pub(in crate::station) fn memory(&self) -> usize {
         let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
-        logs + self.logs.memory() + self.by_size.len() * 40 + self.shares.memory()
+        let sorted = self.by_size.as_ref().map_or(0, BTreeSet::len);
+        logs + self.logs.memory() + sorted * 40 + self.shares.memory()
     }
 
     pub(in crate::station) fn reader_memory(&self) -> usize {
@@ -320,15 +337,13 @@ impl SubscriberLag<TopicId> for Rings {
     }
 
     fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
+        let (excess, largest) = self.excess(length);
         let Some(log) = self.logs.get_mut(topic) else {
             return false;
         };
         // The byte budget evicts from the largest log only.
-        let largest = self.by_size.last().map_or(0, |(bytes, _)| *bytes);
-        let excess = match log.ring.bytes() + length >= largest {
-            true => (self.bytes + length).saturating_sub(self.max_bytes),
-            false => 0,
-        };
+        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
+        let excess = if is_largest { excess } else { 0 };
         (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
     }
 

@@ -12,10 +12,16 @@ use crate::wire::{Via, event_rest};
 /// The largest buffer that is kept. It does not count against `ring_bytes`.
 const MAX_SPARE: usize = 64 * 1024;
 
+/// glibc extends a thread's heap by no more than it is asked for, with a system call for each page.
+/// After this many new bytes, one entry therefore starts at this size and returns the rest.
+const HEAP_STEP: usize = 60 * 1024;
+
 #[derive(Debug, Default)]
 pub(super) struct EntryBuffers {
     head: Vec<u8>,
     spare: Option<Bytes>,
+    /// The bytes of new buffers since the last [`HEAP_STEP`].
+    allocated: usize,
 }
 
 impl EntryBuffers {
@@ -29,12 +35,21 @@ impl EntryBuffers {
             .spare
             .take()
             .filter(|spare| spare.len().abs_diff(len) <= len / 8);
-        let mut rest = spare.map(Vec::from).unwrap_or_default();
+        let mut rest = spare.map_or_else(|| self.allocate(len), Vec::from);
         rest.clear();
         rest.reserve_exact(len);
         rest.extend_from_slice(&self.head);
         rest.extend_from_slice(object);
         rest.into_boxed_slice().into()
+    }
+
+    fn allocate(&mut self, len: usize) -> Vec<u8> {
+        self.allocated += len;
+        if self.allocated < HEAP_STEP {
+            return Vec::with_capacity(len);
+        }
+        self.allocated = 0;
+        Vec::with_capacity(len.max(HEAP_STEP))
     }
 
     /// Keeps the bytes of an evicted entry, unless a link is still writing them.
@@ -61,6 +76,15 @@ mod tests {
                 assert_eq!((&new, new.capacity()), (&expected, expected.len()));
             });
             assert_eq!(counts.count_total, u64::from(len != 1000));
+        }
+    }
+
+    #[test]
+    fn no_entry_keeps_the_room_of_a_heap_step() {
+        let mut buffers = EntryBuffers::default();
+        for _ in 0..3 * HEAP_STEP / 1000 {
+            let entry = Vec::from(buffers.encode(Via::Direct, 1, &[1; 1000]));
+            assert_eq!(entry.capacity(), entry.len());
         }
     }
 }

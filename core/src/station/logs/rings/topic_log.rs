@@ -250,7 +250,9 @@ impl TopicLog {
 
     /// Evicts expired entries from the start only, so that positions stay contiguous.
     pub(super) fn expire(&mut self, wall: WallMs, evictions: &mut Evictions) {
-        while let Some(oldest) = self.ring.get(self.ring.start())
+        // The oldest entry is rarely in the cache, so the bound is checked first.
+        while Freshness::at(wall).is_expired(self.earliest_expiry)
+            && let Some(oldest) = self.ring.get(self.ring.start())
             && oldest.is_expired(wall)
         {
             self.evict(SkipReason::Expired, evictions);
