@@ -77,6 +77,8 @@ pub(super) struct Duplicates {
     sequences: Interner<SequenceKey, WallMs>,
     /// The latest entries of batch-signed facts, each with the end of its [`BURST_TIME`].
     burst: VecDeque<(Instant, EntryRef)>,
+    /// A wrapping count of batch-signed facts.
+    batched: usize,
     /// The latest `published_at` of any remembered publication.
     newest: WallMs,
     /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
@@ -91,6 +93,7 @@ impl Duplicates {
             dedup: HeapDedup::with_capacity(limits.dedup_entries, SHARES, rng),
             sequences: Interner::new(limits.lanes.saturating_mul(2), rng),
             burst: VecDeque::new(),
+            batched: 0,
             newest: WallMs::new(0),
             hash_first: false,
             warned: false,
@@ -194,8 +197,8 @@ impl Duplicates {
             return false;
         };
         if fact.delivery.is_batched {
-            if self.burst.len() == BURST_ENTRIES && fact.offer.seq.is_multiple_of(PREFETCHED as u64)
-            {
+            self.batched = self.batched.wrapping_add(1);
+            if self.burst.len() == BURST_ENTRIES && self.batched.is_multiple_of(PREFETCHED) {
                 for (_, old) in self.burst.range(..PREFETCHED) {
                     self.dedup.prefetch_entry(*old);
                 }
