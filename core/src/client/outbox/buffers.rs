@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// Allocators reuse smaller blocks themselves.
-const LARGE: usize = 128 * 1024;
+const LARGE: usize = 32 * 1024;
 
-/// The number of full batches in the default window.
-const MAX_BUFFERS: usize = 8;
+/// The default window holds eight full batches, and more when some are short.
+const MAX_BUFFERS: usize = 16;
 
 /// Handles to the latest large buffers, oldest first. Publications may still refer to them.
 #[derive(Debug, Default)]
