@@ -1,7 +1,7 @@
 //! Hashes consecutive publications together, which halves the cost with the `simd` feature.
 
 #[cfg(avx2_hash)]
-mod avx2;
+mod simd;
 
 use crate::PublicationHash;
 
@@ -27,13 +27,19 @@ pub(crate) fn hash_all<'a>(
 /// Hashes `first` with some of the inputs after it. Returns `None` if it is cheaper alone.
 #[cfg(avx2_hash)]
 fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
-    let simd = fearless_simd::Level::new().as_avx2()?;
+    let level = fearless_simd::Level::new();
+    let avx2 = level.as_avx2()?;
     // A group costs as much as hashing its longest member twice, so it needs three members of
     // similar length.
     let is_similar = |next: &&[u8]| next.len().abs_diff(first.len()) <= first.len() / 2;
     let mut similar = following.take_while(is_similar);
     let (second, third, fourth) = (similar.next()?, similar.next()?, similar.next());
-    let digests = avx2::digests(simd, [first, second, third, fourth.unwrap_or_default()]);
+    let inputs = [first, second, third, fourth.unwrap_or_default()];
+    // With AVX-512, the same code needs one instruction per rotation instead of three.
+    let digests = match level.as_avx512() {
+        Some(avx512) => simd::digests(avx512, inputs),
+        None => simd::digests(avx2, inputs),
+    };
     let mut group = Group::from_array(digests.map(PublicationHash::new));
     group.truncate(WIDTH - usize::from(fourth.is_none()));
     Some(group)

@@ -262,15 +262,16 @@ pub(super) fn is_batch_size(count: usize) -> bool {
 }
 
 fn leaf(hash: &PublicationHash) -> Node {
-    let hasher = Sha256::new_with_prefix([0]);
-    hasher.chain_update(hash.as_bytes()).finalize().into()
+    let mut input = [0; 49];
+    input[1..].copy_from_slice(hash.as_bytes());
+    Sha256::digest(input).into()
 }
 
 fn parent(left: &Node, right: &Node) -> Node {
-    let mut hasher = Sha256::new_with_prefix([1]);
-    hasher.update(left);
-    hasher.update(right);
-    hasher.finalize().into()
+    let mut input = [1; 65];
+    input[1..33].copy_from_slice(left);
+    input[33..].copy_from_slice(right);
+    Sha256::digest(input).into()
 }
 
 /// Returns count ‖ root, which takes the place of `tbs` in the signed bytes.

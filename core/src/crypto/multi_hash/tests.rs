@@ -37,6 +37,20 @@ fn mixed_lengths_match_sha2() {
 
 #[test]
 #[cfg(avx2_hash)]
+fn avx2_matches_sha2_where_avx512_is_preferred() {
+    let (noise, avx2) = (noise(800), fearless_simd::Level::new().as_avx2());
+    for (avx2, len) in avx2
+        .iter()
+        .flat_map(|avx2| (0..700).map(move |len| (*avx2, len)))
+    {
+        let inputs = [0, 1, 2, 3].map(|start| &noise[start..][..len + 20 * start]);
+        let digests = simd::digests(avx2, inputs).map(PublicationHash::new);
+        assert_eq!(digests, inputs.map(PublicationHash::of_tbs), "{len}");
+    }
+}
+
+#[test]
+#[cfg(avx2_hash)]
 fn only_similar_lengths_form_groups() {
     let noise = noise(4000);
     let group = |lengths: &[usize]| {

@@ -1,9 +1,9 @@
-//! SHA-384 (FIPS 180-4) of four messages at once, one in each 64-bit lane of an AVX2 register.
+//! SHA-384 (FIPS 180-4) of four messages at once, one in each 64-bit lane of a 256-bit register.
 //!
 //! `sha2` hashes one message at a time and has no such interface. The inputs are not secret.
 
 use fearless_simd::prelude::*;
-use fearless_simd::{Avx2, u8x32, u64x4};
+use fearless_simd::{Simd, u8x32, u64x4};
 
 use super::WIDTH;
 
@@ -15,11 +15,14 @@ const PADDING: usize = 1 + size_of::<u128>();
 type Block = [u8; BLOCK];
 
 /// One word of each message.
-type Words = u64x4<Avx2>;
+type Words<S> = u64x4<S>;
 
 /// Returns the digest of each message.
-pub(super) fn digests(simd: Avx2, messages: [&[u8]; WIDTH]) -> [[u8; 48]; WIDTH] {
-    let messages = messages.map(Padded::new);
+pub(super) fn digests(simd: impl Simd, inputs: [&[u8]; WIDTH]) -> [[u8; 48]; WIDTH] {
+    let mut messages = [Padded::EMPTY; WIDTH];
+    for (message, input) in messages.iter_mut().zip(inputs) {
+        message.fill(input);
+    }
     let mut state = INITIAL_STATE.map(|word| [word; WIDTH]);
     let mut digests = [[0; 48]; WIDTH];
     let longest = messages.iter().map(|message| message.blocks).max();
@@ -46,20 +49,22 @@ struct Padded<'a> {
 }
 
 impl<'a> Padded<'a> {
-    fn new(message: &'a [u8]) -> Self {
+    const EMPTY: Self = Self {
+        whole: &[],
+        tail: [[0; BLOCK]; 2],
+        blocks: 0,
+    };
+
+    /// Fills an empty value in place, because it is too large to move cheaply.
+    fn fill(&mut self, message: &'a [u8]) {
         let (whole, rest) = message.as_chunks();
-        let mut tail = [[0; BLOCK]; 2];
         let tail_blocks = (rest.len() + PADDING).div_ceil(BLOCK);
-        let bytes = tail[..tail_blocks].as_flattened_mut();
+        let bytes = self.tail[..tail_blocks].as_flattened_mut();
         let (text, bits) = bytes.split_at_mut(bytes.len() - size_of::<u128>());
         text[..rest.len()].copy_from_slice(rest);
         text[rest.len()] = 0x80;
         bits.copy_from_slice(&(8 * message.len() as u128).to_be_bytes());
-        Self {
-            whole,
-            tail,
-            blocks: whole.len() + tail_blocks,
-        }
+        (self.whole, self.blocks) = (whole, whole.len() + tail_blocks);
     }
 
     /// Past the end, this returns filler for a lane whose digest has already been taken.
@@ -71,11 +76,11 @@ impl<'a> Padded<'a> {
     }
 }
 
-// The functions below compile to AVX2 only if they are inlined into `vectorize`.
+// The functions below use vector instructions only if they are inlined into `vectorize`.
 
 /// Adds one block of each message to the state (section 6.4.2).
 #[inline(always)]
-fn compress(simd: Avx2, state: &mut [[u64; WIDTH]; 8], blocks: [&Block; WIDTH]) {
+fn compress<S: Simd>(simd: S, state: &mut [[u64; WIDTH]; 8], blocks: [&Block; WIDTH]) {
     let mut schedule = transpose(simd, blocks);
     let mut variables = [Words::splat(simd, 0); 8];
     for (variable, words) in variables.iter_mut().zip(&*state) {
@@ -100,12 +105,12 @@ fn compress(simd: Avx2, state: &mut [[u64; WIDTH]; 8], blocks: [&Block; WIDTH]) 
 
 /// Reads the big-endian words of the blocks, so that each block occupies one lane.
 #[inline(always)]
-fn transpose(simd: Avx2, blocks: [&Block; WIDTH]) -> [Words; 16] {
+fn transpose<S: Simd>(simd: S, blocks: [&Block; WIDTH]) -> [Words<S>; 16] {
     let mut words = [Words::splat(simd, 0); 16];
     for (index, rows) in words.as_chunks_mut::<WIDTH>().0.iter_mut().enumerate() {
         for (row, block) in rows.iter_mut().zip(blocks) {
             let bytes = u8x32::from_slice(simd, &block[32 * index..][..32]);
-            *row = bytes.bitcast::<Words>().swap_bytes();
+            *row = bytes.bitcast::<Words<S>>().swap_bytes();
         }
         let (even, odd) = (rows[0].interleave(rows[2]), rows[1].interleave(rows[3]));
         (rows[0], rows[1]) = even.0.interleave(odd.0);
@@ -116,7 +121,7 @@ fn transpose(simd: Avx2, blocks: [&Block; WIDTH]) -> [Words; 16] {
 
 /// Returns word `t + 16` of the message schedule. The ring holds the 16 words before it.
 #[inline(always)]
-fn next_word(ring: &[Words; 16], t: usize) -> Words {
+fn next_word<S: Simd>(ring: &[Words<S>; 16], t: usize) -> Words<S> {
     let (x, y) = (ring[(t + 1) % 16], ring[(t + 14) % 16]);
     let sigma0 = rotate(x, 1) ^ rotate(x, 8) ^ (x >> 7);
     let sigma1 = rotate(y, 19) ^ rotate(y, 61) ^ (y >> 6);
@@ -124,7 +129,7 @@ fn next_word(ring: &[Words; 16], t: usize) -> Words {
 }
 
 #[inline(always)]
-fn round([a, b, c, d, e, f, g, h]: [Words; 8], input: Words) -> [Words; 8] {
+fn round<S: Simd>([a, b, c, d, e, f, g, h]: [Words<S>; 8], input: Words<S>) -> [Words<S>; 8] {
     let choice = g ^ (e & (f ^ g));
     let majority = b ^ ((a ^ b) & (b ^ c));
     let t1 = h + input + choice + (rotate(e, 14) ^ rotate(e, 18) ^ rotate(e, 41));
@@ -134,7 +139,7 @@ fn round([a, b, c, d, e, f, g, h]: [Words; 8], input: Words) -> [Words; 8] {
 
 /// Rotates each word to the right.
 #[inline(always)]
-fn rotate(words: Words, bits: u32) -> Words {
+fn rotate<S: Simd>(words: Words<S>, bits: u32) -> Words<S> {
     (words >> bits) | (words << (64 - bits))
 }
 
