@@ -110,6 +110,16 @@ pub(crate) enum Lifecycle {
 struct Entry {
     wake: Arc<Notify>,
     closing: Option<CloseReason>,
+    /// The links that wait until this one has had its turn.
+    followers: Vec<LinkId>,
+}
+
+/// The link whose task calls the core. It gathers its output itself, so the call does not wake it.
+#[derive(Clone, Copy, Debug)]
+struct Caller {
+    link: LinkId,
+    /// Whether it still wants to follow a link that the call wakes.
+    gives_way: bool,
 }
 
 /// The state behind the mutex.
@@ -161,16 +171,33 @@ impl<H: Host> State<H> {
         self.links.is_empty() && !self.listening && self.stores.is_closed()
     }
 
-    /// Dispatches the core's actions. The calling link `own` gathers its output itself and is not
-    /// woken.
-    fn dispatch(&mut self, engine: &Arc<Engine<H>>, own: Option<LinkId>, after: &mut AfterUnlock) {
+    /// Wakes the links that have given way to `link`.
+    fn wake_followers(&mut self, link: LinkId) {
+        while let Some(follower) = self.links.get_mut(&link).and_then(|e| e.followers.pop()) {
+            if let Some(entry) = self.links.get(&follower) {
+                entry.wake.notify_one();
+            }
+        }
+    }
+
+    /// Dispatches the core's actions.
+    fn dispatch(
+        &mut self,
+        engine: &Arc<Engine<H>>,
+        mut caller: Option<&mut Caller>,
+        after: &mut AfterUnlock,
+    ) {
         while let Some(action) = self.host.machine().poll_action() {
             match action {
                 Action::Ready(Ready::Link(link)) => {
-                    if own != Some(link)
-                        && let Some(entry) = self.links.get(&link)
+                    if caller.as_ref().is_none_or(|caller| caller.link != link)
+                        && let Some(entry) = self.links.get_mut(&link)
                     {
                         entry.wake.notify_one();
+                        if let Some(caller) = caller.as_mut().filter(|caller| caller.gives_way) {
+                            caller.gives_way = false;
+                            entry.followers.push(caller.link);
+                        }
                     }
                 }
                 Action::Close { link, reason } => {
@@ -247,15 +274,23 @@ impl<H: Host> Engine<H> {
         result
     }
 
-    /// Like `with`, for the task of link `own`.
+    /// Like `with`, for the task of `link`.
+    ///
+    /// With `gives_way`, the link follows the first other link that the call wakes. The flag in the
+    /// result is then set, and the task is woken after that link's next call.
     pub(crate) fn with_own<R>(
         self: &Arc<Self>,
-        own: LinkId,
+        link: LinkId,
+        gives_way: bool,
         call: impl FnOnce(&mut State<H>, Now) -> R,
-    ) -> R {
-        let result = self.call(Some(own), |state, _| call(state, self.clock.now()));
+    ) -> (R, bool) {
+        let mut caller = Caller { link, gives_way };
+        let result = self.call(Some(&mut caller), |state, _| {
+            state.wake_followers(link);
+            call(state, self.clock.now())
+        });
         self.changed.notify_waiters();
-        result
+        (result, gives_way && !caller.gives_way)
     }
 
     /// Like `with`, but does not notify waiters.
@@ -270,20 +305,20 @@ impl<H: Host> Engine<H> {
 
     fn call<R>(
         self: &Arc<Self>,
-        own: Option<LinkId>,
+        caller: Option<&mut Caller>,
         call: impl FnOnce(&mut State<H>, &mut AfterUnlock) -> R,
     ) -> R {
         let mut after = AfterUnlock::default();
         let mut state = self.lock();
         let result = call(&mut state, &mut after);
-        state.dispatch(self, own, &mut after);
+        state.dispatch(self, caller, &mut after);
         while state.host.after_actions(self) {
             state.dispatch(self, None, &mut after);
         }
         if !state.stores.is_closed() {
             let state = &mut *state;
             state.host.machine().poll_stores(&state.stores);
-            // The link `own` has gathered its output already, so it may need waking too.
+            // The caller has gathered its output already, so it may need waking too.
             state.dispatch(self, None, &mut after);
         }
         let deadline = state.host.machine().poll_timeout();
@@ -316,6 +351,7 @@ impl<H: Host> Engine<H> {
             let entry = Entry {
                 wake: Arc::clone(&wake),
                 closing: None,
+                followers: Vec::new(),
             };
             state.links.insert(link, entry);
             Ok(link)
@@ -416,6 +452,7 @@ impl<H: Host> Drop for LinkHandle<H> {
     fn drop(&mut self) {
         let (link, reason) = (self.link, self.reason);
         self.engine.with(|state, now| {
+            state.wake_followers(link);
             state.links.remove(&link);
             state.paused.remove(&link);
             state.host.moved();

@@ -75,13 +75,14 @@ async fn run<H: Host>(
     loop {
         let received = task.counters.bytes_read;
         processed += received;
-        let (lifecycle, now) = task.exchange();
+        let (lifecycle, now, follows) = task.exchange(received > 0 && task.is_lone_request());
         if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
             break;
         }
-        if received > 0 && task.has_lone_answer() {
-            // Let the subscribers' links write first.
-            tokio::task::yield_now().await;
+        if follows {
+            // The subscriber's link writes before the answer. A yield would wake another thread.
+            wake.notified().await;
+            continue;
         }
         let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
         let must_yield = processed >= YIELD_BYTES.end
@@ -108,14 +109,15 @@ async fn run<H: Host>(
 }
 
 impl<H: Host> Task<H> {
-    /// Reports the last write, passes the last read and gathers the next write.
-    fn exchange(&mut self) -> (Lifecycle, Now) {
+    /// Reports the last write, passes the last read and gathers the next write. The flags are
+    /// those of [`Engine::with_own`].
+    fn exchange(&mut self, gives_way: bool) -> (Lifecycle, Now, bool) {
         if let (Some(verifier), Some(input)) = (&mut self.verifier, self.link.new_input()) {
             verifier.verify(input);
         }
         let engine = &self.handle.engine;
         let id = self.handle.link;
-        let (lifecycle, now, peer) = engine.with_own(id, |state, now| {
+        let ((lifecycle, now, peer), follows) = engine.with_own(id, gives_way, |state, now| {
             state.io.add(std::mem::take(&mut self.counters));
             if let Some(reason) = state.closing(id) {
                 self.link.close(now, reason);
@@ -132,12 +134,12 @@ impl<H: Host> Task<H> {
             let delay = engine.tuning.delay_writes;
             self.write_at = delay.map(|delay| Instant::now() + delay);
         }
-        (lifecycle, now)
+        (lifecycle, now, follows)
     }
 
-    /// Whether a station is about to answer a node whose link has been idle.
-    fn has_lone_answer(&self) -> bool {
-        self.verifier.is_some() && self.link.wants_write(&self.transport) && !self.is_in_burst()
+    /// Whether input would reach a station from a node whose link has been idle.
+    fn is_lone_request(&self) -> bool {
+        self.verifier.is_some() && !self.is_in_burst()
     }
 
     fn is_in_burst(&self) -> bool {

@@ -88,9 +88,10 @@ impl PublishWindow {
     /// A station answers only after a whole run, so a run must cross its link well within the
     /// timeout of an answer. It therefore holds what the link has lately carried in a second.
     pub(super) fn run_bytes(&self, len: usize) -> usize {
-        let micros = self.pace.waited.as_micros().max(1);
-        let per_second = u128::from(self.pace.answers) * 1_000_000 / micros;
-        usize::try_from(per_second * len as u128).map_or(usize::MAX, |bytes| bytes.max(SHORT_RUN))
+        let micros = u64::try_from(self.pace.waited.as_micros()).unwrap_or(u64::MAX);
+        let per_second = u64::from(self.pace.answers) * 1_000_000 / micros.max(1);
+        let per_second = usize::try_from(per_second).unwrap_or(usize::MAX);
+        per_second.saturating_mul(len).max(SHORT_RUN)
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Ticket> {
