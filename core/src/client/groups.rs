@@ -1,5 +1,6 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod unsealed;
 mod watch;
 
 use alloc::boxed::Box;
@@ -11,8 +12,9 @@ use core::mem;
 
 use bytes::Bytes;
 
+use self::unsealed::Unsealed;
 use self::watch::DistributorWatch;
-use super::status::{GroupStatus, RefusedUnsealed};
+use super::status::GroupStatus;
 use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
 use crate::code::{SealPolicy, UnopenedReason};
@@ -24,7 +26,7 @@ use crate::distributor::{Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
 use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot, Wanted};
-use crate::limits::{CLEAR_RUNS, ClientLimits, MemoryReport};
+use crate::limits::{ClientLimits, MemoryReport};
 use crate::record::{Query, Record};
 use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
@@ -137,8 +139,7 @@ pub(super) struct Groups {
     timers: Deadlines<GroupId>,
     /// When the client must next drain `poll_pull` and `poll_lookup`.
     pub(super) pulls_due: Option<Instant>,
-    /// The most recent runs of facts that were refused for lack of a seal.
-    unsealed: VecDeque<RefusedUnsealed>,
+    pub(super) unsealed: Unsealed,
     node: NodeId,
     profile: Profile,
     seed: Seed,
@@ -154,7 +155,7 @@ impl Groups {
             requests: Arena::default(),
             timers: Deadlines::default(),
             pulls_due: None,
-            unsealed: VecDeque::new(),
+            unsealed: Unsealed::default(),
             node,
             profile,
             seed,
@@ -405,38 +406,6 @@ impl Groups {
         Ok(false)
     }
 
-    /// Records the number of a fact that was refused for lack of a seal.
-    pub(super) fn record_unsealed(&mut self, fact: &Delivery) {
-        let seq = fact.seq();
-        let continues = |run: &&mut RefusedUnsealed| {
-            (run.first..=run.last + 1).contains(&seq)
-                && (run.realm, run.publisher) == (fact.realm(), fact.publisher())
-                && (&*run.topic, run.epoch) == (fact.topic(), fact.epoch())
-        };
-        if fact.anycast() {
-            return;
-        }
-        if let Some(run) = self.unsealed.iter_mut().rfind(continues) {
-            run.last = run.last.max(seq);
-            return;
-        }
-        if self.unsealed.len() == CLEAR_RUNS {
-            self.unsealed.pop_front();
-        }
-        self.unsealed.push_back(RefusedUnsealed {
-            realm: fact.realm(),
-            publisher: fact.publisher(),
-            topic: fact.topic().into(),
-            epoch: fact.epoch(),
-            first: seq,
-            last: seq,
-        });
-    }
-
-    pub(super) fn refused_unsealed(&self) -> Vec<RefusedUnsealed> {
-        self.unsealed.iter().cloned().collect()
-    }
-
     /// Replaces the prefixes under which a group seals nothing.
     pub(super) fn restrict<'a>(&mut self, id: GroupId, prefixes: impl Iterator<Item = &'a str>) {
         if let Some(joined) = self.joined.get_mut(id) {
@@ -612,9 +581,8 @@ impl Groups {
             let names = 3 * joined.group.prefix.capacity() + 64 + restricted.sum::<usize>();
             names + 2 * joined.waiting.len() * size_of::<LaneRef>() + joined.keyring.memory()
         });
-        let topics = self.unsealed.iter().map(|run| run.topic.capacity());
-        let bytes = groups.chain(topics).sum::<usize>()
-            + self.unsealed.capacity() * size_of::<RefusedUnsealed>()
+        let bytes = groups.sum::<usize>()
+            + self.unsealed.memory()
             + self.joined.memory()
             + self.requests.memory();
         report.add("groups", self.joined.len(), limits.groups, bytes);

@@ -60,7 +60,7 @@ impl Host for ClientHost<'_> {
             false => self.groups.await_policy(lane, fact),
         };
         if fact.policy_check == Some(PolicyCheck::Refused) {
-            self.groups.record_unsealed(fact);
+            self.groups.unsealed.record(fact);
             self.actions
                 .extend(self.reports.record_unsealed(self.now, 1));
         }

@@ -418,7 +418,7 @@ impl Client {
         match self.groups.check_policy(&fact.delivery) {
             PolicyCheck::Allowed => self.offer(fact, readers),
             PolicyCheck::Refused => {
-                self.groups.record_unsealed(&fact.delivery);
+                self.groups.unsealed.record(&fact.delivery);
                 self.actions
                     .extend(self.reports.record_unsealed(self.now, readers.len()));
                 self.discard(fact, readers, None);

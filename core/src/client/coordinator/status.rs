@@ -46,7 +46,7 @@ impl Client {
             dedup_fill: self.duplicates.fill(),
             faults: self.reports.faults.clone(),
             sources: self.admission.status(self.now),
-            refused_in_clear: self.groups.refused_unsealed(),
+            refused_in_clear: self.groups.unsealed.list(),
             counters: alloc::vec![
                 ("announcements_dropped", self.outbox.announcements_dropped),
                 ("call_answers_lost", self.calls.answers_lost),

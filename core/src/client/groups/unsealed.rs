@@ -1,0 +1,51 @@
+//! The latest facts that were refused for lack of a seal.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use crate::client::status::RefusedUnsealed;
+use crate::delivery::Delivery;
+use crate::limits::CLEAR_RUNS;
+
+/// Runs of consecutive numbers, oldest first.
+#[derive(Debug, Default)]
+pub(in crate::client) struct Unsealed(VecDeque<RefusedUnsealed>);
+
+impl Unsealed {
+    /// Records the number of a refused fact.
+    pub(in crate::client) fn record(&mut self, fact: &Delivery) {
+        let seq = fact.seq();
+        let continues = |run: &&mut RefusedUnsealed| {
+            (run.first..=run.last + 1).contains(&seq)
+                && (run.realm, run.publisher) == (fact.realm(), fact.publisher())
+                && (&*run.topic, run.epoch) == (fact.topic(), fact.epoch())
+        };
+        if fact.anycast() {
+            return;
+        }
+        if let Some(run) = self.0.iter_mut().rfind(continues) {
+            run.last = run.last.max(seq);
+            return;
+        }
+        if self.0.len() == CLEAR_RUNS {
+            self.0.pop_front();
+        }
+        self.0.push_back(RefusedUnsealed {
+            realm: fact.realm(),
+            publisher: fact.publisher(),
+            topic: fact.topic().into(),
+            epoch: fact.epoch(),
+            first: seq,
+            last: seq,
+        });
+    }
+
+    pub(in crate::client) fn list(&self) -> Vec<RefusedUnsealed> {
+        self.0.iter().cloned().collect()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let topics: usize = self.0.iter().map(|run| run.topic.capacity()).sum();
+        topics + self.0.capacity() * size_of::<RefusedUnsealed>()
+    }
+}
