@@ -192,7 +192,10 @@ impl KeyPeriods {
     /// # Errors
     /// The answer is malformed. `Client::answer` checks later that it matches the request.
     pub fn read(bytes: &[u8], prefix: &str) -> Result<Self, KeysFault> {
-        let mut answer = AnswerReader::new(bytes, prefix)?;
+        Self::of_answer(AnswerReader::new(bytes, prefix)?)
+    }
+
+    pub(crate) fn of_answer(mut answer: AnswerReader<'_>) -> Result<Self, KeysFault> {
         let mut periods = Vec::with_capacity(MOST_PERIODS);
         while let Some(period) = answer.next_period() {
             periods.push(period?);

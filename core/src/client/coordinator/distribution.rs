@@ -247,10 +247,10 @@ impl Client {
         match self.poll_reply(call)? {
             Ok(answer) => {
                 let answer = Zeroizing::new(answer);
-                if let Ok(read) = AnswerReader::new(&answer, &pull.prefix) {
+                let keys = AnswerReader::new(&answer, &pull.prefix).and_then(|read| {
                     self.groups.restrict(pull.group, read.restricted());
-                }
-                let keys = KeyPeriods::read(&answer, &pull.prefix);
+                    KeyPeriods::of_answer(read)
+                });
                 self.answer_keyring(&pull, keys.or(Err(UnopenedReason::NoDistributor)));
             }
             Err(CallError::NoResponder) => self.call_distributor(pull),

@@ -433,11 +433,21 @@ const _: () = assert!(VERSION == 1);
 
 /// Writes a `publish` up to its publication.
 pub(in crate::wire) fn publish_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route) {
+    routed_entries(out, id, route, ["publish", "publication"]);
+}
+
+/// Writes a `publish_run` up to the value of `publications`.
+pub(in crate::wire) fn publish_run_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route) {
+    routed_entries(out, id, route, ["publish_run", "publications"]);
+}
+
+#[inline]
+fn routed_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route, [kind, last]: [&str; 2]) {
     let w = &mut Writer::new(out);
     w.map(5).text("id").unsigned(id);
     w.text("route").text(route.text());
-    base(w, "publish");
-    w.text("publication");
+    base(w, kind);
+    w.text(last);
 }
 
 /// Writes an `event_run` up to the value of `publications`.
@@ -452,14 +462,5 @@ pub(in crate::wire) fn event_run_entries<S: Sink + ?Sized>(
     w.text("via").text(via.text());
     w.text("offset").unsigned(offset);
     base(w, "event_run");
-    w.text("publications");
-}
-
-/// Writes a `publish_run` up to the value of `publications`.
-pub(in crate::wire) fn publish_run_entries<S: Sink + ?Sized>(out: &mut S, id: u64, route: Route) {
-    let w = &mut Writer::new(out);
-    w.map(5).text("id").unsigned(id);
-    w.text("route").text(route.text());
-    base(w, "publish_run");
     w.text("publications");
 }
