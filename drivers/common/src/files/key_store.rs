@@ -18,7 +18,7 @@ const MAX_BYTES: u64 = 2 << 30;
 
 /// A distributor's keys on disk, as in `tidings distributor run --data`.
 ///
-/// The file is `periods.keys`. On Unix it has mode 0600. Whoever can read it can open the
+/// The file is `periods.keys`. On Unix it has mode 0600. Its keys decrypt the
 /// organisation's sealed publications.
 #[derive(Debug)]
 pub struct KeyStore {
