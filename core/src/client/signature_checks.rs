@@ -18,12 +18,15 @@ use crate::collections::arena::Arena;
 use crate::crypto::Profile;
 use crate::limits::MemoryReport;
 use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Duration, Instant, Now, soonest};
 use crate::verifier::Verifier;
 use crate::wire::{Object, Publication, SignedRoot};
 
 /// How long the driver may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How soon a link that has paused for pending checks tries again.
+const RETRY_AFTER: Duration = Duration::from_millis(5);
 
 /// The maximum number of pending copies of one publication, each with a different signature. This
 /// bounds the chain that a forger can make the client search.
@@ -87,6 +90,20 @@ impl SignatureChecks {
 
     pub(super) fn is_idle(&self) -> bool {
         self.pending.len() == 0
+    }
+
+    /// Whether a run must wait until the driver has answered. If so, this sets a timer to retry it.
+    ///
+    /// One read can hold thousands of members. Those without room would overtake the pending ones,
+    /// and overflow their lane. The other half of the room is for frames that cannot wait.
+    #[inline]
+    pub(super) fn holds_back_runs(&mut self, now: Now) -> bool {
+        let is_busy = !self.is_idle()
+            && (self.pending.len() >= self.max_pending / 2 || self.bytes >= self.max_bytes / 2);
+        if is_busy {
+            self.timer = soonest(self.timer, Some(now.mono.saturating_add(RETRY_AFTER)));
+        }
+        is_busy
     }
 
     /// The number and the bytes of the pending publications.

@@ -52,7 +52,7 @@ pub struct ClientLimits {
     pub counters: usize,
     /// Signature checks that the driver has not answered. Default 1024. At most 16 are for
     /// differently signed copies of one publication. At the limit, a publication is `Dropped {
-    /// verify_full }`.
+    /// verify_full }`. From half the limit, a link pauses at the next member of a run.
     pub pending_verifications: usize,
     /// Cached decoded public keys. Default 4096, at most 400 bytes each. An evicted key is decoded
     /// again when needed.

@@ -99,6 +99,31 @@ fn links_that_pause_inside_their_runs_continue_at_the_next_member() {
     assert_eq!(node.faults(ObjectFault::Duplicate), 40);
 }
 
+#[test]
+fn runs_wait_for_room_instead_of_overtaking_a_pending_check() {
+    let mut node = reader(Verification::Asked, open().queue_capacity(4096));
+    // The small batch waits for the driver, and the others are more than can wait behind it.
+    let mut input = run_of(1, &batch(1..=2));
+    for first in (3..3000).step_by(100) {
+        input.extend(run_of(first, &batch(first..=first + 99)));
+    }
+    let mut intake = send(&mut node, 0, &input);
+    assert_eq!((intake, node.words()), (Ok(Intake::Later), vec![]));
+    assert!(
+        node.client
+            .poll_timeout()
+            .is_some_and(|due| due <= at(5).mono)
+    );
+    let mut words = Vec::new();
+    for _ in 0..20 {
+        verify(&mut node);
+        words.extend(node.words());
+        intake = send(&mut node, 0, &[]);
+    }
+    let expected: Vec<_> = (1..=3002).map(|seq: u32| seq.to_string()).collect();
+    assert_eq!((intake, words), (Ok(Intake::Open), expected));
+}
+
 /// Returns the size of the first run in each of two bursts. The first is answered after `millis`.
 fn run_sizes(millis: u64) -> [usize; 2] {
     let config = ClientConfig::new(signer(1)).batches(Batches::Sign);

@@ -27,7 +27,8 @@ const MAX_DEFAULT_THREADS: usize = 4;
 const BATCH: usize = 32;
 /// Checks run under the lock while no more than this many are outstanding.
 const MAX_INLINE: usize = 4;
-/// The most events that one read can return. The pool needs room for twice as many checks.
+/// The most events that one read can return outside runs, which the core pauses itself. The pool
+/// needs room for twice as many checks.
 const PER_READ: usize = tidings_common::MAX_READ / 256;
 
 /// The default number of threads. Zero on a single core.

@@ -105,8 +105,9 @@ impl Client {
         link: LinkId,
         input: &mut &[u8],
     ) -> Result<Intake, LinkError> {
+        let mut in_run = None;
         loop {
-            let (pause, connections) = (self.pause(link), &mut self.links.connections);
+            let (pause, connections) = (self.pause(link).or(in_run), &mut self.links.connections);
             let (body, len) =
                 match connections.next_frame(self.now, link, pause.is_some(), input)? {
                     NextFrame::Frame { body, taken } => (body, taken),
@@ -121,6 +122,7 @@ impl Client {
                 if !frame.is_run() {
                     self.handle_frame(link, &frame, None)?;
                 } else if !self.handle_run(link, &frame)? {
+                    in_run = Some(Intake::Later);
                     continue;
                 }
             }
@@ -134,7 +136,10 @@ impl Client {
         if let Some((key, members)) = run.pending() {
             self.duplicates.prefetch(key, members);
         }
-        while let Some((frame, proof)) = run.next().filter(|_| self.pause(link).is_none()) {
+        while let Some((frame, proof)) = run.next()
+            && self.pause(link).is_none()
+            && !(proof.is_some() && self.checks.holds_back_runs(self.now))
+        {
             self.handle_frame(link, &frame, proof)?;
             run.advance();
         }
