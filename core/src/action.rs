@@ -11,13 +11,12 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::call::{CallId, ServiceId};
-use crate::code::{
-    CloseReason, ObjectFault, OutcomeCode, PublishRefusal, SealPolicy, UnopenedReason,
-};
+use crate::code::{CloseReason, ObjectFault, SealPolicy, UnopenedReason};
 use crate::crypto::{Profile, PublicKey};
 use crate::diagnostic::Diagnostic;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
+pub(crate) use crate::outcome::Outcome;
 use crate::request::Token;
 use crate::time::{Instant, WallMs};
 use crate::wire::{Object, object::PUBLICATION_LABEL};
@@ -88,38 +87,6 @@ pub enum Ready {
     Call(CallId),
     /// Call `poll_request` until it returns `None`.
     Service(ServiceId),
-}
-
-/// The final outcome of a publication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Outcome {
-    /// The application cancelled the publication. It may still have been routed.
-    Cancelled,
-    /// Every station that received the publication verified it and had no subscriber for it.
-    NoSubscriber,
-    /// A station refused the publication, and no other station accepted it.
-    Refused(PublishRefusal),
-    /// A station accepted the publication for its subscribers.
-    Routed {
-        /// The highest number of matching subscriptions at any one station.
-        subscribers: u64,
-    },
-    /// No station answered in time. The publication may still have been routed.
-    Unknown,
-}
-
-impl Outcome {
-    /// Returns the code from WIRE.md table 10.5.
-    pub const fn code(self) -> OutcomeCode {
-        match self {
-            Self::Cancelled => OutcomeCode::Cancelled,
-            Self::NoSubscriber => OutcomeCode::NoSubscriber,
-            Self::Refused(_) => OutcomeCode::Refused,
-            Self::Routed { .. } => OutcomeCode::Routed,
-            Self::Unknown => OutcomeCode::Unknown,
-        }
-    }
 }
 
 /// A lookup or computation that the client delegates to its driver.

@@ -350,6 +350,9 @@ closed_set! {
         CaughtUp = 15, "caught_up",
             "the history that the subscription asked for has been delivered",
             "nothing";
+        Delayed = 16, "delayed",
+            "publications have waited `waited_ms` for a key or a lookup, and are not lost; local only",
+            "see the reason";
     }
 }
 
@@ -413,6 +416,18 @@ closed_set! {
         LastRefused = 13, "last_refused",
             "the subscription's sources do not admit the publisher of a topic's last value",
             "read the topic's history to find an admitted value";
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl DropReason {
+    /// Whether a lookup failed or could not start, so that a later run may deliver the publication.
+    pub(crate) const fn is_passing(self) -> bool {
+        use DropReason::{HoldFull, LookupsFull, Unanswered, UndecidedSource, VerdictsFull};
+        matches!(
+            self,
+            HoldFull | LookupsFull | Unanswered | UndecidedSource | VerdictsFull
+        )
     }
 }
 
@@ -500,6 +515,14 @@ closed_set! {
         TagInvalid = 8, "tag_invalid",
             "the ciphertext does not decrypt to a valid payload",
             "check the publisher's group key and implementation";
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl UnopenedReason {
+    /// Whether the same request may succeed later without any action by the member.
+    pub(crate) const fn is_passing(self) -> bool {
+        matches!(self, Self::NoDistributor | Self::MembershipUnknown)
     }
 }
 

@@ -195,6 +195,28 @@ where
         self.update_deadlines();
     }
 
+    /// Repeats the requests whose failure may pass, ahead of their backoff.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn retry(&mut self, now: Now) {
+        let now = self.advance(now);
+        self.stats.pulls += self.requests.retry(now.mono.saturating_add(PULL_PATIENCE));
+        if self.failed().is_some_and(UnopenedReason::is_passing) {
+            self.request_current(now.mono);
+        }
+        self.update_deadlines();
+    }
+
+    /// The failure behind an `UnknownPeriod` for which the keyring has not asked, if it may pass.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn unasked_because(
+        &self,
+        wanted: Wanted,
+        publisher: &NodeId,
+    ) -> Option<UnopenedReason> {
+        let is_unasked = self.requests.status(self.clock, &wanted) == RequestStatus::Unknown;
+        is_unasked.then(|| self.requests.passing_failure_of(publisher))?
+    }
+
     /// Seals with these periods wherever they apply, because a distributor has just supplied them.
     /// It may have lost the others, even those that start later.
     #[cfg(feature = "alloc")]

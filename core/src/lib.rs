@@ -236,7 +236,14 @@ pub mod manual;
 #[cfg(feature = "alloc")]
 mod notice;
 #[cfg(feature = "alloc")]
+mod outcome;
+#[cfg(feature = "alloc")]
+mod patience;
+#[cfg(feature = "alloc")]
 pub mod pump;
+#[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub mod reader;
 #[cfg(feature = "alloc")]
 pub mod record;
 #[cfg(feature = "alloc")]
@@ -262,7 +269,7 @@ pub mod wire;
 
 #[cfg(feature = "alloc")]
 pub use action::{
-    Action, Answer, Intake, KeyPeriods, KeyQuestion, LinkEvent, Outcome, Question, Ready, Source,
+    Action, Answer, Intake, KeyPeriods, KeyQuestion, LinkEvent, Question, Ready, Source,
     SourceQuestion, Transmit, Turn, VerifyJob,
 };
 /// The type of the buffer that `handle_input` reads from.
@@ -298,6 +305,8 @@ pub use limits::{ClientLimits, MemoryLine, MemoryReport, StationLimits};
 pub use link::Binding;
 #[cfg(feature = "alloc")]
 pub use notice::{Item, Notice, SequenceId};
+#[cfg(feature = "alloc")]
+pub use outcome::{Accepted, NotAccepted, Outcome};
 #[cfg(feature = "alloc")]
 pub use request::{Group, Publish, Sources, Start, Subscribe, Token};
 pub use rng::{Entropy, Rng, Seed};

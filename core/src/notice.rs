@@ -8,7 +8,7 @@ use crate::code::{
     CloseReason, DropReason, EndReason, GapReason, NoticeCode, SubscribeRefusal, UnopenedReason,
 };
 use crate::delivery::Delivery;
-use crate::time::WallMs;
+use crate::time::{Duration, WallMs};
 use crate::{NodeId, StationRef};
 
 /// One item of a subscription's stream.
@@ -180,6 +180,17 @@ pub enum Notice {
     /// The stream has had the history that [`Subscribe::history`](crate::Subscribe::history) asked
     /// for. Such a subscription gets this notice once, and no other subscription gets it.
     CaughtUp,
+    /// Facts wait for a key or a lookup whose request has failed. The node keeps asking, so nothing
+    /// is lost.
+    ///
+    /// Only a [`reading`](crate::Subscribe::reading) subscription gets this notice: after a second,
+    /// and then every five minutes.
+    Delayed {
+        /// The code of the last failure, such as `no_distributor`.
+        reason: &'static str,
+        /// The time since the first failure.
+        waited: Duration,
+    },
 }
 
 impl Notice {
@@ -188,6 +199,7 @@ impl Notice {
         match self {
             Self::CaughtUp => NoticeCode::CaughtUp,
             Self::Conflict { .. } => NoticeCode::Conflict,
+            Self::Delayed { .. } => NoticeCode::Delayed,
             Self::Dropped { .. } => NoticeCode::Dropped,
             Self::Ended { .. } => NoticeCode::Ended,
             Self::Gap { .. } => NoticeCode::Gap,
@@ -201,6 +213,30 @@ impl Notice {
             Self::TwoCounters { .. } => NoticeCode::TwoCounters,
             Self::Unopened { .. } => NoticeCode::Unopened,
             Self::Warning { .. } => NoticeCode::Warning,
+        }
+    }
+
+    /// Whether the notice says that publications may be missing from the stream.
+    ///
+    /// An interruption is no loss. A `Gap` follows it if the stations cannot replay everything.
+    pub const fn is_loss(&self) -> bool {
+        match self {
+            Self::Conflict { .. }
+            | Self::Dropped { .. }
+            | Self::Gap { .. }
+            | Self::Lagged { .. }
+            | Self::Resynced { .. }
+            | Self::Skipped { .. }
+            | Self::Unopened { .. } => true,
+            Self::CaughtUp
+            | Self::Delayed { .. }
+            | Self::Ended { .. }
+            | Self::Interrupted { .. }
+            | Self::Restarted { .. }
+            | Self::Resumed { .. }
+            | Self::SubscriptionRefused { .. }
+            | Self::TwoCounters { .. }
+            | Self::Warning { .. } => false,
         }
     }
 
@@ -262,6 +298,13 @@ impl fmt::Display for Notice {
                 ..
             } => {
                 write!(f, "{count} from {publishers} publisher(s) ({reason})")
+            }
+            Self::Delayed { reason, waited } => {
+                let seconds = waited.as_secs();
+                write!(
+                    f,
+                    "facts have waited {seconds} s for a key or a lookup ({reason})"
+                )
             }
             Self::Ended { reason } => write!(f, "no more items follow ({reason})"),
             Self::Gap { reason, count, .. } => match count {

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use crate::error::Refusal;
 use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
+use crate::patience::Patience;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
 use crate::{GroupId, NodeId, PublisherId, RealmId, WallMs, topic};
 
@@ -150,6 +151,7 @@ pub struct Subscribe {
     pub(crate) resume: Option<Box<Positions>>,
     pub(crate) group: Option<GroupId>,
     pub(crate) history: Option<Start>,
+    pub(crate) is_reading: bool,
 }
 
 impl Subscribe {
@@ -169,7 +171,24 @@ impl Subscribe {
             resume: None,
             group: None,
             history: None,
+            is_reading: false,
         }
+    }
+
+    /// Applies the rules of the drivers' `read`, under which nothing is lost that a station has.
+    ///
+    /// - The subscription withholds credit, as with [`OnFull::Pause`].
+    /// - It asks for [`history`](Self::history) from its position, or else from now.
+    /// - Each sealed fact opens with the joined group that covers its topic.
+    /// - Facts wait for a failing distributor or lookup, and the stream gets
+    ///   [`Notice::Delayed`](crate::Notice::Delayed).
+    /// - In `Ordered` mode, [`Client::checkpoint`](crate::Client::checkpoint) succeeds after every
+    ///   item, and covers exactly the items that were taken.
+    #[must_use]
+    pub fn reading(mut self) -> Self {
+        self.is_reading = true;
+        self.history.get_or_insert(Start::Now);
+        self.on_full(OnFull::Pause)
     }
 
     /// Decrypts sealed facts with the keys of `group`, whose prefix must cover the filter.
@@ -194,6 +213,8 @@ impl Subscribe {
     /// With `Pause`, the node withholds credit, and its other traffic continues. The backlog stays
     /// at the station. A station that holds the realm in memory makes publishers wait, until the
     /// reader has taken nothing for 10 s. A replay waits for the reader under every policy.
+    ///
+    /// With `Pause`, facts also wait up to five minutes for a failing distributor or record lookup.
     #[must_use]
     pub fn on_full(mut self, on_full: OnFull) -> Self {
         self.on_full = on_full;
@@ -212,6 +233,20 @@ impl Subscribe {
 
     pub(crate) fn holds_back(&self) -> bool {
         self.holds_back == Some(true)
+    }
+
+    /// The realm, the filter and the sources.
+    #[doc(hidden)]
+    pub fn parts(&self) -> (RealmId, &str, &Sources) {
+        (self.realm, &self.filter, &self.sources)
+    }
+
+    pub(crate) fn patience(&self) -> Patience {
+        match (self.holds_back(), self.is_reading) {
+            (false, _) => Patience::None,
+            (true, false) => Patience::Limited,
+            (true, true) => Patience::Unlimited,
+        }
     }
 
     /// Sets the capacity of the reader's queue in items. Default: `ClientLimits::queue_capacity`.
@@ -308,6 +343,10 @@ pub struct Publish {
     pub(crate) one: bool,
     pub(crate) publisher: Option<PublisherId>,
     pub(crate) group: Option<GroupId>,
+    /// Whether the client chooses the group.
+    pub(crate) finds_group: bool,
+    /// Whether the outcome goes to `poll_flush` instead of an action.
+    pub(crate) is_submitted: bool,
 }
 
 impl Publish {
@@ -333,6 +372,8 @@ impl Publish {
             one: false,
             publisher: None,
             group: None,
+            finds_group: false,
+            is_submitted: false,
         }
     }
 
@@ -343,6 +384,24 @@ impl Publish {
     #[must_use]
     pub fn group(mut self, group: GroupId) -> Self {
         self.group = Some(group);
+        self
+    }
+
+    /// Seals the payload for the joined group that covers the topic, if there is one.
+    ///
+    /// While such a publication is refused for a [passing](Refusal::is_passing) lack of keys, the
+    /// client asks the distributor every two seconds.
+    #[must_use]
+    pub fn covering_group(mut self) -> Self {
+        self.finds_group = true;
+        self
+    }
+
+    /// Leaves the outcome to [`crate::Client::poll_flush`]. No action reports it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn submitted(mut self) -> Self {
+        self.is_submitted = true;
         self
     }
 
@@ -374,7 +433,7 @@ impl Publish {
     /// Whether publishing may draw random bytes. If not, a driver can omit
     /// [`crate::Client::top_up_entropy`].
     pub fn draws_entropy(&self) -> bool {
-        self.group.is_some() || self.publisher.is_some()
+        self.group.is_some() || self.finds_group || self.publisher.is_some()
     }
 
     /// Checks the topic, the time to live and the payload.

@@ -70,6 +70,11 @@ impl Sequences {
         self.last_epoch
     }
 
+    /// Makes every new epoch greater than `used`.
+    pub(crate) fn skip(&mut self, used: u64) {
+        self.last_epoch = self.last_epoch.max(used.min(1 << 53));
+    }
+
     /// Records that `upto` is stored durably.
     pub(crate) fn keep(&mut self, upto: u64) {
         self.kept = self.kept.max(upto);

@@ -6,12 +6,15 @@
 mod active_lane;
 mod budget;
 mod checkpoint;
+mod delays;
 mod discarded;
 mod drops;
 mod grace;
 mod lane_map;
 mod lanes;
+mod marks;
 mod shared;
+mod status;
 mod stream;
 mod subscriber;
 mod topics;
@@ -21,8 +24,8 @@ mod withheld;
 use alloc::vec::Vec;
 
 use self::shared::{Context, Shared, Timer};
+pub use self::status::SubscriptionStatus;
 use self::subscriber::Subscriber;
-pub use self::subscriber::SubscriptionStatus;
 use self::types::{Backlog, Fact, Host, LaneKey, LaneRef, Paced, Scope, StationOffset, TopicId};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
@@ -30,6 +33,7 @@ use crate::delivery::Delivery;
 use crate::error::Misuse;
 use crate::limits::{ClientLimits, MemoryReport};
 use crate::notice::{Item, Notice};
+use crate::patience::Delay;
 use crate::request::Subscribe;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
@@ -149,6 +153,23 @@ impl Subscriptions {
             .ok_or(Misuse::DeadHandle)?
     }
 
+    /// Commits the items that a reader with marks has taken, without encoding its positions.
+    #[inline]
+    pub(crate) fn mark_committed(&mut self, id: SubscriptionId) -> Result<(), Misuse> {
+        let subscriber = self.subscribers.get_mut(id);
+        subscriber.ok_or(Misuse::DeadHandle)?.mark_committed()
+    }
+
+    /// Encodes the positions of the last `mark_committed`.
+    pub(crate) fn committed(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.update(host, id, Subscriber::committed)
+            .ok_or(Misuse::DeadHandle)?
+    }
+
     /// Fills `readers` with the subscriptions of a scope that match a topic, oldest first. Returns
     /// the id of the topic if it is in use.
     #[inline]
@@ -207,6 +228,11 @@ impl Subscriptions {
     /// Whether a subscription has a lane for `key`, in any state.
     pub(crate) fn has_lane(&self, id: SubscriptionId, key: &LaneKey) -> bool {
         self.get(id).is_some_and(|s| s.lanes.contains(key))
+    }
+
+    /// Whether a subscription has admitted the publisher of `key` before.
+    pub(crate) fn knows(&self, id: SubscriptionId, key: &LaneKey) -> bool {
+        self.get(id).is_some_and(|s| s.knows(key))
     }
 
     /// Whether a subscription has delivered a sequence number or reported it as missing.
@@ -339,7 +365,12 @@ impl Subscriptions {
     }
 
     pub(crate) fn notify(&mut self, host: &mut dyn Host, id: SubscriptionId, notice: Notice) {
-        self.update(host, id, |s, cx| s.stream.notify(cx, notice));
+        self.update(host, id, |s, cx| s.notify(cx, notice));
+    }
+
+    /// Reports that facts of a subscription wait for a lookup that has failed.
+    pub(crate) fn handle_delay(&mut self, host: &mut dyn Host, id: SubscriptionId, delay: Delay) {
+        self.update(host, id, |s, cx| s.handle_delay(cx, delay));
     }
 
     pub(crate) fn notify_all(&mut self, host: &mut dyn Host, notice: &Notice) {
@@ -461,9 +492,9 @@ impl Subscriptions {
     /// Handles the earliest timer if it is due.
     pub(crate) fn handle_timeout(&mut self, host: &mut dyn Host) {
         match self.shared.timers.pop_due(host.now().mono) {
-            Some(Timer::DropReport(id)) => self.update(host, id, |s, cx| {
-                s.stream.flush_drops(cx, Some(cx.now.mono))
-            }),
+            Some(Timer::DropReport(id) | Timer::Gap(id)) => {
+                self.update(host, id, Subscriber::report_losses)
+            }
             Some(Timer::Grace(id)) => self.update(host, id, Subscriber::end_grace),
             Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
                 s.handle_timeout(cx, lane.id)

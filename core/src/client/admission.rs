@@ -2,17 +2,23 @@
 //!
 //! A list of nodes is checked directly. Membership of a realm or an organisation is looked up,
 //! and the verdict is cached. Only a verified publication can start a lookup.
+//!
+//! `deferred` stores the facts that wait. `holds` lets them outlast a lookup, for a reader that
+//! withholds credit.
 
 mod deferred;
+mod holds;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
-use self::deferred::DeferredFacts;
+use self::deferred::{DeferredFacts, Wait};
 pub(super) use self::deferred::{Fate, Waiter, Waiting};
+use self::holds::{HoldKey, Holds, Standing};
 use super::status::SourceStatus;
+use super::types::{Fact, Load};
 use crate::action::{Source, SourceQuestion};
 use crate::code::{DropReason, SourceRefusal};
 use crate::collections::TableKey;
@@ -22,9 +28,10 @@ use crate::inbound::verdicts::{
     VerdictSlot,
 };
 use crate::limits::{ClientLimits, MemoryReport};
-use crate::request::Sources;
+use crate::patience::{Delay, Patience, RETRY_AFTER};
+use crate::request::{Sources, Subscribe};
 use crate::rng::Rng;
-use crate::time::{Instant, Now, soonest};
+use crate::time::{Duration, Instant, Now, soonest};
 use crate::{AskId, LinkId, NodeId, RealmId, SubscriptionId};
 
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
@@ -85,12 +92,17 @@ pub(super) struct NewLookup {
     pub(super) deadline: Instant,
 }
 
-/// Deferred facts that have stopped waiting, in arrival order.
-#[derive(Debug)]
+/// What follows from the end of a lookup, or from a timer.
+#[derive(Debug, Default)]
 pub(super) struct Released {
+    /// The deferred facts that have stopped waiting, in arrival order.
     pub(super) waiters: Vec<Waiter>,
     /// `None` if the publisher is admitted.
     pub(super) rejection: Option<Rejection>,
+    /// The readers whose facts go on waiting after a failure.
+    pub(super) delays: Vec<(SubscriptionId, Delay)>,
+    /// The lookups that the caller must start.
+    pub(super) lookups: Vec<NewLookup>,
 }
 
 #[derive(Debug)]
@@ -99,6 +111,9 @@ struct Policy {
     sources: Sources,
     /// `None` if the sources need no lookup.
     source: Option<SourceId>,
+    patience: Patience,
+    /// Whether a failed lookup is repeated. A driver's resolver may mean its answer to be final.
+    retries: bool,
     refused: u64,
 }
 
@@ -130,6 +145,11 @@ pub(super) struct Admission {
     /// One for each realm in which a subscription needs lookups.
     rate_limits: BTreeMap<RealmId, RateLimit>,
     pub(super) deferred: DeferredFacts,
+    holds: Holds,
+    /// The bytes that one reader keeps for strangers whose lookups have failed.
+    max_undecided: usize,
+    /// Whether any link is up.
+    is_connected: bool,
     /// The decisions about the current fact. The buffer is reused.
     decisions: Vec<(SourceId, Decision)>,
     max_links: usize,
@@ -144,6 +164,9 @@ impl Admission {
             verdicts: VerdictCache::heap(limits.sources, rng),
             rate_limits: BTreeMap::new(),
             deferred: DeferredFacts::new(limits.held_bytes / 4),
+            holds: Holds::default(),
+            max_undecided: limits.held_bytes / 32,
+            is_connected: false,
             decisions: Vec::new(),
             max_links: limits.links,
             refused: [0; SourceRefusal::ALL.len()],
@@ -151,7 +174,9 @@ impl Admission {
         }
     }
 
-    pub(super) fn add(&mut self, reader: SubscriptionId, realm: RealmId, sources: Sources) {
+    /// `has_realm_key` means that the client looks publishers up itself.
+    pub(super) fn add(&mut self, reader: SubscriptionId, request: Subscribe, has_realm_key: bool) {
+        let (realm, patience, sources) = (request.realm, request.patience(), request.sources);
         let source = match &sources {
             Sources::Open => return,
             Sources::Nodes(_) => None,
@@ -167,6 +192,8 @@ impl Admission {
             realm,
             sources,
             source,
+            patience,
+            retries: has_realm_key || patience == Patience::Unlimited,
             refused: 0,
         };
         self.policies.insert(reader, policy);
@@ -179,6 +206,7 @@ impl Admission {
     }
 
     pub(super) fn forget(&mut self, reader: SubscriptionId) {
+        self.holds.forget(reader);
         if let Some(Policy { realm, .. }) = self.policies.remove(&reader)
             && !self
                 .policies
@@ -237,6 +265,13 @@ impl Admission {
                 None => Some(Rejection::Dropped(DropReason::OutOfDate)),
             };
         }
+        if policy.patience != Patience::None {
+            return self
+                .verdicts
+                .verdict(now, &key)?
+                .err()
+                .map(Rejection::Refused);
+        }
         let (limits, rate) = (
             *self.verdicts.limits(),
             self.rate_limits.get_mut(&policy.realm)?,
@@ -250,50 +285,60 @@ impl Admission {
 
     /// Decides on a verified fact, once per source, and opens the necessary lookups. Only the
     /// readers that admit the publisher now stay in `readers`.
+    ///
+    /// `knows` returns whether a reader has admitted the publisher before.
     pub(super) fn decide(
         &mut self,
         now: Now,
-        publisher: NodeId,
-        link: LinkId,
+        (publisher, link): (NodeId, LinkId),
         readers: &mut Vec<SubscriptionId>,
+        knows: impl Fn(SubscriptionId) -> bool,
     ) -> Withheld {
         let mut withheld = Withheld::default();
         self.decisions.clear();
         readers.retain(|&reader| {
-            match self.decide_for(now, reader, publisher, link, &mut withheld.lookups) {
-                None | Some(Decision::Admit(_)) => return true,
-                Some(Decision::Ask(lookup)) => {
-                    withheld.waiting.entry(lookup.id).or_default().push(reader)
-                }
-                Some(Decision::Wait(id)) => withheld.waiting.entry(id).or_default().push(reader),
-                Some(other) => withheld
-                    .rejected
-                    .extend(Rejection::of(other).map(|r| (reader, r))),
+            let key = (reader, publisher);
+            let wait = match self.holds.get(key) {
+                // A later fact must not overtake those in the hold.
+                Some(hold) => self.join_hold(key, hold.standing),
+                None => match self.judge(now, key, link, &mut withheld.lookups) {
+                    None | Some((Decision::Admit(_), _)) => return true,
+                    Some((decision, was_admitted)) => {
+                        self.wait_for(now, (key, link), decision, || was_admitted || knows(reader))
+                    }
+                },
+            };
+            match wait {
+                Ok(wait) => withheld.waiting.entry(wait).or_default().push(reader),
+                Err(rejection) => withheld.rejected.push((reader, rejection)),
             }
             false
         });
         withheld
     }
 
-    fn decide_for(
+    /// Consults the cache. Also returns whether it remembers an expired admission.
+    fn judge(
         &mut self,
         now: Now,
-        reader: SubscriptionId,
-        publisher: NodeId,
+        (reader, publisher): HoldKey,
         link: LinkId,
         lookups: &mut Vec<NewLookup>,
-    ) -> Option<Decision> {
+    ) -> Option<(Decision, bool)> {
         let policy = self.policies.get(&reader)?;
         let key = policy.key(publisher)?;
         if let Some((_, decision)) = self.decisions.iter().find(|(id, _)| *id == key.source) {
-            return Some(*decision);
+            return Some((*decision, false));
         }
         let (limits, rate) = (
             *self.verdicts.limits(),
             self.rate_limits.get_mut(&policy.realm),
         );
-        let may_look_up = |known| rate.is_some_and(|r| r.take(now.mono, &limits, known, link));
-        let decision = self.verdicts.judge(now, &key, may_look_up);
+        let mut was_admitted = false;
+        let decision = self.verdicts.judge(now, &key, |known| {
+            was_admitted = known;
+            rate.is_some_and(|rate| rate.take(now.mono, &limits, known, link))
+        });
         if let Decision::Admit(Some(lookup)) | Decision::Ask(lookup) = decision {
             lookups.push(NewLookup {
                 ask: AskId::about(Asked::Source, lookup.id.slot, lookup.id.turn),
@@ -302,14 +347,107 @@ impl Admission {
             });
         }
         self.decisions.push((key.source, decision));
-        Some(decision)
+        Some((decision, was_admitted))
+    }
+
+    /// Finds the queue for a fact whose publisher is not admitted now.
+    fn wait_for(
+        &mut self,
+        now: Now,
+        (key, link): (HoldKey, LinkId),
+        decision: Decision,
+        is_known: impl FnOnce() -> bool,
+    ) -> Result<Wait, Rejection> {
+        let is_patient = self.policies.get(&key.0).map(|p| p.patience) != Some(Patience::None);
+        let lookup = match lookup_of(decision) {
+            Ok(lookup) if !is_patient => return Ok(Wait::Lookup(lookup)),
+            Err(rejection) if !is_patient || rejection.loss().is_none() => return Err(rejection),
+            lookup => lookup.ok(),
+        };
+        let standing = match is_known() {
+            true => Standing::Known,
+            false => Standing::New,
+        };
+        self.holds.open(key, link, standing);
+        match lookup {
+            Some(lookup) => self.await_lookup(key, lookup),
+            None => self
+                .holds
+                .retry_at(key, self.next_window(now), Some(now.mono), standing),
+        }
+        Ok(Wait::Hold(key))
+    }
+
+    fn join_hold(&self, key: HoldKey, standing: Standing) -> Result<Wait, Rejection> {
+        let undecided = self.holds.strangers(key.0).undecided;
+        match standing == Standing::Undecided && undecided.bytes >= self.max_undecided {
+            true => Err(Rejection::Dropped(DropReason::UndecidedSource)),
+            false => Ok(Wait::Hold(key)),
+        }
+    }
+
+    /// Credit limits a hold, so its facts do not count towards `held_per_key`.
+    fn await_lookup(&mut self, key: HoldKey, lookup: LookupId) {
+        self.verdicts.leave(lookup);
+        self.holds.await_lookup(key, lookup);
+    }
+
+    /// When a lookup that found no room may have some.
+    fn next_window(&self, now: Now) -> Instant {
+        let window = Duration::from_millis(self.verdicts.limits().window_ms);
+        now.mono.saturating_add(window.min(RETRY_AFTER))
+    }
+
+    /// Stores a fact for the readers that wait. `fate` is its result with the others.
+    pub(super) fn defer(&mut self, now: Now, fact: Fact, waiting: Waiting, fate: Fate) {
+        for wait in waiting.keys() {
+            if let Wait::Hold(key) = wait {
+                self.holds.add(*key, Load::one(fact.delivery.weight()));
+            }
+        }
+        self.deferred.insert(now, fact, waiting, fate);
     }
 
     /// Frees the slots that `decide` reserved for a fact, and returns the readers that were to
     /// wait.
     pub(super) fn cancel(&mut self, waiting: Waiting) -> Vec<SubscriptionId> {
-        waiting.keys().for_each(|id| self.verdicts.leave(*id));
+        for wait in waiting.keys() {
+            self.leave(*wait, Load::default());
+        }
         waiting.into_values().flatten().collect()
+    }
+
+    fn leave(&mut self, wait: Wait, load: Load) {
+        match wait {
+            Wait::Lookup(lookup) => self.verdicts.leave(lookup),
+            Wait::Hold(key) => self.holds.subtract(key, load),
+        }
+    }
+
+    /// The deferred facts that count against a reader's credit `window`.
+    ///
+    /// Strangers count for a quarter of it at most. Only if new ones pile up do they count in
+    /// full, because the burst of a new member must not be dropped.
+    pub(super) fn charged_to(&self, reader: SubscriptionId, window: Load) -> Load {
+        let strangers = self.holds.strangers(reader);
+        let mut spared = strangers.undecided;
+        if strangers.new.bytes < window.bytes / 2 {
+            spared += strangers.new;
+        }
+        let mut load = self.deferred.load_of(reader);
+        load -= Load {
+            items: spared.items.saturating_sub(window.items / 4),
+            bytes: spared.bytes.saturating_sub(window.bytes / 4),
+        };
+        load
+    }
+
+    /// Learns whether any link is up. A new link may answer what the others could not.
+    pub(super) fn handle_links(&mut self, now: Now, is_connected: bool) {
+        self.is_connected = is_connected;
+        if is_connected {
+            self.holds.retry_all(now.mono);
+        }
     }
 
     pub(super) fn count(&mut self, reader: SubscriptionId, rejection: Rejection) {
@@ -330,7 +468,7 @@ impl Admission {
         answer: SourceAnswer,
     ) -> Option<Released> {
         let result = self.verdicts.answer(now, id, answer)?;
-        Some(self.release(id, result))
+        Some(self.release(now, id, result))
     }
 
     /// Leaves the timeout of a lookup to the built-in resolver.
@@ -342,38 +480,107 @@ impl Admission {
     /// Ends one lookup whose deadline has passed.
     pub(super) fn expire_lookup(&mut self, now: Now) -> Option<Released> {
         let (id, result) = self.verdicts.handle_timeout(now)?;
-        Some(self.release(id, result))
+        Some(self.release(now, id, result))
     }
 
-    fn release(&mut self, id: LookupId, result: LookupResult) -> Released {
-        Released {
-            waiters: self.deferred.take_all(id),
+    fn release(&mut self, now: Now, id: LookupId, result: LookupResult) -> Released {
+        let mut released = Released {
+            waiters: self.deferred.take_all(Wait::Lookup(id)),
             rejection: match result {
                 LookupResult::Admit => None,
                 LookupResult::Refuse(reason) => Some(Rejection::Refused(reason)),
                 LookupResult::Drop(dropped) => Some(Rejection::Dropped(dropped.reason())),
             },
+            ..Released::default()
+        };
+        for key in self.holds.end_lookup(id) {
+            self.conclude_hold(now, key, true, &mut released);
         }
+        released
+    }
+
+    /// Repeats the lookup of a hold.
+    fn retry(&mut self, now: Now, key: HoldKey) -> Option<Released> {
+        let (mut released, link) = (Released::default(), self.holds.get(key)?.link);
+        self.decisions.clear();
+        match self.judge(now, key, link, &mut released.lookups)?.0 {
+            Decision::Admit(_) => {}
+            other => match lookup_of(other) {
+                Ok(lookup) => {
+                    self.await_lookup(key, lookup);
+                    return Some(released);
+                }
+                Err(rejection) => released.rejection = Some(rejection),
+            },
+        }
+        self.conclude_hold(now, key, false, &mut released);
+        Some(released)
+    }
+
+    /// Applies `released.rejection` to a hold. Its facts leave, unless the reader waits out a loss.
+    fn conclude_hold(&mut self, now: Now, key: HoldKey, was_asked: bool, released: &mut Released) {
+        let loss = released.rejection.and_then(Rejection::loss);
+        match loss.and_then(|reason| Some((reason.text(), self.postpone(now, key, was_asked)?))) {
+            Some((reason, since)) => released.delays.push((key.0, Delay { reason, since })),
+            None => {
+                self.holds.close(key);
+                let waiters = self.deferred.take_all(Wait::Hold(key));
+                released.waiters.extend(waiters);
+            }
+        }
+    }
+
+    /// Schedules another lookup for a hold, and returns when its failures began. Returns `None` if
+    /// the wait is over.
+    fn postpone(&mut self, now: Now, key: HoldKey, was_asked: bool) -> Option<Instant> {
+        let policy = self.policies.get(&key.0);
+        let policy = policy.filter(|policy| policy.retries || !was_asked)?;
+        let hold = self.holds.get(key)?;
+        let since = hold.since.unwrap_or(now.mono);
+        let (patience, since, standing) = match hold.standing {
+            Standing::Known => (policy.patience, since, Standing::Known),
+            // Without a link, a stranger blocks nothing, so its time does not run.
+            _ if !self.is_connected && policy.patience == Patience::Unlimited => {
+                (Patience::Limited, now.mono, Standing::New)
+            }
+            _ if was_asked => (Patience::Limited, since, Standing::Undecided),
+            standing => (Patience::Limited, since, standing),
+        };
+        let at = match was_asked {
+            true => now.mono.saturating_add(RETRY_AFTER),
+            false => self.next_window(now),
+        };
+        patience.lasts(now.mono, since).then(|| {
+            self.holds.retry_at(key, at, Some(since), standing);
+            since
+        })
     }
 
     /// Drops facts while their lookups continue.
     fn abandon(&mut self, waiters: Vec<Waiter>, reason: DropReason) -> Released {
-        waiters.iter().for_each(|w| self.verdicts.leave(w.lookup));
-        let rejection = Some(Rejection::Dropped(reason));
-        Released { waiters, rejection }
+        waiters.iter().for_each(|w| self.leave(w.wait, w.load));
+        Released {
+            waiters,
+            rejection: Some(Rejection::Dropped(reason)),
+            ..Released::default()
+        }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.deferred.poll_timeout(), self.verdicts.poll_timeout())
+        let waits = soonest(self.deferred.poll_timeout(), self.holds.poll_timeout());
+        soonest(waits, self.verdicts.poll_timeout())
     }
 
     /// Handles the earliest timer.
     pub(super) fn handle_timeout(&mut self, now: Now) -> Option<Released> {
-        if self.deferred.poll_timeout() != self.poll_timeout() {
-            return self.expire_lookup(now);
+        if self.deferred.poll_timeout() == self.poll_timeout() {
+            let expired = self.deferred.take_expired(now)?;
+            return Some(self.abandon(expired, DropReason::HoldExpired));
         }
-        let expired = self.deferred.take_expired(now)?;
-        Some(self.abandon(expired, DropReason::HoldExpired))
+        self.expire_lookup(now).or_else(|| {
+            let key = self.holds.handle_timeout(now.mono)?;
+            self.retry(now, key)
+        })
     }
 
     pub(super) fn sweep(&mut self, now: Now, budget: usize) {
@@ -420,7 +627,17 @@ impl Admission {
             + self.decisions.capacity() * size_of::<(SourceId, Decision)>();
         report.add("sources", verdicts.len(), verdicts.capacity(), bytes);
         let max_facts = limits.held_facts();
-        report.add("source_holds", deferred.len(), max_facts, deferred.memory());
+        let bytes = deferred.memory() + self.holds.memory();
+        report.add("source_holds", deferred.len(), max_facts, bytes);
+    }
+}
+
+/// The lookup that a decision waits for. An admission has none, and must be handled before.
+fn lookup_of(decision: Decision) -> Result<LookupId, Rejection> {
+    match decision {
+        Decision::Ask(lookup) => Ok(lookup.id),
+        Decision::Wait(id) => Ok(id),
+        other => Err(Rejection::of(other).unwrap_or(Rejection::Dropped(DropReason::Unanswered))),
     }
 }
 

@@ -144,6 +144,16 @@ impl ClientConfig {
         self
     }
 
+    /// Like [`resend_for`](Self::resend_for), unless that was called.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn resend_by_default(self, duration: Duration) -> Self {
+        match self.resend_for {
+            Some(_) => self,
+            None => self.resend_for(duration),
+        }
+    }
+
     /// Sets how long a missing fact is awaited after a later one has arrived, from 1 ms to 1
     /// minute. Default: 250 ms.
     ///

@@ -2,7 +2,7 @@
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
-//! the readers. `calls`, `distribution`, `records` and `subscriptions` connect the part of the same
+//! the readers, and `reading` serves the drivers' `read` and `submit`. `calls`, `distribution`, `records` and `subscriptions` connect the part of the same
 //! name.
 
 mod calls;
@@ -11,6 +11,7 @@ mod dispatch;
 mod distribution;
 mod host;
 mod purpose;
+mod reading;
 mod receive;
 mod records;
 mod status;
@@ -72,6 +73,8 @@ pub struct Client {
     readers: Vec<SubscriptionId>,
     /// Counts the items that readers take, so that not each of them renews credit.
     taken: usize,
+    /// Whether a station's position covers an event that has not been received yet.
+    is_within_event: bool,
 
     links: Links,
     upstream: Upstream,
@@ -120,6 +123,7 @@ impl Client {
             sweep_at: None,
             readers: Vec::new(),
             taken: 0,
+            is_within_event: false,
         }
     }
 
@@ -165,7 +169,8 @@ impl Client {
         let burst = self.fit_to_bursts(&mut request);
         let id = self.subscriptions.add(now, &request, burst);
         let upstream = self.upstream.attach(now, id, &request);
-        self.admission.add(id, request.realm, request.sources);
+        let has_realm_key = self.realm_key(request.realm).is_some();
+        self.admission.add(id, request, has_realm_key);
         for link in self.links.ids() {
             self.request_upstream(upstream, link);
         }
@@ -230,9 +235,13 @@ impl Client {
     /// a missing one. It may also repeat facts if the lanes exceed the size limit of the format,
     /// which WIRE.md section 11 defines.
     ///
-    /// The positions stay before facts that were `Unopened` as `not_authorized` or `not_a_member`,
-    /// until those expire. A later run with a new grant gets them, and repeats their publisher's
-    /// later facts on that topic.
+    /// The positions stay before facts that a later run may still deliver: those that need a new
+    /// grant, and those that were lost to a failing distributor or lookup. That lasts until they
+    /// expire, and in history for 70 minutes. The later run repeats their publisher's later facts
+    /// on that topic.
+    ///
+    /// A [`reading`](Subscribe::reading) subscription in `Ordered` mode repeats no fact, and has no
+    /// items that must be read first.
     ///
     /// # Errors
     /// `DeadHandle`, `NotCommitting` or `NotCommittable`. After `NotCommittable`, take more items

@@ -1,5 +1,6 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod outage;
 mod unsealed;
 mod watch;
 
@@ -12,6 +13,7 @@ use core::mem;
 
 use bytes::Bytes;
 
+use self::outage::Outage;
 use self::unsealed::Unsealed;
 use self::watch::DistributorWatch;
 use super::status::GroupStatus;
@@ -27,6 +29,7 @@ use crate::error::Refusal;
 use crate::id::Asked;
 use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot, Wanted};
 use crate::limits::{ClientLimits, MemoryReport};
+use crate::patience::Patience;
 use crate::record::{Query, Record};
 use crate::request::{Group, Publish, Subscribe, Token};
 use crate::rng::Seed;
@@ -50,6 +53,7 @@ struct JoinedGroup {
     /// The prefixes under which this group seals nothing, from the distributor's last answer.
     restricted: Vec<String>,
     watch: DistributorWatch,
+    outage: Outage,
     /// Whether this node has published through the group.
     has_sealed: bool,
 }
@@ -177,7 +181,7 @@ impl Groups {
     }
 
     /// The group with the longest prefix that covers a topic.
-    fn covering(&self, realm: &RealmId, name: &str) -> Option<GroupId> {
+    pub(super) fn covering(&self, realm: &RealmId, name: &str) -> Option<GroupId> {
         let prefixes = self.by_prefix.get(realm)?;
         core::iter::successors(Some(name), |name| Some(name.rsplit_once('/')?.0))
             .find_map(|prefix| prefixes.get(prefix).copied())
@@ -225,6 +229,7 @@ impl Groups {
             reported: None,
             restricted: Vec::new(),
             watch,
+            outage: Outage::default(),
             has_sealed: false,
         });
         let prefixes = self.by_prefix.entry(group.realm).or_default();
@@ -256,6 +261,9 @@ impl Groups {
     pub(super) fn detach(&mut self, reader: SubscriptionId) {
         for (_, joined) in self.joined.iter_mut() {
             joined.waiting.retain(|lane| lane.subscription != reader);
+            if joined.waiting.is_empty() {
+                joined.outage.end();
+            }
         }
     }
 
@@ -295,9 +303,11 @@ impl Groups {
         request: &Publish,
     ) -> Result<Option<([u8; 8], &Subkey)>, Refusal> {
         let (node, realm, topic) = (self.node, &request.realm, &request.topic);
-        let Some(group) = request.group else {
-            let covering = self.covering(realm, topic);
-            return covering.map_or(Ok(None), |group| Err(Refusal::GroupHeld { group }));
+        let group = match request.group.ok_or_else(|| self.covering(realm, topic)) {
+            Ok(named) => named,
+            Err(Some(covering)) if request.finds_group => covering,
+            Err(Some(group)) => return Err(Refusal::GroupHeld { group }),
+            Err(None) => return Ok(None),
         };
         let joined = self.named(group, realm, topic)?;
         let restricted = joined.restricted.iter();
@@ -309,7 +319,12 @@ impl Groups {
         match joined.keyring.sealing(now, &node) {
             Ok(key) => Ok(Some(key)),
             Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
-            Err(NoKey::Failed(reason)) => Err(Refusal::Group { group, reason }),
+            Err(NoKey::Failed(reason)) => {
+                if request.finds_group && reason.is_passing() {
+                    joined.outage.retry_soon(now.mono);
+                }
+                Err(Refusal::Group { group, reason })
+            }
         }
     }
 
@@ -350,6 +365,10 @@ impl Groups {
             KeyLookup::Held { subkey, period } => {
                 fact.open(subkey, period, self.profile).map(|()| true)
             }
+            KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
+                let cause = joined.keyring.unasked_because(wanted, &fact.publisher());
+                Err(cause.unwrap_or(reason))
+            }
             KeyLookup::Unopened(reason) => Err(reason),
             KeyLookup::Waiting => {
                 joined.waiting.insert(lane);
@@ -358,6 +377,25 @@ impl Groups {
         };
         self.refresh(now, id, actions);
         result
+    }
+
+    /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
+    /// Returns since when lanes have been waiting.
+    pub(super) fn wait_out(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        (lane, patience): (LaneRef, Patience),
+        actions: &mut Actions,
+    ) -> Option<Instant> {
+        let joined = self.joined.get_mut(id);
+        let joined = joined.filter(|joined| joined.group.pulls && patience != Patience::None)?;
+        joined.outage.retry_soon(now.mono);
+        let since = Some(joined.outage.since(now.mono));
+        let since = since.filter(|since| patience.lasts(now.mono, *since));
+        joined.waiting.extend(since.map(|_| lane));
+        self.refresh(now, id, actions);
+        since
     }
 
     /// Whether a fact lacks the seal that its group requires.
@@ -439,6 +477,9 @@ impl Groups {
         {
             keyring.prefer(now, &keys.periods);
         }
+        if failure.is_none() || answer.is_err_and(|reason| !reason.is_passing()) {
+            joined.outage.end();
+        }
         Some((
             joined.update(request.group, failure.filter(|_| in_time)),
             in_time,
@@ -462,6 +503,9 @@ impl Groups {
         let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);
         joined.check_distributor(now);
+        if joined.outage.handle_timeout(now.mono) {
+            joined.keyring.retry(now);
+        }
         if joined.watch.needs_lookup {
             self.pulls_due.get_or_insert_with(|| soon(now));
         }
@@ -511,6 +555,7 @@ impl Groups {
         let wake_at = soonest(joined.timer, Some(soon)).filter(|_| joined.has_new_failure());
         let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
         let deadline = soonest(deadline, joined.watch.poll_timeout());
+        let deadline = soonest(deadline, joined.outage.poll_timeout());
         self.timers.set(group, &mut joined.timer, deadline);
     }
 

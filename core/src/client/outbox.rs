@@ -9,6 +9,7 @@ mod publisher;
 mod reassign;
 mod send;
 mod signing;
+mod submissions;
 mod timers;
 mod unsettled;
 
@@ -18,8 +19,9 @@ use alloc::vec::Vec;
 use self::pauses::Pauses;
 use self::publisher::Publisher;
 use self::signing::{PendingBatch, SinglySigned};
+use self::submissions::Submissions;
 use self::timers::Timers;
-use self::unsettled::Unsettled;
+use self::unsettled::{Audience, Unsettled};
 use super::config::{Batches, ClientConfig};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
 use crate::action::{Action, Outcome};
@@ -57,6 +59,7 @@ pub(super) struct Outbox {
     /// The links for the current publication. The buffer is reused.
     loads: Vec<LinkLoad>,
     pub(super) sequences: Sequences,
+    pub(super) submissions: Submissions,
     pub(super) announcements_dropped: u64,
     /// Publications that the signer failed to sign after they were numbered.
     pub(super) signatures_failed: u64,
@@ -81,6 +84,7 @@ impl Outbox {
             singly: SinglySigned::default(),
             loads: Vec::new(),
             sequences: Sequences::new(config.last_epoch, persisted, config.limits.counters),
+            submissions: Submissions::default(),
             announcements_dropped: 0,
             signatures_failed: 0,
         }
@@ -99,7 +103,7 @@ impl Outbox {
     pub(super) fn handle_written(&mut self, link: LinkId, ticket: Ticket) -> Option<Action> {
         let unsettled = self.unsettled.get_mut(ticket)?;
         let links = unsettled.handle_written(link)?;
-        (!unsettled.is_announcement).then_some(Action::Progress { ticket, links })
+        (unsettled.audience == Audience::Driver).then_some(Action::Progress { ticket, links })
     }
 
     pub(super) fn handle_answer(
@@ -204,8 +208,10 @@ impl Outbox {
             cx.links.withdraw(link, ticket);
         }
         let outcome = settled.final_outcome();
-        if !settled.is_announcement {
-            cx.actions.push_back(Action::Settle { ticket, outcome });
+        match settled.audience {
+            Audience::Driver => cx.actions.push_back(Action::Settle { ticket, outcome }),
+            Audience::Flush(number) => self.submissions.settle(number, outcome),
+            Audience::Nobody => {}
         }
         if let Some(id) = settled.publisher
             && let Some(publisher) = self.publishers.get_mut(id)
@@ -221,7 +227,7 @@ impl Outbox {
         ticket: Ticket,
     ) -> Result<(), Misuse> {
         let unsettled = self.unsettled.get_mut(ticket);
-        let unsettled = unsettled.filter(|unsettled| !unsettled.is_announcement);
+        let unsettled = unsettled.filter(|unsettled| unsettled.audience != Audience::Nobody);
         unsettled.ok_or(Misuse::DeadHandle)?.outcome = Outcome::Cancelled;
         self.settle(cx, ticket);
         self.reassign(cx);
@@ -320,6 +326,7 @@ impl Outbox {
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
         let bytes = self.unsettled.memory()
             + self.needs_link.capacity() * size_of::<(u64, Ticket)>()
+            + self.submissions.memory()
             + self.pauses.memory();
         let max_tickets = limits.tickets + limits.open_publishers;
         report.add("tickets", self.len(), max_tickets, bytes);

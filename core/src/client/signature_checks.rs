@@ -5,12 +5,15 @@
 //!
 //! Members of a batch share a check only if each one's own path leads to the same signed root. A
 //! copy with a corrupted path therefore cannot decide the fate of the real publication.
+//!
+//! History leaves in the order of its arrival, however the driver answers. Its lanes start at their
+//! first fact, so an overtaken one would be late.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use super::config::{ClientConfig, Verification};
-use super::types::{Fingerprint, Incoming};
+use super::types::{Fingerprint, Incoming, Origin, UpstreamId};
 use crate::AskId;
 use crate::action::{Action, Question, VerifyJob};
 use crate::code::ObjectFault;
@@ -44,6 +47,8 @@ struct Pending {
     root: Option<SignedRoot>,
     /// The next check in the same bucket.
     next: Option<AskId>,
+    /// Set when the check has ended: whether the signature is valid, or `None` after a timeout.
+    result: Option<Option<bool>>,
 }
 
 #[derive(Debug)]
@@ -57,6 +62,8 @@ pub(super) struct SignatureChecks {
     buckets: Vec<Option<AskId>>,
     /// For each root that the driver is checking, the members that arrived after the first.
     followers: BTreeMap<SignedRoot, Vec<AskId>>,
+    /// The pending publications of each subscription that reads history, in order of arrival.
+    in_order: BTreeMap<UpstreamId, VecDeque<AskId>>,
     /// The deadlines, earliest first. Some belong to checks that have been answered.
     deadlines: VecDeque<(Instant, AskId)>,
     /// May be earlier than any deadline, so that the driver's timer rarely has to move.
@@ -80,6 +87,7 @@ impl SignatureChecks {
             pending: Arena::keeping(limits.pending_verifications),
             buckets: alloc::vec![None; buckets],
             followers: BTreeMap::new(),
+            in_order: BTreeMap::new(),
             deadlines: VecDeque::new(),
             timer: None,
             bytes: 0,
@@ -189,19 +197,12 @@ impl SignatureChecks {
         incoming: Incoming,
         root: Option<SignedRoot>,
     ) -> Option<Action> {
-        let (object, bucket) = (
-            incoming.delivery.shared(),
-            self.bucket(&incoming.fingerprint),
-        );
+        let object = incoming.delivery.shared();
         let key = self.verifier.get(&incoming.delivery.publisher()).cloned();
-        let (next, deadline) = (self.buckets[bucket], now.mono.saturating_add(TIMEOUT));
-        let ask = self.pending.insert(Pending {
-            incoming,
-            root,
-            next,
-        });
-        self.buckets[bucket] = Some(ask);
-        self.bytes += object.len();
+        let (ask, deadline) = (
+            self.insert(incoming, root, None),
+            now.mono.saturating_add(TIMEOUT),
+        );
         if let Some(followers) = root.and_then(|root| self.followers.get_mut(&root)) {
             followers.push(ask);
             return None;
@@ -217,20 +218,88 @@ impl SignatureChecks {
         })
     }
 
-    /// Returns the other checks that share the answer to `ask`, and caches a `valid` root.
-    pub(super) fn finish_batch(&mut self, ask: AskId, valid: bool) -> Vec<AskId> {
-        let Some(root) = self.pending.get(ask).and_then(|pending| pending.root) else {
-            return Vec::new();
-        };
-        if valid {
-            self.verifier.cache_root(root);
-        }
-        self.followers.remove(&root).unwrap_or_default()
+    /// Whether a verified publication must wait for earlier ones of its subscription.
+    #[inline]
+    pub(super) fn would_overtake(&self, origin: &Origin) -> bool {
+        origin.floor.is_some() && self.in_order.contains_key(&origin.upstream)
     }
 
-    /// Ends a check and returns its publication.
-    pub(super) fn take(&mut self, ask: AskId) -> Option<Incoming> {
-        let Pending { incoming, next, .. } = self.pending.remove(ask)?;
+    /// Holds a verified publication that would overtake others.
+    pub(super) fn queue_verified(&mut self, incoming: Incoming) {
+        self.insert(incoming, None, Some(Some(true)));
+    }
+
+    fn insert(
+        &mut self,
+        incoming: Incoming,
+        root: Option<SignedRoot>,
+        result: Option<Option<bool>>,
+    ) -> AskId {
+        let (origin, bucket) = (incoming.origin, self.bucket(&incoming.fingerprint));
+        self.bytes += incoming.delivery.bytes().len();
+        let ask = self.pending.insert(Pending {
+            incoming,
+            root,
+            next: self.buckets[bucket],
+            result,
+        });
+        self.buckets[bucket] = Some(ask);
+        if origin.floor.is_some() {
+            let queue = self.in_order.entry(origin.upstream).or_default();
+            queue.push_back(ask);
+        }
+        ask
+    }
+
+    /// Records the result of an open check, for all members of its batch. Returns the checks that
+    /// the caller must now `take`, in order.
+    pub(super) fn finish(&mut self, ask: AskId, valid: Option<bool>) -> Option<Vec<AskId>> {
+        let root = self.pending.get(ask).filter(|p| p.result.is_none())?.root;
+        if let (Some(root), Some(true)) = (root, valid) {
+            self.verifier.cache_root(root);
+        }
+        let followers = root.and_then(|root| self.followers.remove(&root));
+        let mut ready = Vec::new();
+        for ask in core::iter::once(ask).chain(followers.unwrap_or_default()) {
+            let pending = self.pending.get_mut(ask)?;
+            pending.result = Some(valid);
+            match pending.incoming.origin {
+                Origin { floor: None, .. } => ready.push(ask),
+                Origin { upstream, .. } => self.release_in_order(upstream, &mut ready),
+            }
+        }
+        let is_open = |(_, ask): &(Instant, AskId)| {
+            self.pending.get(*ask).is_some_and(|p| p.result.is_none())
+        };
+        while self.deadlines.front().is_some_and(|first| !is_open(first)) {
+            self.deadlines.pop_front();
+        }
+        if self.deadlines.len() > 2 * self.pending.len() + DEADLINE_SLACK {
+            self.deadlines.retain(is_open);
+        }
+        Some(ready)
+    }
+
+    /// Moves the ended checks at the front of a subscription's queue to `ready`.
+    fn release_in_order(&mut self, upstream: UpstreamId, ready: &mut Vec<AskId>) {
+        let Some(queue) = self.in_order.get_mut(&upstream) else {
+            return;
+        };
+        let has_ended = |ask: &mut AskId| self.pending.get(*ask).is_none_or(|p| p.result.is_some());
+        ready.extend(core::iter::from_fn(|| queue.pop_front_if(has_ended)));
+        if queue.is_empty() {
+            self.in_order.remove(&upstream);
+        }
+    }
+
+    /// Removes an ended check. Returns its publication and its result.
+    pub(super) fn take(&mut self, ask: AskId) -> Option<(Incoming, Option<bool>)> {
+        let Pending {
+            incoming,
+            next,
+            result,
+            ..
+        } = self.pending.remove(ask)?;
         let bucket = self.bucket(&incoming.fingerprint);
         let previous = self
             .chain(&incoming.fingerprint)
@@ -243,14 +312,7 @@ impl SignatureChecks {
             None => self.buckets[bucket] = next,
         }
         self.bytes -= incoming.delivery.bytes().len();
-        let is_open = |(_, ask): &(Instant, AskId)| self.pending.get(*ask).is_some();
-        while self.deadlines.front().is_some_and(|first| !is_open(first)) {
-            self.deadlines.pop_front();
-        }
-        if self.deadlines.len() > 2 * self.pending.len() + DEADLINE_SLACK {
-            self.deadlines.retain(is_open);
-        }
-        Some(incoming)
+        Some((incoming, result.flatten()))
     }
 
     /// Completes the driver's check by confirming that the signing key belongs to the publisher.
@@ -292,6 +354,8 @@ impl SignatureChecks {
     pub(super) fn report_pending_memory(&self, report: &mut MemoryReport) {
         let deadlines = self.deadlines.capacity() * size_of::<(Instant, AskId)>();
         let roots = 2 * self.followers.len() * size_of::<(SignedRoot, Vec<AskId>)>();
+        let queues = self.in_order.values().map(VecDeque::capacity);
+        let roots = roots + queues.sum::<usize>() * size_of::<AskId>();
         let bytes = self.pending.memory() + roots + size_of_val(&*self.buckets) + deadlines;
         report.add("verifications", self.pending.len(), self.max_pending, bytes);
     }

@@ -174,6 +174,11 @@ impl Upstream {
         self.continuity(reader).map_or(0, |c| c.live().count())
     }
 
+    /// The number of links whose stations refuse a reader at present.
+    pub(super) fn refusals(&self, reader: SubscriptionId) -> usize {
+        self.of_reader(reader).map_or(0, |s| s.refusals.len())
+    }
+
     pub(super) fn is_replaying(&self, reader: SubscriptionId) -> bool {
         self.continuity(reader).is_some_and(Carriers::is_replaying)
     }

@@ -107,6 +107,17 @@ pub enum Refusal {
     WouldBlock,
 }
 
+impl Refusal {
+    /// Whether the same call may succeed later, once a link, room or a key has arrived.
+    pub const fn is_passing(self) -> bool {
+        match self {
+            Self::Group { reason, .. } => reason.is_passing(),
+            Self::GroupPending { .. } | Self::NoStation | Self::WouldBlock => true,
+            _ => false,
+        }
+    }
+}
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

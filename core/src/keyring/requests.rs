@@ -88,6 +88,14 @@ impl RequestSlot {
         self.state != State::Free && self.wanted.id == *id
     }
 
+    #[cfg(feature = "alloc")]
+    fn passing_failure(&self) -> Option<UnopenedReason> {
+        match self.state {
+            State::Failed(reason) if reason.is_passing() => Some(reason),
+            _ => None,
+        }
+    }
+
     fn counts(&self, now: Instant) -> bool {
         self.state != State::Free && self.counts_until > now
     }
@@ -296,6 +304,35 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
                 slot.state = State::Done;
             }
         }
+    }
+
+    /// Repeats each request whose failure may pass, in its own slot and so without further quota.
+    /// Returns their number.
+    #[cfg(feature = "alloc")]
+    pub(super) fn retry(&mut self, deadline: Instant) -> u64 {
+        let mut retried = 0;
+        for at in 0..self.slots.as_ref().len() {
+            let slot = self.slots.as_ref()[at];
+            if slot.passing_failure().is_some() {
+                let sent = false;
+                let is_repeat = self.requested(&slot.wanted.id).is_some();
+                self.slots.as_mut()[at].state = match is_repeat {
+                    true => State::Free,
+                    false => State::Pending { deadline, sent },
+                };
+                retried += u64::from(!is_repeat);
+            }
+        }
+        self.unsent |= retried > 0;
+        retried
+    }
+
+    /// A failure that may pass, and that uses up some of the publisher's quota until then.
+    #[cfg(feature = "alloc")]
+    pub(super) fn passing_failure_of(&self, publisher: &NodeId) -> Option<UnopenedReason> {
+        let slots = self.slots.as_ref().iter();
+        let mut own = slots.filter(|slot| slot.publisher == publisher.prefix());
+        own.find_map(RequestSlot::passing_failure)
     }
 
     pub(super) fn clear(&mut self) {

@@ -8,13 +8,13 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::types::{MAX_RESUMED_STATIONS, StationOffset};
+use super::types::{Fact, MAX_RESUMED_STATIONS, StationOffset};
 use crate::NodeId;
 use crate::inbound::continuity::read_by;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::notice::{Item, Notice};
-use crate::time::Now;
-use crate::wire::{LanePosition, Positions};
+use crate::time::{Now, WallMs};
+use crate::wire::{LanePosition, Positions, StationPosition};
 
 /// The number of items between checkpoints of a queue that never runs empty.
 const INTERVAL: u64 = 256;
@@ -34,6 +34,8 @@ pub(super) struct Checkpoints {
     recent: VecDeque<Checkpoint>,
     /// Positions without a lane: those of an earlier run, and all of them after the stream ends.
     saved: BTreeMap<NodeId, Vec<LanePosition>>,
+    /// The earlier run's positions in the epochs for which their lanes have no room.
+    older: BTreeMap<(NodeId, u64), Vec<LanePosition>>,
 }
 
 impl Checkpoints {
@@ -47,7 +49,11 @@ impl Checkpoints {
         });
         let offsets = offsets.take(MAX_RESUMED_STATIONS).collect();
         let recent = VecDeque::from([Checkpoint { end: 0, offsets }]);
-        Self { recent, saved }
+        Self {
+            recent,
+            saved,
+            older: BTreeMap::new(),
+        }
     }
 
     /// Replaces the saved positions.
@@ -64,7 +70,25 @@ impl Checkpoints {
         if lanes.is_empty() {
             self.saved.remove(publisher);
         }
-        taken.split_off(taken.len().saturating_sub(2))
+        for lane in taken.drain(..taken.len().saturating_sub(2)) {
+            let key = (lane.publisher, lane.epoch);
+            self.older.entry(key).or_default().push(lane);
+        }
+        taken
+    }
+
+    /// Whether the earlier run has read a fact whose epoch its lane does not know.
+    #[inline]
+    pub(super) fn was_read(&self, fact: &Fact) -> bool {
+        let (seq, lanes) = (
+            fact.offer.seq,
+            self.older.get(&(fact.key.publisher, fact.offer.epoch)),
+        );
+        lanes.into_iter().flatten().any(|lane| {
+            let is_open = |(first, last): &(u64, u64)| (*first..=*last).contains(&seq);
+            let is_covered = seq <= lane.seq && !lane.untold.iter().any(is_open);
+            is_covered && *lane.topic == *fact.delivery.topic() && !fact.offer.anycast
+        })
     }
 
     /// Adds the starting offset of a new station to the existing checkpoints.
@@ -91,12 +115,37 @@ impl Checkpoints {
         self.recent.push_back(Checkpoint { end, offsets });
     }
 
-    /// Returns the newest offsets that a reader at `position` has passed, and discards older ones.
-    pub(super) fn offsets_before(&mut self, position: u64) -> &[StationOffset] {
+    /// Returns the newest offsets that a reader at `position` has passed, with the queue position
+    /// that they cover. Discards older ones.
+    pub(super) fn stations_before(
+        &mut self,
+        position: u64,
+        wall_time: impl Fn(Now) -> WallMs,
+    ) -> (Vec<StationPosition>, u64) {
         while self.recent.get(1).is_some_and(|next| next.end <= position) {
             self.recent.pop_front();
         }
-        self.recent.front().map_or(&[], |first| &first.offsets)
+        let first = self.recent.front();
+        let offsets = first.into_iter().flat_map(|first| &first.offsets);
+        let stations = offsets.map(|offset| StationPosition {
+            station: offset.station,
+            mesh: offset.mesh,
+            position: offset.position,
+            from: wall_time(offset.read_until),
+        });
+        (stations.collect(), first.map_or(0, |first| first.end))
+    }
+
+    /// Fixes the wall times of the offsets, for a subscription that no station feeds any more.
+    pub(super) fn fix_times(&mut self, wall_time: impl Fn(Now) -> WallMs) {
+        for offset in self.recent.iter_mut().flat_map(|c| &mut c.offsets) {
+            offset.read_until.wall = wall_time(offset.read_until);
+        }
+    }
+
+    /// Whether the earlier run had a position for this publisher that no lane has taken yet.
+    pub(super) fn has_saved(&self, publisher: &NodeId) -> bool {
+        self.saved.contains_key(publisher)
     }
 
     /// Starts a commit with the positions that carry over from the earlier run.
@@ -114,7 +163,7 @@ impl Checkpoints {
 
     pub(super) fn memory(&self) -> usize {
         let offsets: usize = self.recent.iter().map(|c| c.offsets.capacity()).sum();
-        let saved = self.saved.values().flatten();
+        let saved = self.saved.values().chain(self.older.values()).flatten();
         offsets * size_of::<StationOffset>()
             + saved.map(|l| size_of_val(l) + l.topic.len()).sum::<usize>()
             + self.recent.capacity() * size_of::<Checkpoint>()

@@ -17,6 +17,8 @@ use crate::time::{Duration, Now};
 pub(super) enum Timer {
     /// A `Dropped` notice is due.
     DropReport(SubscriptionId),
+    /// A `Gap` has waited long enough for a checkpoint.
+    Gap(SubscriptionId),
     /// A reader has not emptied its queue during its pause.
     Grace(SubscriptionId),
     /// A gap has timed out, or the lane has fallen silent.

@@ -16,6 +16,9 @@ use crate::{NodeId, SubscriptionId};
 /// A reader that leaves its items untouched for this long no longer paces a replay for others.
 const STALLED_AFTER: Duration = Duration::from_secs(2);
 
+/// How long a `Gap` may wait for the facts that arrived before it.
+const GAP_WAIT: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(super) struct Stream {
     id: SubscriptionId,
@@ -26,6 +29,8 @@ pub(super) struct Stream {
     pub(super) drops: Drops,
     /// When the next `Dropped` notice is due.
     timer: Option<Instant>,
+    /// A `Gap` that is not queued yet, and when it will be at the latest.
+    gap: Option<(Instant, Box<Notice>)>,
     closed: bool,
     /// Since when the first item has been waiting for the reader.
     unread_since: Instant,
@@ -55,6 +60,7 @@ impl Stream {
             grace: Grace::Available,
             drops: Drops::new(&mut shared.rng),
             timer: None,
+            gap: None,
             closed: false,
             unread_since: Instant::ORIGIN,
             last_read: None,
@@ -160,6 +166,24 @@ impl Stream {
         self.push(cx, Item::Notice(Box::new(notice)));
     }
 
+    /// Keeps a `Gap` back until `release_gap`, and sets a timer for that.
+    pub(super) fn hold_gap(&mut self, cx: &mut Context<'_>, gap: Notice) {
+        let until = cx.now.mono.saturating_add(GAP_WAIT);
+        cx.shared.timers.insert(until, Timer::Gap(self.id));
+        self.gap = Some((until, Box::new(gap)));
+    }
+
+    pub(super) fn holds_gap(&self) -> bool {
+        self.gap.is_some()
+    }
+
+    pub(super) fn release_gap(&mut self, cx: &mut Context<'_>) {
+        if let Some((until, gap)) = self.gap.take() {
+            cx.shared.timers.cancel(Some(until), Timer::Gap(self.id));
+            self.push(cx, Item::Notice(gap));
+        }
+    }
+
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let position = self.queue.places().start;
         let next = self.change(cx, HeapQueue::poll)?;
@@ -241,6 +265,7 @@ impl Stream {
     }
 
     pub(super) fn close(&mut self, cx: &mut Context<'_>, reason: EndReason) {
+        self.release_gap(cx);
         self.flush_drops(cx, None);
         self.change(cx, |queue| queue.end(reason));
         self.closed = true;

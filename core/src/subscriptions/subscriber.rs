@@ -7,59 +7,27 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::checkpoint::{Checkpoints, must_be_read_first};
+use super::delays::DelayNotices;
 use super::discarded::DiscardedNumbers;
 use super::lanes::Lanes;
+use super::marks::Marks;
 use super::shared::{Context, Shared};
+use super::status::SubscriptionStatus;
 use super::stream::Stream;
-use super::types::{Backlog, Fact, LaneId, Load, Paced, Scope, StationOffset};
+use super::types::{
+    Backlog, Fact, KeyAccess, LaneId, LaneKey, Load, Opening, Paced, Scope, StationOffset,
+};
 use super::withheld::Withheld;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::delivery::Delivery;
 use crate::error::Misuse;
-use crate::inbound::lane::{Offer, OfferResult};
+use crate::inbound::lane::{Mode, Offer, OfferResult};
 use crate::notice::{Item, Notice};
+use crate::patience::{Delay, Patience};
 use crate::request::Subscribe;
 use crate::time::{Instant, Now, WallMs};
-use crate::wire::{Positions, StationPosition};
-use crate::{GroupId, RealmId, SubscriptionId, topic};
-
-/// A snapshot of one subscription.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SubscriptionStatus {
-    /// The number of stations that have accepted the subscription and still serve it.
-    pub carriers: usize,
-    /// The number of items that the reader has not taken yet.
-    pub queued: usize,
-    /// The number of facts put into the stream so far.
-    pub delivered: u64,
-    /// How many of the delivered facts were marked late.
-    pub late: u64,
-    /// The number of publications in all `Skipped` notices so far. Some may have arrived late.
-    pub skipped: u64,
-    /// The number of publications in all `Dropped` notices so far.
-    pub dropped: u64,
-    /// The number of publications in all `Conflict` notices so far.
-    pub conflicts: u64,
-    /// The number of facts discarded because a newer one was delivered (`latest_only`).
-    pub superseded: u64,
-    /// The number of publications whose publisher the subscription's sources refused. See
-    /// [`SourceStatus::refused`](crate::SourceStatus::refused) for how copies are counted.
-    pub source_refused: u64,
-    /// The number of facts that are waiting for a missing earlier one.
-    pub held: usize,
-    /// The most recent refusal, unless a station has accepted since. Refused requests are retried.
-    pub refused: Option<SubscribeRefusal>,
-    /// The value of the station's limit, if one caused that refusal.
-    pub refused_at_limit: Option<u64>,
-    /// The start of the current interruption, if there is one.
-    pub interrupted_since: Option<WallMs>,
-    /// Whether a station is replaying missed publications.
-    pub replaying: bool,
-    /// The number of publications in the history that were not delivered because their explicit
-    /// time to live had passed.
-    pub expired: u64,
-}
+use crate::wire::Positions;
+use crate::{RealmId, SubscriptionId, topic};
 
 #[derive(Debug)]
 pub(crate) struct Subscriber {
@@ -67,8 +35,7 @@ pub(crate) struct Subscriber {
     realm: RealmId,
     filter: String,
     pub(super) scope: Scope,
-    /// The group whose keys decrypt sealed facts.
-    group: Option<GroupId>,
+    keys: KeyAccess,
     pub(super) lanes: Lanes,
     pub(super) stream: Stream,
     discarded: DiscardedNumbers,
@@ -76,7 +43,10 @@ pub(crate) struct Subscriber {
     blocked: VecDeque<LaneId>,
     /// Present if the application commits positions.
     checkpoints: Option<Box<Checkpoints>>,
+    /// Present if the positions follow the reader instead of the lanes.
+    marks: Option<Box<Marks>>,
     withheld: Withheld,
+    delays: DelayNotices,
     pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
     superseded: u64,
     pub(super) expired: u64,
@@ -95,18 +65,25 @@ impl Subscriber {
         shared: &mut Shared,
     ) -> Self {
         let saved = request.resume.as_ref();
+        let marked = saved.filter(|_| request.is_reading && request.mode == Mode::Ordered);
         Self {
             id,
             realm: request.realm,
             filter: request.filter.clone(),
             scope: request.is_exclusive().then_some(id),
-            group: request.group,
+            keys: KeyAccess {
+                group: request.group,
+                finds_group: request.is_reading,
+                patience: request.patience(),
+            },
             lanes: Lanes::new(id, request, burst, shared),
             stream: Stream::new(id, request, shared),
             discarded: DiscardedNumbers::default(),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
-            withheld: Withheld::default(),
+            marks: marked.map(|saved| Box::new(Marks::new(now, saved.lanes()))),
+            withheld: Withheld::new(request.history.is_some()),
+            delays: DelayNotices::default(),
             refused: None,
             superseded: 0,
             expired: 0,
@@ -131,6 +108,13 @@ impl Subscriber {
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
         let id = self.lanes.open(cx, fact, self.checkpoints.as_deref_mut());
+        if let Some(id) = id
+            && self.checkpoints.as_ref().is_some_and(|c| c.was_read(fact))
+        {
+            cx.host.count_fault(ObjectFault::Duplicate);
+            self.sync(cx, id);
+            return true;
+        }
         if id.is_some_and(|id| self.deliver_directly(cx, id, fact)) {
             return true;
         }
@@ -181,9 +165,7 @@ impl Subscriber {
                 lane.pass_over(cx.now, epoch, self.discarded.take_set_aside_after(fact));
             }
         }
-        if let Some(group) = self.group {
-            cx.host.prefetch_key(group, &fact.delivery);
-        }
+        cx.host.prefetch_key(self.keys, &fact.delivery);
         self.sync(cx, id);
         true
     }
@@ -239,6 +221,9 @@ impl Subscriber {
             }
             return false;
         }
+        if self.checkpoints.is_some() && reason.is_some_and(DropReason::is_passing) {
+            self.withheld.insert(cx.now.wall, &fact.delivery);
+        }
         let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);
         let Some(reason) = reason.filter(|_| !skipped) else {
             self.stream.drops.settle(fact.id);
@@ -268,7 +253,7 @@ impl Subscriber {
         self.drain(cx, id);
         self.lanes.store(cx, id);
         let end = self.stream.queue().places().end;
-        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end)) {
+        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end)) || self.stream.holds_gap() {
             self.checkpoint(cx);
         }
     }
@@ -289,11 +274,13 @@ impl Subscriber {
             if let Some(sealed) = lane.sealed_front()
                 && !self.stream.has_overflowed()
             {
-                if !cx.host.open(self.group, reference, sealed) {
-                    return;
+                match cx.host.open(self.keys, reference, sealed) {
+                    Opening::Done => {}
+                    Opening::Pending => return,
+                    Opening::Delayed(delay) => return self.handle_delay(cx, delay),
                 }
                 if self.checkpoints.is_some() {
-                    self.withheld.insert(sealed);
+                    self.withheld.insert_unopened(cx.now.wall, sealed);
                 }
             }
             let Some(item) = lane.poll(key, &cx.shared.topics) else {
@@ -303,8 +290,49 @@ impl Subscriber {
         }
     }
 
+    pub(super) fn handle_delay(&mut self, cx: &mut Context<'_>, delay: Delay) {
+        if self.keys.patience == Patience::Unlimited
+            && let Some(notice) = self.delays.handle(cx.now.mono, delay)
+        {
+            self.stream.notify(cx, notice);
+        }
+    }
+
+    /// Queues a notice about the stations.
+    ///
+    /// A reader with marks gets a `Gap` together with offsets beyond it, so that its next run does
+    /// not report the gap again. The notice therefore waits briefly for earlier facts.
+    pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
+        self.stream.release_gap(cx);
+        if self.marks.is_some() && matches!(notice, Notice::Gap { .. }) {
+            self.stream.hold_gap(cx, notice);
+            self.checkpoint(cx);
+        } else {
+            self.stream.notify(cx, notice);
+        }
+    }
+
+    /// Queues the notices about losses that are due, with offsets beyond them if possible.
+    pub(super) fn report_losses(&mut self, cx: &mut Context<'_>) {
+        self.stream.release_gap(cx);
+        self.stream.flush_drops(cx, Some(cx.now.mono));
+        if self.marks.is_some() {
+            self.checkpoint(cx);
+        }
+    }
+
+    /// Whether the subscription has admitted a publisher before, also in an earlier run.
+    pub(super) fn knows(&self, key: &LaneKey) -> bool {
+        let checkpoints = self.checkpoints.as_ref();
+        self.lanes.contains(key) || checkpoints.is_some_and(|c| c.has_saved(&key.publisher))
+    }
+
     pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let item = self.stream.poll(cx)?;
+        if let Some(marks) = &mut self.marks {
+            let end = self.stream.queue().places().start;
+            marks.handle_taken(cx.now, &item, end, &self.withheld);
+        }
         self.unblock(cx);
         if self.stream.queue().is_empty() {
             self.checkpoint(cx);
@@ -375,6 +403,7 @@ impl Subscriber {
             return false;
         }
         self.is_catching_up = false;
+        self.stream.release_gap(cx);
         self.stream.flush_drops(cx, None);
         self.flush_conflicts(cx);
         // After last values, this is the first moment with a position.
@@ -422,8 +451,13 @@ impl Subscriber {
             }
         }
         self.flush_conflicts(cx);
-        if self.checkpoints.is_some() {
+        if self.marks.is_some() {
+            self.checkpoint(cx);
+        } else if self.checkpoints.is_some() {
             self.save_positions(cx);
+        }
+        if let Some(checkpoints) = &mut self.checkpoints {
+            checkpoints.fix_times(wall_time(cx, self.id));
         }
         self.lanes.clear(cx);
         self.stream.close(cx, reason);
@@ -451,7 +485,7 @@ impl Subscriber {
     }
 
     /// Records the station offsets, provided that everything before them has reached the queue.
-    fn checkpoint(&mut self, cx: &Context<'_>) {
+    fn checkpoint(&mut self, cx: &mut Context<'_>) {
         let Some(checkpoints) = &mut self.checkpoints else {
             return;
         };
@@ -463,6 +497,7 @@ impl Subscriber {
             && !self.stream.has_unreported_loss()
             && let Some(offsets) = cx.host.offsets(self.id)
         {
+            self.stream.release_gap(cx);
             checkpoints.record(self.stream.queue().places().end, offsets);
         }
     }
@@ -473,6 +508,10 @@ impl Subscriber {
         last: Option<&Delivery>,
     ) -> Result<Vec<u8>, Misuse> {
         self.checkpoints.as_ref().ok_or(Misuse::NotCommitting)?;
+        let is_earlier = last.is_some_and(|last| self.stream.last_read != Some(last.place));
+        if !is_earlier && self.mark_committed().is_ok() {
+            return self.committed(cx);
+        }
         if self.stream.queue().is_empty() {
             self.checkpoint(cx);
         }
@@ -483,28 +522,51 @@ impl Subscriber {
         let queue = self.stream.queue();
         // The position of a lane with blocked output is unknown.
         if self.lanes.active().any(|(_, lane)| lane.machine.is_ready())
-            || last.is_some_and(|last| self.stream.last_read != Some(last.place))
+            || is_earlier
             || queue.is_lagged()
             || queue.held().any(must_be_read_first)
         {
             return Err(Misuse::NotCommittable);
         }
-        let wall_time = |moment| cx.host.wall_time(self.id, moment).ok_or(Misuse::DeadHandle);
-        wall_time(cx.now)?;
+        cx.host
+            .wall_time(self.id, cx.now)
+            .ok_or(Misuse::DeadHandle)?;
         let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
-        let mut stations = Vec::new();
-        for offset in checkpoints.offsets_before(queue.places().start) {
-            stations.push(StationPosition {
-                station: offset.station,
-                mesh: offset.mesh,
-                position: offset.position,
-                from: wall_time(offset.read_until)?,
-            });
-        }
+        let (stations, _) =
+            checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
         let mut lanes = self.lanes.positions(checkpoints, &cx.shared.topics);
         queue.held().for_each(|item| lanes.exclude(item));
         self.withheld.exclude_from(&mut lanes);
         Ok(Positions::new(lanes.finish(), stations).encode())
+    }
+
+    /// Commits all items that were taken, if the subscription has marks.
+    #[inline]
+    pub(super) fn mark_committed(&mut self) -> Result<(), Misuse> {
+        let marks = self.marks.as_mut().ok_or(Misuse::NotCommitting)?;
+        marks.commit();
+        Ok(())
+    }
+
+    /// Encodes the positions of the last `mark_committed`.
+    pub(super) fn committed(&mut self, cx: &mut Context<'_>) -> Result<Vec<u8>, Misuse> {
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        let parts = self.marks.as_mut().zip(self.checkpoints.as_mut());
+        let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
+        let (stations, end) =
+            checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
+        if let Some(level) = stations.iter().map(|station| station.from).min() {
+            marks.forget_before(end, level);
+        }
+        Ok(Positions::new(marks.positions(), stations).encode())
+    }
+
+    /// Whether `Ended` is the only item left.
+    pub(crate) fn is_drained(&self) -> bool {
+        let queue = self.stream.queue();
+        self.stream.is_closed() && queue.is_empty() && !queue.is_lagged()
     }
 
     /// The local figures. The owner fills in the fields about stations and sources.
@@ -525,6 +587,7 @@ impl Subscriber {
             interrupted_since: None,
             replaying: false,
             expired: self.expired,
+            waiting: self.lanes.waiting().items,
         }
     }
 
@@ -533,8 +596,14 @@ impl Subscriber {
         self.stream.memory()
             + self.discarded.memory()
             + self.withheld.memory()
+            + self.marks.as_ref().map_or(0, |marks| marks.memory())
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
             + self.checkpoints.as_ref().map_or(0, |c| c.memory())
     }
+}
+
+/// Converts the read time of an offset. After the end of the stream, that time is already fixed.
+fn wall_time(cx: &Context<'_>, id: SubscriptionId) -> impl Fn(Now) -> WallMs {
+    move |moment| cx.host.wall_time(id, moment).unwrap_or(moment.wall)
 }

@@ -7,6 +7,7 @@ use crate::collections::TableKey;
 use crate::collections::arena::arena_handle;
 use crate::delivery::Delivery;
 use crate::inbound::lane::Offer;
+use crate::patience::{Delay, Patience};
 use crate::time::{Now, WallMs};
 use crate::wire::Position;
 use crate::{GroupId, NodeId, SubscriptionId};
@@ -28,12 +29,11 @@ pub(crate) trait Host {
     fn count_fault(&mut self, fault: ObjectFault);
 
     /// Requests the key of a sealed fact before the fact is due for delivery.
-    fn prefetch_key(&mut self, group: GroupId, delivery: &Delivery);
+    fn prefetch_key(&mut self, keys: KeyAccess, delivery: &Delivery);
 
     /// Decrypts a sealed fact, applies the seal policy to an unsealed one, or marks the fact as
-    /// unopened. Returns false while the keys are pending. The owner then wakes `lane` when the
-    /// request ends.
-    fn open(&mut self, group: Option<GroupId>, lane: LaneRef, delivery: &mut Delivery) -> bool;
+    /// unopened. If the fact has to wait, the owner wakes `lane` when the next request ends.
+    fn open(&mut self, keys: KeyAccess, lane: LaneRef, delivery: &mut Delivery) -> Opening;
 
     /// Whether a station is replaying publications to the subscription.
     fn is_replaying(&self, id: SubscriptionId) -> bool;
@@ -48,6 +48,26 @@ pub(crate) trait Host {
 
     /// Converts a past moment to the wall time to report. `None` if no station feeds `id` any more.
     fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs>;
+}
+
+/// How a subscription gets the keys of sealed facts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeyAccess {
+    pub(crate) group: Option<GroupId>,
+    /// Whether each fact opens with the group that covers it, unless `group` names one.
+    pub(crate) finds_group: bool,
+    pub(crate) patience: Patience,
+}
+
+/// The result of [`Host::open`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Opening {
+    /// The fact can leave its lane.
+    Done,
+    /// A request for its key is under way.
+    Pending,
+    /// The request has failed, and will be repeated.
+    Delayed(Delay),
 }
 
 /// The subscriptions that may get an event: one exclusive subscription, or with `None` all others.

@@ -22,6 +22,10 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             object.put("last", last);
             object.put("count", count);
         }
+        Notice::Delayed { reason, waited } => {
+            object.put("reason", reason);
+            object.put("waited_ms", waited.as_millis() as u64);
+        }
         Notice::Dropped {
             reason,
             count,

@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use super::holds::HoldKey;
 use crate::SubscriptionId;
 use crate::client::types::{Fact, Load};
 use crate::collections::arena::{Arena, inner_handle};
@@ -20,8 +21,17 @@ inner_handle!(/** A deferred fact. */ DeferredId);
 /// burst cannot exclude the others.
 const RESERVED_FACTS: usize = 64;
 
-/// The readers of one fact that wait, by lookup.
-pub(crate) type Waiting = BTreeMap<LookupId, Vec<SubscriptionId>>;
+/// What a fact waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Wait {
+    /// One lookup. If it fails, the fact is dropped.
+    Lookup(LookupId),
+    /// A verdict, from as many lookups as that takes.
+    Hold(HoldKey),
+}
+
+/// The readers of one fact that wait.
+pub(crate) type Waiting = BTreeMap<Wait, Vec<SubscriptionId>>;
 
 /// The best result that a fact has had with any of its readers, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,12 +52,13 @@ struct Deferred {
     fate: Fate,
 }
 
-/// One fact, and the readers for which it waits on one lookup.
+/// One fact, and the readers for which it waits in one queue.
 #[derive(Debug)]
 pub(crate) struct Waiter {
     id: DeferredId,
     expires_at: WallMs,
-    pub(super) lookup: LookupId,
+    pub(super) wait: Wait,
+    pub(super) load: Load,
     pub(crate) readers: Vec<SubscriptionId>,
 }
 
@@ -69,10 +80,10 @@ struct Queue {
 #[derive(Debug)]
 pub(crate) struct DeferredFacts {
     facts: Arena<DeferredId, Deferred>,
-    queues: BTreeMap<LookupId, Queue>,
+    queues: BTreeMap<Wait, Queue>,
     /// The facts that wait for each reader.
     per_reader: BTreeMap<SubscriptionId, Load>,
-    timers: Deadlines<LookupId>,
+    timers: Deadlines<Wait>,
     bytes: usize,
     max_bytes: usize,
 }
@@ -98,14 +109,14 @@ impl DeferredFacts {
     }
 
     pub(crate) fn has_room(&self, fact: &Fact, waiting: &Waiting) -> bool {
-        let mut queues = waiting.keys().filter_map(|lookup| self.queues.get(lookup));
+        let mut queues = waiting.keys().filter_map(|wait| self.queues.get(wait));
         let is_burst = queues.any(|queue| queue.waiters.len() >= RESERVED_FACTS);
         let reserved = if is_burst { self.max_bytes / 4 } else { 0 };
         self.bytes.saturating_add(fact.delivery.weight()) <= self.max_bytes - reserved
     }
 
     /// Holds a fact. `fate` is its result with the readers that do not wait.
-    pub(crate) fn insert(&mut self, now: Now, fact: Fact, waiting: Waiting, fate: Fate) {
+    pub(super) fn insert(&mut self, now: Now, fact: Fact, waiting: Waiting, fate: Fate) {
         let load = Load::one(fact.delivery.weight());
         self.bytes += load.bytes;
         let (expires_at, waiters) = (fact.deadline, waiting.len());
@@ -114,19 +125,20 @@ impl DeferredFacts {
             waiters,
             fate,
         });
-        for (lookup, readers) in waiting {
+        for (wait, readers) in waiting {
             for reader in &readers {
                 *self.per_reader.entry(*reader).or_default() += load;
             }
             let waiter = Waiter {
                 id,
                 expires_at,
-                lookup,
+                wait,
+                load,
                 readers,
             };
-            let queue = self.queues.entry(lookup).or_default();
+            let queue = self.queues.entry(wait).or_default();
             self.timers
-                .advance(lookup, &mut queue.timer, Some(waiter.deadline(now)));
+                .advance(wait, &mut queue.timer, Some(waiter.deadline(now)));
             queue.waiters.push(waiter);
         }
     }
@@ -140,7 +152,7 @@ impl DeferredFacts {
     /// Records the result for a released waiter. After the last one, returns the overall fate.
     pub(crate) fn finish(&mut self, waiter: &Waiter, fate: Fate) -> Option<Fate> {
         let deferred = self.facts.get_mut(waiter.id)?;
-        let load = Load::one(deferred.fact.delivery.weight());
+        let load = waiter.load;
         for reader in &waiter.readers {
             self.per_reader
                 .entry(*reader)
@@ -155,9 +167,9 @@ impl DeferredFacts {
         Some(self.facts.remove(waiter.id)?.fate)
     }
 
-    pub(super) fn take_all(&mut self, lookup: LookupId) -> Vec<Waiter> {
-        let queue = self.queues.remove(&lookup).unwrap_or_default();
-        self.timers.cancel(queue.timer, lookup);
+    pub(super) fn take_all(&mut self, wait: Wait) -> Vec<Waiter> {
+        let queue = self.queues.remove(&wait).unwrap_or_default();
+        self.timers.cancel(queue.timer, wait);
         queue.waiters
     }
 
@@ -165,15 +177,18 @@ impl DeferredFacts {
         self.timers.next()
     }
 
-    /// Releases the expired facts of one lookup.
+    /// Releases the expired facts of one queue.
     pub(super) fn take_expired(&mut self, now: Now) -> Option<Vec<Waiter>> {
-        let lookup = self.timers.pop_due(now.mono)?;
-        let Queue { waiters, timer } = self.queues.get_mut(&lookup)?;
+        let wait = self.timers.pop_due(now.mono)?;
+        let Queue { waiters, timer } = self.queues.get_mut(&wait)?;
         let expired = waiters
             .extract_if(.., |w| Freshness::at(now.wall).is_expired(w.expires_at))
             .collect();
         let next = waiters.iter().map(|waiter| waiter.deadline(now)).min();
-        self.timers.set(lookup, timer, next);
+        self.timers.set(wait, timer, next);
+        if next.is_none() {
+            self.queues.remove(&wait);
+        }
         Some(expired)
     }
 
@@ -184,10 +199,15 @@ impl DeferredFacts {
             waiter.readers.retain(|other| *other != reader);
             waiter.readers.is_empty()
         };
-        let queues = self.queues.values_mut();
-        queues
-            .flat_map(|queue| queue.waiters.extract_if(.., orphaned))
-            .collect()
+        let mut released = Vec::new();
+        self.queues.retain(|wait, queue| {
+            released.extend(queue.waiters.extract_if(.., orphaned));
+            if queue.waiters.is_empty() {
+                self.timers.cancel(queue.timer, *wait);
+            }
+            !queue.waiters.is_empty()
+        });
+        released
     }
 
     /// The heap memory in bytes, without the publications.
@@ -195,7 +215,7 @@ impl DeferredFacts {
         let queues = self.queues.values().map(|queue| {
             let readers: usize = queue.waiters.iter().map(|w| w.readers.capacity()).sum();
             // The nodes of a `BTreeMap` are at least half full.
-            2 * size_of::<(LookupId, Queue)>()
+            2 * size_of::<(Wait, Queue)>()
                 + readers * size_of::<SubscriptionId>()
                 + queue.waiters.capacity() * size_of::<Waiter>()
         });

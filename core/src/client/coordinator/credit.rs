@@ -57,7 +57,8 @@ impl Client {
             return;
         }
         if let Some(reader) = self.upstream.caught_up_reader(id)
-            && self.unadmitted(id, reader).items == 0
+            && self.upstream.unverified(id).items == 0
+            && self.admission.deferred.load_of(reader).items == 0
             && self.with_subscriptions(|all, host| all.catch_up(host, reader))
         {
             self.upstream.handle_told(id);
@@ -84,13 +85,6 @@ impl Client {
         }
     }
 
-    /// The publications that wait for a signature or for a verdict.
-    fn unadmitted(&self, id: UpstreamId, reader: SubscriptionId) -> Load {
-        let mut load = self.upstream.unverified(id);
-        load += self.admission.deferred.load_of(reader);
-        load
-    }
-
     /// The room of the slowest reader. A stalled reader counts only if all are stalled.
     pub(super) fn room(&self, id: UpstreamId) -> Room {
         // The remaining quarter is for sealed facts, which take twice the bytes that they arrive
@@ -98,12 +92,23 @@ impl Client {
         let share = self.config.limits.held_bytes / 4 * 3 / self.upstream.watched().max(1);
         let rooms = self.upstream.readers(id).iter().filter_map(|reader| {
             let mut backlog = self.subscriptions.backlog(self.now.mono, *reader)?;
-            backlog.waiting += self.unadmitted(id, *reader);
+            backlog.waiting += self.upstream.unverified(id);
+            backlog.waiting += self
+                .admission
+                .charged_to(*reader, window(backlog.capacity, share));
             Some((backlog.is_stalled, room(backlog, share)))
         });
         let slowest = rooms
             .min_by_key(|(is_stalled, room)| (*is_stalled, room.free.bytes > 0, room.free.items));
         slowest.map(|(_, room)| room).unwrap_or_default()
+    }
+}
+
+/// What one station may have in flight for a reader that may hold `share` bytes.
+fn window(capacity: usize, share: usize) -> Load {
+    Load {
+        items: capacity.min(MAX_WINDOW),
+        bytes: (share / 12).max(1),
     }
 }
 
@@ -115,10 +120,7 @@ fn room(backlog: Backlog, share: usize) -> Room {
         waiting,
         ..
     } = backlog;
-    let window = Load {
-        items: capacity.min(MAX_WINDOW),
-        bytes: (share / 12).max(1),
-    };
+    let window = window(capacity, share);
     let items = capacity.saturating_sub(queued.items + waiting.items);
     let bytes = share.max(1).saturating_sub(queued.bytes + waiting.bytes);
     let free = Load {

@@ -57,6 +57,7 @@ impl Client {
             groups: &mut self.groups,
             reports: &mut self.reports,
             actions: &mut self.actions,
+            is_within_event: self.is_within_event,
         };
         let result = call(&mut self.subscriptions, &mut host);
         while let Some(ended) = self.subscriptions.poll_ended() {
@@ -178,6 +179,7 @@ impl Client {
             }
             self.with_outbox(Outbox::reassign);
             self.records_link_up(link);
+            self.admission.handle_links(self.now, true);
             self.add_call_link(link);
         }
         Ok(())
@@ -199,7 +201,9 @@ impl Client {
             self.upstream
                 .handle_event(self.now, id, link, clock?, event)
         });
+        self.is_within_event = true;
         self.drain_upstream();
+        self.is_within_event = false;
         // Without an origin, the subscription has ended or has not been accepted yet.
         let origin = origin.ok_or(ObjectFault::Unmatched);
         let object = Object::parse(event.publication);
@@ -405,6 +409,9 @@ impl Client {
         let (unanswered, unsent) = (&stopped.unanswered, stopped.unsent);
         self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, unanswered, unsent));
         self.records.remove_link(self.now, link);
+        if !self.links.connections.iter().any(|(_, c)| c.is_live()) {
+            self.admission.handle_links(self.now, false);
+        }
         self.remove_call_link(link);
         true
     }

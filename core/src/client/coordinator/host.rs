@@ -11,7 +11,8 @@ use crate::client::types::{Actions, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::delivery::{Delivery, PolicyCheck};
-use crate::subscriptions::types::Host;
+use crate::patience::Delay;
+use crate::subscriptions::types::{Host, KeyAccess, Opening};
 use crate::time::{Now, WallMs};
 use crate::{GroupId, SubscriptionId};
 
@@ -23,12 +24,24 @@ pub(super) struct ClientHost<'a> {
     pub(super) groups: &'a mut Groups,
     pub(super) reports: &'a mut Reports,
     pub(super) actions: &'a mut Actions,
+    /// Whether a station's position covers an event that has not reached the lanes yet.
+    pub(super) is_within_event: bool,
 }
 
 impl ClientHost<'_> {
     fn report(&mut self, code: DiagnosticCode, reason: &'static str) {
         self.actions
             .extend(self.reports.record(self.now, code, None, reason));
+    }
+
+    /// The group whose key or policy a fact needs.
+    fn group_for(&self, keys: KeyAccess, fact: &Delivery) -> Option<GroupId> {
+        match keys.group.filter(|_| fact.sealed()) {
+            None if keys.finds_group || !fact.sealed() => {
+                self.groups.covering(&fact.realm(), fact.topic())
+            }
+            named => named,
+        }
     }
 }
 
@@ -50,25 +63,39 @@ impl Host for ClientHost<'_> {
         self.reports.faults.add(fault);
     }
 
-    fn prefetch_key(&mut self, group: GroupId, fact: &Delivery) {
-        self.groups.prefetch(self.now, group, fact, self.actions);
+    fn prefetch_key(&mut self, keys: KeyAccess, fact: &Delivery) {
+        if fact.sealed()
+            && let Some(group) = self.group_for(keys, fact)
+        {
+            self.groups.prefetch(self.now, group, fact, self.actions);
+        }
     }
 
-    fn open(&mut self, group: Option<GroupId>, lane: LaneRef, fact: &mut Delivery) -> bool {
+    fn open(&mut self, keys: KeyAccess, lane: LaneRef, fact: &mut Delivery) -> Opening {
+        let (now, group) = (self.now, self.group_for(keys, fact));
         let opened = match fact.sealed() {
-            true => self.groups.open(self.now, group, lane, fact, self.actions),
+            true => self.groups.open(now, group, lane, fact, self.actions),
             false => self.groups.await_policy(lane, fact),
         };
         if fact.policy_check == Some(PolicyCheck::Refused) {
             self.groups.unsealed.record(fact);
-            self.actions
-                .extend(self.reports.record_unsealed(self.now, 1));
+            self.actions.extend(self.reports.record_unsealed(now, 1));
         }
-        opened.unwrap_or_else(|reason| {
-            fact.set_unopened(reason);
-            self.report(DiagnosticCode::EventUnopened, reason.text());
-            true
-        })
+        let reason = match opened {
+            Ok(true) => return Opening::Done,
+            Ok(false) => return Opening::Pending,
+            Err(reason) => reason,
+        };
+        let waiter = (lane, keys.patience);
+        if let Some(group) = group.filter(|_| reason.is_passing())
+            && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
+        {
+            let reason = reason.text();
+            return Opening::Delayed(Delay { reason, since });
+        }
+        fact.set_unopened(reason);
+        self.report(DiagnosticCode::EventUnopened, reason.text());
+        Opening::Done
     }
 
     fn is_replaying(&self, id: SubscriptionId) -> bool {
@@ -80,7 +107,9 @@ impl Host for ClientHost<'_> {
     }
 
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
-        let nothing_held = self.checks.is_idle() && self.admission.deferred.load_of(id).items == 0;
+        let nothing_held = !self.is_within_event
+            && self.checks.is_idle()
+            && self.admission.deferred.load_of(id).items == 0;
         nothing_held.then(|| self.upstream.offsets(id))?
     }
 

@@ -140,19 +140,24 @@ impl Client {
             origin,
         };
         let bytes = publication.bytes.len();
-        if self
+        let is_valid = self
             .checks
-            .verify(publication, &fingerprint, root.as_ref())?
-        {
-            self.accept(incoming(), dates, topic, readers);
-        } else if self.checks.has_room(&fingerprint, bytes)
+            .verify(publication, &fingerprint, root.as_ref())?;
+        if (!is_valid || self.checks.would_overtake(&origin))
+            && self.checks.has_room(&fingerprint, bytes)
             && self.with_subscriptions(|all, host| all.make_room(host, bytes))
         {
             self.subscriptions.charge(bytes, None);
             self.upstream
                 .add_unverified(origin.upstream, Load::one(bytes));
-            self.actions
-                .extend(self.checks.ask(self.now, incoming(), root));
+            match is_valid {
+                true => self.checks.queue_verified(incoming()),
+                false => self
+                    .actions
+                    .extend(self.checks.ask(self.now, incoming(), root)),
+            }
+        } else if is_valid {
+            self.accept(incoming(), dates, topic, readers);
         } else {
             self.drop_unverified(&publisher, &fingerprint, readers, DropReason::VerifyFull);
         }
@@ -204,9 +209,10 @@ impl Client {
 
     /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
     pub(super) fn finish_check(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
-        let followers = self.checks.finish_batch(ask, valid == Some(true));
-        for ask in core::iter::once(ask).chain(followers) {
-            let incoming = self.checks.take(ask)?;
+        for ask in self.checks.finish(ask, valid)? {
+            let Some((incoming, valid)) = self.checks.take(ask) else {
+                continue;
+            };
             let upstream = incoming.origin.upstream;
             self.upstream
                 .remove_unverified(upstream, Load::one(incoming.delivery.bytes().len()));
@@ -335,9 +341,7 @@ impl Client {
         }
         let fate = fate.max(self.deliver(&fact, readers));
         self.subscriptions.hold(&fact, waiting.values().flatten());
-        self.admission
-            .deferred
-            .insert(self.now, fact, waiting, fate);
+        self.admission.defer(self.now, fact, waiting, fate);
     }
 
     /// Leaves the admitting readers in `readers`. Returns those that wait for a lookup, and the
@@ -348,19 +352,18 @@ impl Client {
         origin: Origin,
         readers: &mut Readers,
     ) -> (Waiting, Fate) {
-        let (publisher, mut fate) = (fact.key.publisher, Fate::Refused);
+        let (from, mut fate) = ((fact.key.publisher, origin.link), Fate::Refused);
         if !self.admission.uses_lookups() {
             return (Waiting::new(), fate);
         }
         fact.offer.copy_possible |= self.duplicates.may_be_copy(fact);
         self.expire_lookups();
+        let knows = |id| self.subscriptions.knows(id, &fact.key);
         let Withheld {
             rejected,
             waiting,
             lookups,
-        } = self
-            .admission
-            .decide(self.now, publisher, origin.link, readers);
+        } = self.admission.decide(self.now, from, readers, knows);
         for lookup in lookups {
             self.start_lookup(lookup);
         }
@@ -391,6 +394,12 @@ impl Client {
 
     /// Continues with facts that have waited for a lookup.
     pub(super) fn resume_deferred(&mut self, released: Released) {
+        for lookup in released.lookups {
+            self.start_lookup(lookup);
+        }
+        for (id, delay) in released.delays {
+            self.with_subscriptions(|all, host| all.handle_delay(host, id, delay));
+        }
         for waiter in released.waiters {
             let Some((fact, is_last)) = self.admission.deferred.get(&waiter) else {
                 continue;

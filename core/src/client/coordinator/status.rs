@@ -67,12 +67,14 @@ impl Client {
     /// A snapshot of a subscription. `None` after its stream has yielded `Ended`.
     pub fn subscription(&self, id: SubscriptionId) -> Option<SubscriptionStatus> {
         let continuity = self.upstream.continuity(id);
+        let local = self.subscriptions.get(id)?.status();
         Some(SubscriptionStatus {
             carriers: self.upstream.carriers(id),
             interrupted_since: continuity.and_then(|c| c.interrupted_since()),
             replaying: self.upstream.is_replaying(id),
             source_refused: self.admission.refused_for(id),
-            ..self.subscriptions.get(id)?.status()
+            waiting: local.waiting + self.admission.deferred.load_of(id).items,
+            ..local
         })
     }
 

@@ -14,8 +14,9 @@ impl Client {
     /// must be able to keep, or 0 if the subscription has no bursts.
     pub(super) fn fit_to_bursts(&self, request: &mut Subscribe) -> usize {
         let limits = &self.config.limits;
+        // A reader that withholds credit holds whole bursts for the driver's resolver too.
         let resolves = matches!(request.sources, Sources::Members | Sources::Org(_))
-            && self.realm_key(request.realm).is_some();
+            && (self.realm_key(request.realm).is_some() || request.holds_back());
         let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
         let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);
         let Some(burst) = per_verdict.max(pulls.then_some(QUEUED_PER_KEY)) else {

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
-use super::unsettled::{Resend, Unsettled};
+use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Outbox, SendContext};
 use crate::action::Outcome;
 use crate::client::config::Batches;
@@ -84,7 +84,10 @@ impl Outbox {
         {
             self.announce(cx, &started);
         }
-        let unsettled = self.track(cx, request, outgoing);
+        let mut unsettled = self.track(cx, request, outgoing);
+        if request.is_submitted {
+            unsettled.audience = Audience::Flush(self.submissions.add());
+        }
         Ok(self.send(cx, unsettled, must_wait))
     }
 
@@ -133,7 +136,7 @@ impl Outbox {
             && let Ok(outgoing) = self.encode(cx, request, number, None, false)
         {
             let mut unsettled = self.track(cx, request, outgoing);
-            unsettled.is_announcement = true;
+            unsettled.audience = Audience::Nobody;
             let must_wait = self.must_wait(cx, number.epoch);
             self.send(cx, unsettled, must_wait);
         } else {

@@ -40,12 +40,21 @@ pub(super) struct Resend {
     pub(super) until: Instant,
 }
 
+/// Who learns the outcome of a publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Audience {
+    Driver,
+    /// The next flush, which knows the publication by this number.
+    Flush(u64),
+    /// The application has no ticket for an announcement.
+    Nobody,
+}
+
 #[derive(Debug)]
 pub(super) struct Unsettled {
     pub(super) outgoing: Outgoing,
     pub(super) publisher: Option<PublisherId>,
-    /// The application has no ticket for an announcement, so its outcome is not reported.
-    pub(super) is_announcement: bool,
+    pub(super) audience: Audience,
     /// The default replication factor needs no allocation.
     first_attempts: heapless::Vec<Attempt, 2>,
     more_attempts: Vec<Attempt>,
@@ -75,7 +84,7 @@ impl Unsettled {
         Self {
             outgoing,
             publisher,
-            is_announcement: false,
+            audience: Audience::Driver,
             first_attempts: heapless::Vec::new(),
             more_attempts: Vec::new(),
             links_needed: 0,

@@ -1,0 +1,72 @@
+//! The client's share of the drivers' `read`, `submit` and `flush`.
+//!
+//! The hidden methods serve the drivers of this project. They are not part of the public interface.
+
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use super::Client;
+use crate::{Misuse, NotAccepted, Publish, SubscriptionId};
+
+impl Client {
+    /// Commits the items that a reader has taken, without encoding its positions.
+    #[inline]
+    pub(crate) fn mark_committed(&mut self, id: SubscriptionId) -> Result<(), Misuse> {
+        self.subscriptions.mark_committed(id)
+    }
+
+    /// Encodes the positions of the last `mark_committed`.
+    pub(crate) fn committed(&mut self, id: SubscriptionId) -> Result<Vec<u8>, Misuse> {
+        self.with_subscriptions(|all, host| all.committed(host, id))
+    }
+
+    /// Whether a stream has no item left but `Ended`.
+    #[inline]
+    pub(crate) fn is_drained(&self, id: SubscriptionId) -> bool {
+        self.subscriptions.get(id).is_none_or(|s| s.is_drained())
+    }
+
+    /// Whether every configured station has refused a subscription in its latest answer.
+    pub(crate) fn is_refused_everywhere(&self, id: SubscriptionId) -> bool {
+        self.upstream.refusals(id) >= self.config.stations.len()
+    }
+
+    /// The number of [`submitted`](Publish::submitted) publications so far, and the failures among
+    /// them that no flush has returned.
+    #[doc(hidden)]
+    pub fn submissions(&self) -> (u64, Option<NotAccepted>) {
+        let submissions = &self.outbox.submissions;
+        (submissions.count(), submissions.failed())
+    }
+
+    /// Returns each failure once, as soon as the first `count` submissions are settled.
+    #[doc(hidden)]
+    pub fn poll_flush(&mut self, count: u64) -> Poll<Result<(), NotAccepted>> {
+        self.outbox.submissions.poll_flush(count)
+    }
+
+    /// Like [`Publish::draws_entropy`], but false for a topic that no joined group covers.
+    #[doc(hidden)]
+    pub fn draws_entropy(&self, request: &Publish) -> bool {
+        let is_named = request.group.is_some() || request.publisher.is_some();
+        is_named
+            || request.finds_group
+                && self
+                    .groups
+                    .covering(&request.realm, &request.topic)
+                    .is_some()
+    }
+
+    /// Makes every new epoch greater than `used`, for a driver that reads the stored one late.
+    #[doc(hidden)]
+    pub fn skip_epochs(&mut self, used: u64) {
+        self.outbox.sequences.skip(used);
+    }
+
+    /// Whether [`poll_action`](Self::poll_action) has anything to return.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_actions(&self) -> bool {
+        !self.actions.is_empty()
+    }
+}

@@ -1,0 +1,137 @@
+//! The rules of the drivers' `Reader`, without I/O.
+//!
+//! This module serves the drivers of this project. It is not part of the public interface.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use crate::code::SubscribeRefusal;
+pub use crate::patience::PATIENCE;
+use crate::{Client, Item, Misuse, Notice, SubscriptionId};
+
+/// Why a reader cannot return the next fact. It can read on after all but `Closed`.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "a driver must handle every case")]
+pub enum ReadError {
+    /// The node was closed before the reader had the history that it waits for.
+    Closed,
+    /// Facts have waited five minutes for a key or a lookup, for this reason.
+    Delayed(&'static str),
+    /// Publications may be missing.
+    Loss(Box<Notice>),
+    /// No station carries the subscription, and one refuses it.
+    Refused(SubscribeRefusal),
+}
+
+/// Whether the stations have accepted a subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "a driver must handle every case")]
+pub enum Acceptance {
+    /// A station carries it.
+    Accepted,
+    /// No station has given a lasting answer.
+    Pending,
+    /// A station refuses it, and others have not answered.
+    RefusedBySome(SubscribeRefusal),
+    /// Every station refuses it.
+    RefusedByAll(SubscribeRefusal),
+}
+
+/// Reads a [`reading`](crate::Subscribe::reading) subscription.
+#[derive(Clone, Copy, Debug)]
+pub struct Reader {
+    id: SubscriptionId,
+    until_now: bool,
+    is_complete: bool,
+}
+
+impl Reader {
+    /// With `until_now`, the reader ends after the history.
+    pub fn new(id: SubscriptionId, until_now: bool) -> Self {
+        Self {
+            id,
+            until_now,
+            is_complete: false,
+        }
+    }
+
+    /// The subscription's id.
+    pub fn id(&self) -> SubscriptionId {
+        self.id
+    }
+
+    /// What the stations say about the subscription now. A draining station has not answered.
+    pub fn acceptance(&self, client: &Client) -> Acceptance {
+        let status = client.subscription(self.id);
+        match status.map(|status| (status.carriers, status.refused)) {
+            Some((1.., _)) => Acceptance::Accepted,
+            None | Some((_, None | Some(SubscribeRefusal::Draining))) => Acceptance::Pending,
+            Some((_, Some(reason))) => match client.is_refused_everywhere(self.id) {
+                true => Acceptance::RefusedByAll(reason),
+                false => Acceptance::RefusedBySome(reason),
+            },
+        }
+    }
+
+    /// Takes the next item. The end is `None` instead of `Ended`, so that commits still work.
+    ///
+    /// # Errors
+    /// [`ReadError::Closed`].
+    #[inline]
+    pub fn poll(&mut self, client: &mut Client) -> Poll<Result<Option<Item>, ReadError>> {
+        if self.is_complete || client.is_drained(self.id) {
+            let is_cut_short = self.until_now && !self.is_complete;
+            return Poll::Ready(if is_cut_short {
+                Err(ReadError::Closed)
+            } else {
+                Ok(None)
+            });
+        }
+        let Some(item) = client.poll_item(self.id) else {
+            return Poll::Pending;
+        };
+        if let Item::Notice(notice) = &item {
+            self.is_complete = self.until_now && **notice == Notice::CaughtUp;
+        }
+        Poll::Ready(Ok(Some(item)))
+    }
+
+    /// Passes over a harmless notice.
+    ///
+    /// # Errors
+    /// The notice reports a loss, a refusal that leaves no carrier, or a delay of five minutes.
+    pub fn check(&self, client: &Client, notice: Box<Notice>) -> Result<(), ReadError> {
+        match *notice {
+            _ if notice.is_loss() => Err(ReadError::Loss(notice)),
+            Notice::Delayed { reason, waited } if waited >= PATIENCE => {
+                Err(ReadError::Delayed(reason))
+            }
+            Notice::SubscriptionRefused { .. } => match self.acceptance(client) {
+                Acceptance::Accepted | Acceptance::Pending => Ok(()),
+                Acceptance::RefusedBySome(reason) | Acceptance::RefusedByAll(reason) => {
+                    Err(ReadError::Refused(reason))
+                }
+            },
+            _ => Ok(()),
+        }
+    }
+
+    /// Commits every item that was taken, in constant time.
+    ///
+    /// # Errors
+    /// The subscription is not committing, or not in `Ordered` mode.
+    #[inline]
+    pub fn commit(&self, client: &mut Client) -> Result<(), Misuse> {
+        client.mark_committed(self.id)
+    }
+
+    /// The position of the last commit. It also covers the notices that directly follow, and what
+    /// the stations have passed over since.
+    ///
+    /// # Errors
+    /// As for [`commit`](Self::commit).
+    pub fn committed(&self, client: &mut Client) -> Result<Vec<u8>, Misuse> {
+        client.committed(self.id)
+    }
+}
