@@ -133,10 +133,11 @@ impl<M: Run, S: Socket> Connections<M, S> {
         result
     }
 
-    /// Takes output from the core. `quiet` returns whether that result leaves no new actions.
+    /// Takes output from the core. `quiet` returns whether that result leaves no new actions. A
+    /// client shows its actions itself.
     pub fn take<R>(&mut self, take: impl FnOnce(&mut M) -> R, quiet: impl FnOnce(&R) -> bool) -> R {
         let taken = take(&mut self.machine);
-        self.actions_pending |= !quiet(&taken);
+        self.actions_pending |= !quiet(&taken) || self.machine.has_actions();
         taken
     }
 

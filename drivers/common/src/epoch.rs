@@ -4,12 +4,14 @@ use core::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings::{Publish, Refusal, Refused, WallMs};
 
-use crate::{StateFile, StateFileError};
+use crate::requests::NodeHandle;
+use crate::{Clock, StateFile, StateFileError};
 
 /// Microseconds reserved beyond the needed epoch, so that new topics cost one write per 10 s.
 const AHEAD: u64 = 10_000_000;
@@ -78,6 +80,17 @@ pub struct EpochFile {
     path: PathBuf,
     /// The greatest epoch known to be on disk.
     kept: Mutex<u64>,
+    /// Present if the first publication claims the file.
+    late: Option<LateClaim>,
+}
+
+/// What the first publication does before it claims an epoch file.
+#[derive(Debug)]
+pub(crate) struct LateClaim {
+    pub(crate) key: PathBuf,
+    /// Checks the epoch file of a key, given both paths.
+    pub(crate) prepare: fn(&Path, &Path) -> Result<(), String>,
+    pub(crate) is_done: AtomicBool,
 }
 
 impl EpochFile {
@@ -107,7 +120,8 @@ impl EpochFile {
     /// The file is missing, unreadable or invalid.
     pub fn open(path: PathBuf) -> Result<Self, EpochFileError> {
         let kept = Mutex::new(read(&path)?);
-        Ok(Self { path, kept })
+        let late = None;
+        Ok(Self { path, kept, late })
     }
 
     /// The greatest epoch known to be on disk.
@@ -176,6 +190,34 @@ impl EpochFile {
             Err(error) => tracing::warn!(target: "tidings", "{error}"),
         }
         Ok(file)
+    }
+
+    /// A file that is not touched before [`claim_late`](Self::claim_late).
+    pub(crate) fn unclaimed(path: PathBuf, late: LateClaim) -> Self {
+        let (kept, late) = (Mutex::new(0), Some(late));
+        Self { path, kept, late }
+    }
+
+    /// Claims the file for a running node, unless that has been done.
+    #[inline]
+    pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), String> {
+        let is_due = |late: &&LateClaim| !late.is_done.load(Ordering::Acquire);
+        let Some(late) = self.late.as_ref().filter(is_due) else {
+            return Ok(());
+        };
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_due(&late) {
+            (late.prepare)(&late.key, &self.path)?;
+            let claimed = Self::claim(self.path.clone(), Clock::start().now().wall);
+            *kept = claimed.map_err(|error| self.describe(error))?.kept();
+            node.with_client(|client, _| client.skip_epochs(*kept));
+            late.is_done.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn describe(&self, error: EpochFileError) -> String {
+        format!("cannot use {}: {error}", self.path.display())
     }
 
     /// Reads and replaces the stored epoch under the file's lock. Returns the previous value.

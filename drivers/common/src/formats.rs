@@ -10,6 +10,7 @@ pub mod realm;
 pub mod secret;
 pub mod signedfile;
 pub mod textfile;
+pub mod times;
 pub mod tomlfile;
 
 pub use error::FileError;

@@ -25,6 +25,9 @@ mod link_io;
 mod link_log;
 #[cfg(feature = "log-store")]
 mod log_store;
+#[cfg(feature = "files")]
+#[doc(hidden)]
+pub mod node;
 mod node_error;
 mod peers;
 mod random;
@@ -68,6 +71,8 @@ pub use error::{StartError, WaitError};
 pub use handlers::Handlers;
 #[cfg(feature = "log-store")]
 pub use log_store::{LogStore, LogStoreError};
+#[cfg(feature = "files")]
+pub use node::{Read, Since, Target};
 pub use node_error::NodeError;
 pub use peers::{PeerAddress, PeerError};
 pub use random::{generate_key, generate_seeds};

@@ -1,16 +1,19 @@
-//! The error of `Node::connect`, `Node::subscribe_to` and `Node::publish_to`.
+//! The error of a node's calls that wait.
 
 use std::fmt;
 
 use tidings::code::SubscribeRefusal;
-use tidings::wire::PayloadError;
-use tidings::{Client, ClientStatus, Item, Notice, Refusal, Refused, SubscriptionId};
+use tidings::wire::{PayloadError, PositionsFault};
+use tidings::{
+    Client, ClientStatus, Item, LinkStatus, NotAccepted, Notice, Refusal, Refused, SubscriptionId,
+};
 use tidings_tls::{TlsFault, TlsFaults};
 
 use crate::{AddressError, StartError, WaitError};
 
-/// Why connecting, subscribing or publishing in one call failed.
-#[derive(Debug)]
+/// Why opening a node, sending or reading has failed.
+///
+/// `Debug` writes the same message as `Display`, because `main` prints that form.
 #[non_exhaustive]
 pub enum NodeError {
     /// The station's address is invalid.
@@ -29,6 +32,24 @@ pub enum NodeError {
     Unreachable(&'static str),
     /// No station answered in time, or the node was closed.
     Wait(WaitError),
+    /// The bytes are not a reader's position.
+    BadPosition(PositionsFault),
+    /// Facts have waited five minutes for a key or a lookup. Holds the code of the last failure.
+    /// They are still there, so the program may read on.
+    Delayed(&'static str),
+    /// A file cannot be read or written.
+    #[cfg(feature = "files")]
+    File(crate::files::FileError),
+    /// A station refused publications, or did not answer.
+    NotAccepted(NotAccepted),
+    /// The reader has no position, because neither `resume` nor `resume_from` was called.
+    NotResuming,
+    /// Publications may be missing, as the notice explains. The program may read on.
+    PossibleLoss(Box<Notice>),
+    /// Nothing arrived within the reader's timeout.
+    TimedOut,
+    /// The sources are members or an organisation, and the node cannot look those up.
+    UnknownMembers,
 }
 
 impl NodeError {
@@ -38,9 +59,7 @@ impl NodeError {
         if faults.of(TlsFault::TlsRequired) > 0 {
             return Self::Unreachable(TlsFault::TlsRequired.text());
         }
-        let mut links = status.links.iter();
-        let failure =
-            links.find_map(|link| link.dial_failure.or_else(|| Some(link.last_error?.text())));
+        let failure = status.links.iter().find_map(link_failure);
         Self::Unreachable(failure.unwrap_or("connect_timeout"))
     }
 
@@ -56,6 +75,11 @@ impl NodeError {
     }
 }
 
+/// The code of the last failure of a link.
+pub(crate) fn link_failure(link: &LinkStatus) -> Option<&'static str> {
+    link.dial_failure.or_else(|| Some(link.last_error?.text()))
+}
+
 impl fmt::Display for NodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -64,10 +88,15 @@ impl fmt::Display for NodeError {
                 f.write_str("the topic must start with a realm name, as in demo/hello")
             }
             Self::Payload(error) => error.fmt(f),
+            Self::Refused(Refusal::Group { reason, .. }) => {
+                let (means, advice) = (reason.explain().means, reason.explain().advice);
+                write!(f, "cannot get the group's keys: {means} ({reason}); {advice}")
+            }
             Self::Refused(reason) => reason.fmt(f),
             Self::Start(error) => error.fmt(f),
             Self::StationRefused(reason) => {
-                write!(f, "the station refused the subscription: {reason}")
+                let advice = reason.explain().advice;
+                write!(f, "the station refused the subscription: {reason}; {advice}")
             }
             Self::Unreachable(code) => match TlsFault::from_text(code) {
                 Some(fault) => write!(f, "cannot connect: {fault}"),
@@ -77,7 +106,35 @@ impl fmt::Display for NodeError {
                 ),
             },
             Self::Wait(error) => error.fmt(f),
+            Self::BadPosition(fault) => write!(
+                f,
+                "the bytes are no position ({fault}); pass what `position` has returned"
+            ),
+            Self::Delayed(reason) => write!(
+                f,
+                "facts have waited five minutes for a key or a lookup ({reason}), and are not lost; check the distributor and the stations, then read on"
+            ),
+            #[cfg(feature = "files")]
+            Self::File(error) => error.fmt(f),
+            Self::NotAccepted(error) => error.fmt(f),
+            Self::NotResuming => f.write_str(
+                "the reader keeps no position; start it with `resume` or `resume_from`, in ordered mode",
+            ),
+            Self::PossibleLoss(notice) => {
+                let advice = notice.code().explain().advice;
+                write!(f, "publications may be lost: {notice}; {advice}")
+            }
+            Self::TimedOut => f.write_str("nothing arrived within the timeout; read again"),
+            Self::UnknownMembers => f.write_str(
+                "the members are unknown; set node.trust or node.sources in the configuration, or list the publishers",
+            ),
         }
+    }
+}
+
+impl fmt::Debug for NodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 
@@ -98,5 +155,18 @@ impl From<StartError> for NodeError {
 impl<T> From<Refused<T>> for NodeError {
     fn from(refused: Refused<T>) -> Self {
         Self::Refused(refused.reason)
+    }
+}
+
+impl From<NotAccepted> for NodeError {
+    fn from(error: NotAccepted) -> Self {
+        Self::NotAccepted(error)
+    }
+}
+
+#[cfg(feature = "files")]
+impl From<crate::files::FileError> for NodeError {
+    fn from(error: crate::files::FileError) -> Self {
+        Self::File(error)
     }
 }

@@ -7,9 +7,12 @@ use std::time::Duration;
 use serde::Serialize;
 use tidings::call::{CallError, Request, ServiceId};
 use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
-use tidings::{Client, Item, Notice, Now, Publish, RealmId, Sources, Subscribe, SubscriptionId};
+use tidings::{
+    Client, Item, Notice, Now, Publish, RealmId, Refusal, Refused, Sources, Subscribe,
+    SubscriptionId, Ticket,
+};
 
-use crate::{ClientRef, IncomingCall, NodeError, WaitError, timeouts};
+use crate::{ClientRef, EpochFile, IncomingCall, NodeError, Run, WaitError, timeouts};
 
 /// The number of items that a subscriber reads between retries of paused links.
 const RETRY_EVERY: u32 = 32;
@@ -147,6 +150,45 @@ pub fn publish_to<T: Serialize + ?Sized>(topic: &str, value: &T) -> Result<Publi
     Publish::new(realm, topic, value).map_err(NodeError::Payload)
 }
 
+/// Claims and stores epochs as a publication needs them. `attempt` calls [`publish`] under the
+/// driver's lock.
+///
+/// # Errors
+/// As for [`EpochFile::publish`].
+pub fn publish_with_epochs<T>(
+    node: &impl NodeHandle,
+    epochs: Option<&EpochFile>,
+    request: Publish,
+    attempt: impl FnMut(Publish, Option<u64>) -> Result<T, Refused<Publish>>,
+) -> Result<T, Refused<Publish>> {
+    if let Some(Err(error)) = epochs.map(|epochs| epochs.claim_late(node)) {
+        tracing::error!(target: "tidings", "publication refused: {error}");
+        let reason = Refusal::EpochNotKept { epoch: 0 };
+        return Err(Refused { reason, request });
+    }
+    EpochFile::publish(epochs, request, attempt)
+}
+
+/// Publishes with fresh entropy, after the epochs up to `kept` have been stored.
+///
+/// # Errors
+/// As for [`Client::publish`].
+#[inline]
+pub fn publish(
+    client: &mut Client,
+    now: Now,
+    request: Publish,
+    kept: Option<u64>,
+) -> Result<Ticket, Refused<Publish>> {
+    if let Some(upto) = kept {
+        client.epochs_kept(upto);
+    }
+    if client.draws_entropy(&request) {
+        client.refresh_entropy();
+    }
+    client.publish(now, request)
+}
+
 /// How long a publication waits for room. Resent publications can fill the window for their whole
 /// duration.
 pub fn publish_timeout(node: &impl NodeHandle) -> Duration {
@@ -190,6 +232,12 @@ impl SubscriptionReader {
         if let Some(Item::Notice(notice)) = &item {
             self.ended |= matches!(**notice, Notice::Ended { .. });
         }
+        self.count(item)
+    }
+
+    /// Like [`read`](Self::read), for an item that the caller has taken.
+    #[inline]
+    pub fn count<T>(&mut self, item: Option<T>) -> (Option<T>, bool) {
         self.taken += 1;
         let retry = item.is_none() || self.taken >= RETRY_EVERY;
         if retry {

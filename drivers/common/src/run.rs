@@ -33,11 +33,22 @@ pub trait Run: Machine {
     /// before a publication that draws entropy, so that clones of a process use different nonces.
     fn refresh_entropy(&mut self) {}
 
+    /// Whether the machine is known to have actions. A call that takes output can cause some, such
+    /// as the credit for a reader's item.
+    fn has_actions(&self) -> bool {
+        false
+    }
+
     /// Calls [`StoreThreads::poll`]. A client has no stores.
     fn poll_stores(&mut self, _stores: &StoreThreads) {}
 }
 
 impl Run for Client {
+    #[inline]
+    fn has_actions(&self) -> bool {
+        Self::has_actions(self)
+    }
+
     fn peer_of(&self, link: LinkId) -> Option<NodeId> {
         Self::peer_of(self, link)
     }

@@ -9,6 +9,7 @@ use tidings::diagnostic::Diagnostic;
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
+use crate::epoch::LateClaim;
 use crate::{
     AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress,
     PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress, Stores,
@@ -21,6 +22,10 @@ pub struct NodeSettings {
     key: NodeKey,
     config: ClientConfig,
     epoch_file: Option<PathBuf>,
+    /// Present if the first publication claims the epoch file.
+    pub(crate) late_claim: Option<LateClaim>,
+    #[cfg(feature = "files")]
+    pub(crate) context: crate::node::Context,
     targets: Vec<StationAddress>,
     /// The groups to join at the start.
     pub(crate) groups: Vec<Group>,
@@ -61,6 +66,9 @@ impl NodeSettings {
             config: ClientConfig::new(key.clone()).batches(batches),
             key,
             epoch_file: None,
+            late_claim: None,
+            #[cfg(feature = "files")]
+            context: crate::node::Context::default(),
             targets: Vec::new(),
             groups: Vec::new(),
             resolver: ResolverThread::default(),
@@ -107,6 +115,10 @@ impl NodeSettings {
     /// loop receives `Action::Ask` instead.
     pub fn resolver(mut self, resolver: impl Resolver + 'static) -> Self {
         self.resolver = ResolverThread::new(resolver);
+        #[cfg(feature = "files")]
+        {
+            self.context.knows_members = true;
+        }
         self
     }
 
@@ -124,6 +136,21 @@ impl NodeSettings {
         self.resolver.clone()
     }
 
+    /// Takes out what the node's calls need beyond the client.
+    #[cfg(feature = "files")]
+    #[doc(hidden)]
+    pub fn split_context(mut self) -> (crate::node::Context, Self) {
+        (std::mem::take(&mut self.context), self)
+    }
+
+    /// Sends the messages about waits and grants to `log`, instead of `tracing`.
+    #[cfg(feature = "files")]
+    #[doc(hidden)]
+    pub fn log_with(mut self, log: crate::node::Log) -> Self {
+        self.context.log = log;
+        self
+    }
+
     /// Validates the settings and creates the client.
     ///
     /// # Errors
@@ -138,7 +165,10 @@ impl NodeSettings {
         let local = self.targets.iter().any(|target| !target.secure);
         let mut config = self.config.allow_local(local);
         let clock = Clock::start();
-        let claim = |path| EpochFile::claim(path, clock.now().wall);
+        let claim = |path| match self.late_claim {
+            Some(late) => Ok(EpochFile::unclaimed(path, late)),
+            None => EpochFile::claim(path, clock.now().wall),
+        };
         let epochs = self.epoch_file.map(claim).transpose()?;
         if let Some(epochs) = &epochs {
             let (_, last_epoch, _) = config.chosen();

@@ -32,7 +32,11 @@
 mod calls;
 mod deprecated;
 mod node;
+#[cfg(feature = "files")]
+mod open;
 mod poll_driver;
+#[cfg(feature = "files")]
+mod reader;
 mod records;
 mod server;
 mod shortcuts;
@@ -44,14 +48,16 @@ pub use calls::Service;
 pub use deprecated::*;
 pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
+#[cfg(feature = "files")]
+pub use reader::Reader;
 pub use server::StationServer;
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
 pub use tidings::store::Retention;
 pub use tidings::{
-    self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
-    OnFull, Outcome, Publish, RealmId, Refusal, Refused, SlowSubscribers, Sources, Start,
-    StationConfig, StationLimits, Subscribe,
+    self, Accepted, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode,
+    NodeId, NotAccepted, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Refused,
+    SlowSubscribers, Sources, Start, StationConfig, StationLimits, Subscribe,
 };
 #[cfg(feature = "files")]
 #[doc(inline)]
@@ -67,7 +73,7 @@ pub use tidings_common::{
     generate_key,
 };
 #[cfg(feature = "files")]
-pub use tidings_common::{CheckpointFile, CheckpointFileError};
+pub use tidings_common::{CheckpointFile, CheckpointFileError, Read, Since, Target};
 #[cfg(feature = "log-store")]
 pub use tidings_common::{LogStore, LogStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

@@ -8,9 +8,9 @@ use tidings::{
     Client, ClientStatus, Group, GroupId, Misuse, NodeId, Now, Outcome, Publish, Refusal, Refused,
     Ticket,
 };
-use tidings_common::requests::{CountWait, NodeHandle, publish_timeout};
+use tidings_common::requests::{self, CountWait, NodeHandle, publish_timeout};
 use tidings_common::{
-    EpochFile, IoCounters, NodeSettings, Run, StartError, WaitError, keys_pending, links_up,
+    EpochFile, IoCounters, NodeSettings, StartError, WaitError, keys_pending, links_up,
 };
 use tidings_tls::TlsFaults;
 
@@ -38,24 +38,34 @@ impl PollDriver<Client> {
 
 /// The state shared by a node's handles. Dropping it closes the node.
 #[derive(Debug)]
-struct Inner {
-    shared: Arc<Shared<Client>>,
+pub(crate) struct Inner {
+    pub(crate) shared: Arc<Shared<Client>>,
     id: NodeId,
-    epochs: Option<EpochFile>,
+    pub(crate) epochs: Option<EpochFile>,
+    #[cfg(feature = "files")]
+    pub(crate) context: tidings_common::node::Context,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
         self.shared.call(PollDriver::close);
+        #[cfg(feature = "files")]
+        {
+            let (_, failed) = self.shared.lock().driver.machine().submissions();
+            self.context.handle_dropped(failed);
+        }
     }
 }
 
 /// A handle to a running node, usable from any thread. Clones refer to the same node.
 ///
-/// Subscriptions and pending publications also keep the node alive. Dropping the last handle closes
+/// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
+/// are the lower level, where the program chooses every policy and checks every outcome.
+///
+/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last handle closes
 /// it in the background. Use [`Node::close`] to wait for that.
 #[derive(Clone, Debug)]
-pub struct Node(Arc<Inner>);
+pub struct Node(pub(crate) Arc<Inner>);
 
 impl Node {
     /// Starts a node on its own thread. It connects in the background and reconnects until it is
@@ -75,11 +85,19 @@ impl Node {
     /// ```
     pub fn start(settings: NodeSettings) -> Result<Self, StartError> {
         let resolver = settings.resolver_thread();
+        #[cfg(feature = "files")]
+        let (context, settings) = settings.split_context();
         let (shared, epochs) = Shared::start("tidings-node", resolver, |registry| {
             PollDriver::node(settings, registry, SOCKETS)
         })?;
         let id = shared.lock().driver.machine().id();
-        Ok(Self(Arc::new(Inner { shared, id, epochs })))
+        Ok(Self(Arc::new(Inner {
+            shared,
+            id,
+            epochs,
+            #[cfg(feature = "files")]
+            context,
+        })))
     }
 
     pub(crate) fn shared(&self) -> &Shared<Client> {
@@ -234,28 +252,14 @@ impl Node {
     /// ```
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         let publish = |request: Publish, kept: Option<u64>| {
-            let mut state = self.shared().lock();
-            let now = state.driver.connections.now();
-            let publish = |client: &mut Client| {
-                if let Some(upto) = kept {
-                    client.epochs_kept(upto);
-                }
-                if request.draws_entropy() {
-                    client.refresh_entropy();
-                }
-                client.publish(now, request)
-            };
-            // A full window must not wake the event loop, because each turn causes a retry.
-            let result = state.driver.connections.take(
-                publish,
-                |result| matches!(result, Err(refused) if refused.reason == Refusal::WouldBlock),
-            );
-            self.shared().wake(&mut state);
-            let ticket = result?;
-            state.tickets.insert(ticket, None);
-            Ok(ticket)
+            self.shared().poll(|state, now| {
+                let ticket =
+                    state.client(|client| requests::publish(client, now, request, kept))?;
+                state.tickets.insert(ticket, None);
+                Ok(ticket)
+            })
         };
-        let ticket = EpochFile::publish(self.0.epochs.as_ref(), request, publish)?;
+        let ticket = requests::publish_with_epochs(self, self.0.epochs.as_ref(), request, publish)?;
         Ok(Pending {
             node: self.clone(),
             ticket,

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use tidings::code::EndReason;
-use tidings::{Delivery, Item, Misuse, Refused, Subscribe, SubscriptionId, SubscriptionStatus};
+use tidings::{
+    Client, Delivery, Item, Misuse, Refused, Subscribe, SubscriptionId, SubscriptionStatus,
+};
 use tidings_common::log_subscription;
 use tidings_common::requests::SubscriptionReader;
 
@@ -27,21 +29,23 @@ impl Node {
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
-        Ok(Subscription {
-            node: self.clone(),
-            reader: SubscriptionReader::new(id),
-        })
+        Ok(Subscription::new(self.clone(), id))
     }
 }
 
 /// A stream of facts and notices. Dropping it unsubscribes.
 #[derive(Debug)]
 pub struct Subscription {
-    node: Node,
+    pub(crate) node: Node,
     reader: SubscriptionReader,
 }
 
 impl Subscription {
+    pub(crate) fn new(node: Node, id: SubscriptionId) -> Self {
+        let reader = SubscriptionReader::new(id);
+        Self { node, reader }
+    }
+
     /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
         self.reader.id()
@@ -68,14 +72,22 @@ impl Subscription {
         if self.reader.has_ended() {
             return None;
         }
+        self.wait_for_queue(within, SubscriptionReader::read)
+    }
+
+    /// Calls `take` under the lock until it returns something, the timeout expires or the node's
+    /// thread ends.
+    #[inline]
+    pub(crate) fn wait_for_queue<T>(
+        &mut self,
+        within: Duration,
+        mut take: impl FnMut(&mut SubscriptionReader, &mut Client) -> (Option<T>, bool),
+    ) -> Option<T> {
         let shared = self.node.shared();
         let item = shared.wait(&shared.items, within, |state| {
-            let connections = &mut state.driver.connections;
-            // Reading a notice can produce actions in the core. Reading a fact cannot.
-            let quiet = |(item, _): &(Option<Item>, bool)| !matches!(item, Some(Item::Notice(_)));
-            let (item, retry) = connections.take(|client| self.reader.read(client), quiet);
+            let (item, retry) = state.client(|client| take(&mut self.reader, client));
             if retry {
-                connections.retry();
+                state.driver.connections.retry();
             }
             (item.is_some() || state.ended).then_some(item)
         });
@@ -133,11 +145,8 @@ impl Subscription {
     /// # Ok(()) }
     /// ```
     pub fn commit(&self, delivery: &Delivery) -> Result<Vec<u8>, Misuse> {
-        let mut state = self.node.shared().lock();
-        state
-            .driver
-            .connections
-            .take(|client| client.commit(self.id(), delivery), |_| true)
+        let commit = |client: &mut Client| client.commit(self.id(), delivery);
+        self.node.shared().poll(|state, _| state.client(commit))
     }
 
     /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant as Host};
 
 use mio::{Events, Poll, Registry, Token, Waker};
-use tidings::{Action, AskId, Instant, Outcome, Question, Ready, Ticket};
+use tidings::{Action, AskId, Client, Instant, Now, Outcome, Question, Ready, Ticket};
 use tidings_common::{ResolverThread, Run, StartError, Step, StoreThreads, timeouts};
 
 use crate::poll_driver::{PollDriver, STEPS};
@@ -32,6 +32,14 @@ pub(crate) struct State<M> {
     pub(crate) turns: u64,
     /// The thread has ended.
     pub(crate) ended: bool,
+}
+
+impl State<Client> {
+    /// Calls the client. The thread has work afterwards only if the client has actions.
+    #[inline]
+    pub(crate) fn client<R>(&mut self, call: impl FnOnce(&mut Client) -> R) -> R {
+        self.driver.connections.take(call, |_| true)
+    }
 }
 
 impl<M: Run> State<M> {
@@ -166,6 +174,16 @@ impl<M: Run + Send + 'static> Shared<M> {
             (found.is_some() || state.ended).then_some(found)
         });
         next.flatten()
+    }
+
+    /// Calls the machine, and wakes the thread only if that has caused work. A caller that retries
+    /// after each turn would otherwise never sleep.
+    pub(crate) fn poll<R>(&self, call: impl FnOnce(&mut State<M>, Now) -> R) -> R {
+        let mut state = self.lock();
+        let now = state.driver.connections.now();
+        let result = call(&mut state, now);
+        self.wake(&mut state);
+        result
     }
 
     /// Closes all links and waits for the sockets to close.

@@ -39,8 +39,12 @@ mod groups;
 pub mod hub;
 mod link;
 mod node;
+#[cfg(feature = "files")]
+mod open;
 mod publish;
 mod publisher;
+#[cfg(feature = "files")]
+mod reader;
 mod records;
 mod runtime;
 mod server;
@@ -56,14 +60,16 @@ pub use deprecated::*;
 pub use node::{Node, NodeBuilder};
 pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
+#[cfg(feature = "files")]
+pub use reader::Reader;
 pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
 pub use tidings::store::Retention;
 pub use tidings::{
-    self, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode, NodeId, Notice,
-    OnFull, Outcome, Publish, RealmId, Refusal, Refused, SlowSubscribers, Sources, Start,
-    StationConfig, StationLimits, Subscribe,
+    self, Accepted, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode,
+    NodeId, NotAccepted, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Refused,
+    SlowSubscribers, Sources, Start, StationConfig, StationLimits, Subscribe,
 };
 #[cfg(feature = "files")]
 #[doc(inline)]
@@ -82,6 +88,8 @@ pub use tidings_common::{
 pub use tidings_common::{CheckpointFile, CheckpointFileError};
 #[cfg(feature = "log-store")]
 pub use tidings_common::{LogStore, LogStoreError};
+#[cfg(feature = "files")]
+pub use tidings_common::{Read, Since, Target};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

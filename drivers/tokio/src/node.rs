@@ -275,6 +275,8 @@ impl NodeBuilder {
             })
         });
         let resolver = settings.resolver_thread();
+        #[cfg(feature = "files")]
+        let (context, settings) = settings.split_context();
         let parts = settings.build()?;
         crate::runtime::check_drivers()?;
         let id = parts.client.id();
@@ -298,6 +300,8 @@ impl NodeBuilder {
                 engine,
                 id,
                 epochs: parts.epochs,
+                #[cfg(feature = "files")]
+                context,
                 publish_queue: tokio::sync::Mutex::new(()),
             }),
         })
@@ -309,6 +313,8 @@ struct Shared {
     engine: Arc<Engine<NodeHost>>,
     id: NodeId,
     epochs: Option<EpochFile>,
+    #[cfg(feature = "files")]
+    context: tidings_common::node::Context,
     /// Publications that wait for room, first come first served.
     publish_queue: tokio::sync::Mutex<()>,
 }
@@ -316,12 +322,20 @@ struct Shared {
 impl Drop for Shared {
     fn drop(&mut self) {
         self.engine.begin_close();
+        #[cfg(feature = "files")]
+        {
+            let (_, failed) = self.engine.lock().host.client.submissions();
+            self.context.handle_dropped(failed);
+        }
     }
 }
 
 /// A handle to a running node. Clones refer to the same node.
 ///
-/// Subscriptions and pending publications also keep the node alive. Dropping the last handle closes
+/// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
+/// are the lower level, where the program chooses every policy and checks every outcome.
+///
+/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last handle closes
 /// it in the background, provided that the runtime keeps running. Use [`Node::close`] to wait for
 /// that.
 #[derive(Clone)]
@@ -470,6 +484,11 @@ impl Node {
 
     pub(crate) fn epochs(&self) -> Option<&EpochFile> {
         self.shared.epochs.as_ref()
+    }
+
+    #[cfg(feature = "files")]
+    pub(crate) fn context(&self) -> &tidings_common::node::Context {
+        &self.shared.context
     }
 
     pub(crate) fn publish_queue(&self) -> &tokio::sync::Mutex<()> {

@@ -7,13 +7,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tidings::{GroupId, Misuse, Outcome, Publish, Refusal, Refused, Ticket};
-use tidings_common::requests::publish_timeout;
-use tidings_common::{Run, keys_pending};
+use tidings_common::keys_pending;
+use tidings_common::requests::{self, publish_timeout};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use crate::Node;
 use crate::node::NodeHost;
-use crate::{EpochFile, Node};
 
 /// How long [`Node::publish`] waits for room before it refuses the publication.
 pub const PUBLISH_TIMEOUT: Duration = tidings_common::timeouts::PUBLISH;
@@ -104,15 +104,10 @@ impl Node {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);
         let publish = |request: Publish, kept: Option<u64>| {
-            self.engine().with(|state, now| {
-                let host = &mut state.host;
-                if let Some(upto) = kept {
-                    host.client.epochs_kept(upto);
-                }
-                if request.draws_entropy() {
-                    host.client.refresh_entropy();
-                }
-                match host.client.publish(now, request) {
+            // No waiter learns anything from this call, and a caller that retries would wake itself.
+            self.engine().read(|state| {
+                let (host, now) = (&mut state.host, self.engine().clock.now());
+                match requests::publish(&mut host.client, now, request, kept) {
                     Ok(ticket) => {
                         host.tickets
                             .extend(settle.take().map(|settle| (ticket, settle)));
@@ -128,7 +123,7 @@ impl Node {
                 }
             })
         };
-        let ticket = EpochFile::publish(self.epochs(), request, publish)?;
+        let ticket = requests::publish_with_epochs(self, self.epochs(), request, publish)?;
         Ok(Pending {
             node: self.clone(),
             ticket,

@@ -34,20 +34,22 @@ impl Node {
     pub fn subscribe(&self, request: Subscribe) -> Result<Subscription, Refused<Subscribe>> {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
-        Ok(Subscription {
-            node: self.clone(),
-            reader: SubscriptionReader::new(id),
-        })
+        Ok(Subscription::new(self.clone(), id))
     }
 }
 
 /// A stream of facts and notices. Dropping it unsubscribes.
 pub struct Subscription {
-    node: Node,
+    pub(crate) node: Node,
     reader: SubscriptionReader,
 }
 
 impl Subscription {
+    pub(crate) fn new(node: Node, id: SubscriptionId) -> Self {
+        let reader = SubscriptionReader::new(id);
+        Self { node, reader }
+    }
+
     /// The subscription's id in the node's status.
     pub fn id(&self) -> SubscriptionId {
         self.reader.id()
@@ -183,11 +185,21 @@ impl Subscription {
         if self.reader.has_ended() {
             return Poll::Ready(None);
         }
+        self.poll_queue(cx, SubscriptionReader::read).map(Some)
+    }
+
+    /// Calls `take` under the lock. If it returns nothing, the next item wakes the task.
+    #[inline]
+    pub(crate) fn poll_queue<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        take: impl FnOnce(&mut SubscriptionReader, &mut Client) -> (Option<T>, bool),
+    ) -> Poll<T> {
         // Yield to other tasks before taking an item, so that cancellation loses nothing.
         ready!(pin!(tokio::task::consume_budget()).poll(cx));
         let mut replaced = None;
         let item = self.node.engine().read(|state| {
-            let (item, retry) = self.reader.read(&mut state.host.client);
+            let (item, retry) = take(&mut self.reader, &mut state.host.client);
             if retry {
                 state.wake_paused();
             }
@@ -201,7 +213,7 @@ impl Subscription {
         });
         // Dropping a waker runs foreign code, so it happens outside the lock.
         drop(replaced);
-        item.map_or(Poll::Pending, |item| Poll::Ready(Some(item)))
+        item.map_or(Poll::Pending, Poll::Ready)
     }
 }
 

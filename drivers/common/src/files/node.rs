@@ -8,6 +8,7 @@ use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, 
 use super::group_keys::load_group_keys;
 use super::key::{epoch_file, load_key, prepare_epochs};
 use super::sources::SourcesFile;
+use crate::epoch::LateClaim;
 use crate::formats::node_limits::{self, SOURCE_LIMITS};
 use crate::formats::readers::{
     DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting, trust,
@@ -19,10 +20,11 @@ use crate::{Clock, NodeSettings, StaticResolver, generate_key};
 /// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The `[node]` table that `tidings pub --config` and `tidings sub --config` read.
+/// The `[node]` table that `Node::open`, `tidings pub --config` and `tidings sub --config` read.
 ///
 /// `tidings config example` lists its keys and their defaults. A program may change the fields
-/// before it calls [`publisher`](Self::publisher) or [`subscriber`](Self::subscriber).
+/// before it passes the value to `Node::open`. [`publisher`](Self::publisher) and
+/// [`subscriber`](Self::subscriber) give the settings for the lower level.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeConfig {
@@ -108,17 +110,64 @@ impl NodeConfig {
     /// The errors of `subscriber`, or the epoch file is missing or cannot be replaced.
     pub fn publisher(&self) -> Result<NodeSettings, FileError> {
         let settings = self.subscriber()?.resend_for(Self::RESEND_FOR);
-        match (&self.key, &self.epochs) {
-            (Some(key), epochs) => {
-                let epochs = epochs.clone().unwrap_or_else(|| epoch_file(key));
-                prepare_epochs(key, &epochs)?;
-                Ok(settings.epoch_file(epochs))
-            }
+        let Some((key, epochs)) = self.epoch_file()? else {
+            return Ok(settings);
+        };
+        prepare_epochs(key, &epochs)?;
+        Ok(settings.epoch_file(epochs))
+    }
+
+    /// The key file and its epoch file. A temporary key has neither.
+    fn epoch_file(&self) -> Result<Option<(&Path, PathBuf)>, FileError> {
+        match (&self.key, self.epochs.clone()) {
+            (Some(key), epochs) => Ok(Some((key, epochs.unwrap_or_else(|| epoch_file(key))))),
             (None, Some(_)) => Err(FileError::new(
                 "cannot record epochs: a temporary key has none. add --key FILE or node.key, or omit --epochs and node.epochs",
             )),
-            (None, None) => Ok(settings),
+            (None, None) => Ok(None),
         }
+    }
+
+    /// The settings of `Node::open`. The node writes no file before its first publication, and
+    /// joins a group with a grant once it runs.
+    pub(crate) fn for_open(&self) -> Result<NodeSettings, FileError> {
+        let (grant, mut rest) = (self.granted_group()?, self.clone());
+        rest.group.take_if(|_| grant.is_some());
+        let mut settings = rest.subscriber()?;
+        settings.context.grant = grant;
+        settings.context.lacks_keys = rest.group.is_some() && self.keys.is_none();
+        let Some((key, epochs)) = self.epoch_file()? else {
+            return Ok(settings);
+        };
+        settings.late_claim = Some(LateClaim {
+            key: key.to_owned(),
+            prepare: |key, epochs| prepare_epochs(key, epochs).map_err(|error| error.to_string()),
+            is_done: false.into(),
+        });
+        Ok(settings.epoch_file(epochs))
+    }
+
+    /// The group whose keys come from a distributor, and its grant file.
+    fn granted_group(&self) -> Result<Option<(Group, PathBuf)>, FileError> {
+        let Some(((realm, prefix), file)) = self.named_group().zip(self.grant.as_ref()) else {
+            return Ok(None);
+        };
+        let why = match &self.key {
+            None => "a grant belongs to one node. add that node's key as node.key",
+            Some(_) if self.trust.iter().all(|(trusted, _)| *trusted != realm) => {
+                "its distributor is unknown. add the realm's key as node.trust"
+            }
+            Some(_) => return Ok(Some((Group::new(realm, prefix).pull_keys(), file.clone()))),
+        };
+        Err(FileError::new(format!(
+            "cannot use group {prefix:?}: {why}"
+        )))
+    }
+
+    fn named_group(&self) -> Option<(RealmId, &str)> {
+        let prefix = self.group.as_deref()?;
+        let realm = RealmId::of_name(realm::name(self.realm.as_deref(), prefix));
+        Some((realm, prefix))
     }
 
     /// The settings of a node like that of `tidings sub`. It writes no file.
@@ -155,7 +204,10 @@ impl NodeConfig {
         if let Some(file) = &self.sources {
             resolver = SourcesFile::load(file)?.add_to(resolver);
         }
-        Ok(settings.resolver(resolver))
+        settings = settings.resolver(resolver);
+        settings.context.knows_members = self.sources.is_some();
+        settings.context.realm = self.realm.as_deref().map(RealmId::of_name);
+        Ok(settings)
     }
 
     /// The request that joins `group`, with the grants that `node` can use now.
@@ -163,10 +215,9 @@ impl NodeConfig {
     /// # Errors
     /// The grant file cannot be read, or has no valid grant for `node`.
     pub fn joined_group(&self, node: NodeId) -> Result<Option<Group>, FileError> {
-        let Some(prefix) = &self.group else {
+        let Some((realm, prefix)) = self.named_group() else {
             return Ok(None);
         };
-        let realm = RealmId::of_name(realm::name(self.realm.as_deref(), prefix));
         let group = Group::new(realm, prefix);
         let Some(file) = &self.grant else {
             return Ok(Some(group));

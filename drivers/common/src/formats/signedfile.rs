@@ -86,3 +86,9 @@ pub fn read_grants(file: &Path, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>
         file.display()
     )))
 }
+
+/// Whether `grant` is in the last quarter of its life.
+pub fn is_ending(grant: &Grant<'_>, now: WallMs) -> bool {
+    let life = grant.expires_at.since(grant.not_before);
+    (1..=life / 4).contains(&grant.expires_at.since(now))
+}

@@ -1,0 +1,25 @@
+//! Times and durations in messages.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The end of year 9999, in Unix milliseconds.
+const LAST_DATE: u64 = 253_402_300_799_999;
+
+/// Unix milliseconds as `2026-11-29T23:12:56.123Z`, or as a number if that is after year 9999.
+pub fn utc(millis: u64) -> String {
+    if millis > LAST_DATE {
+        return format!("{millis} ms");
+    }
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(millis)).to_string()
+}
+
+/// A duration as `420 ms`, `12.3 s`, `2 min 5 s` or `3 h 12 min`.
+pub fn duration(duration: Duration) -> String {
+    let (seconds, minutes) = (duration.as_secs(), duration.as_secs() / 60);
+    match seconds {
+        0 => format!("{} ms", duration.as_millis()),
+        1..60 => format!("{:.1} s", duration.as_secs_f64()),
+        60..3600 => format!("{minutes} min {} s", seconds % 60),
+        _ => format!("{} h {} min", minutes / 60, minutes % 60),
+    }
+}

@@ -1,0 +1,46 @@
+//! Where a node's messages about waits, grants and positions go.
+
+use std::fmt;
+use std::io::Write;
+
+use tracing::subscriber::NoSubscriber;
+
+/// What a message is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Subject {
+    Grant,
+    Keys,
+    Publications,
+    Reader,
+    Stations,
+}
+
+/// The default logs with `tracing`. In a program without a `tracing` subscriber, it writes warnings
+/// to standard error, so that a wait of minutes does not look like a hang.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Log(Option<fn(Subject, fmt::Arguments<'_>)>);
+
+impl Log {
+    /// Passes every message to `sink` instead.
+    pub fn to(sink: fn(Subject, fmt::Arguments<'_>)) -> Self {
+        Self(Some(sink))
+    }
+
+    pub(super) fn info(self, subject: Subject, text: fmt::Arguments<'_>) {
+        match self.0 {
+            Some(sink) => sink(subject, text),
+            None => tracing::info!(target: "tidings", "{text}"),
+        }
+    }
+
+    pub(super) fn warn(self, subject: Subject, text: fmt::Arguments<'_>) {
+        match self.0 {
+            Some(sink) => sink(subject, text),
+            None if tracing::dispatcher::get_default(|to| to.is::<NoSubscriber>()) => {
+                writeln!(std::io::stderr(), "tidings: {text}").ok();
+            }
+            None => tracing::warn!(target: "tidings", "{text}"),
+        }
+    }
+}

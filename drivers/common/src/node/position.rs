@@ -1,0 +1,108 @@
+//! Brings a reader's commits to its position file.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tidings::reader::Reader;
+
+use super::{Log, Subject};
+use crate::files::FileError;
+use crate::{CheckpointFile, CheckpointFileError, ClientRef, NodeError, StartError};
+
+/// Leaves the disk half a second, so that a commit is stored within one.
+const SAVE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Saves the last commit from a thread, and once more when it is dropped.
+#[derive(Debug)]
+pub(super) struct PositionSaver {
+    shared: Arc<Shared>,
+    /// Dropping the sender ends the thread.
+    thread: Option<(Sender<()>, JoinHandle<()>)>,
+    log: Log,
+}
+
+#[derive(Debug)]
+struct Shared {
+    file: Mutex<CheckpointFile>,
+    client: ClientRef,
+    reader: Reader,
+    /// Whether the last attempt to save has failed.
+    is_failing: AtomicBool,
+}
+
+impl PositionSaver {
+    /// Saves the position at once. Without that, a crash before the first commit would lose what
+    /// has arrived since the start.
+    pub(super) fn start(
+        file: CheckpointFile,
+        client: ClientRef,
+        reader: Reader,
+        log: Log,
+    ) -> Result<Self, NodeError> {
+        let shared = Arc::new(Shared {
+            file: Mutex::new(file),
+            client,
+            reader,
+            is_failing: AtomicBool::new(false),
+        });
+        shared.save()?;
+        let ((keep, stop), own) = (channel(), Arc::clone(&shared));
+        let thread = std::thread::Builder::new().name("tidings-commits".to_owned());
+        let spawned = thread.spawn(move || {
+            while stop.recv_timeout(SAVE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                // The next commit returns a failure.
+                own.save().ok();
+            }
+        });
+        let thread = spawned.map_err(|error| StartError::Io { kind: error.kind() })?;
+        Ok(Self {
+            shared,
+            thread: Some((keep, thread)),
+            log,
+        })
+    }
+
+    /// Fails while the file cannot be written.
+    #[inline]
+    pub(super) fn check(&self) -> Result<(), NodeError> {
+        match self.shared.is_failing.load(Ordering::Relaxed) {
+            true => self.shared.save(),
+            false => Ok(()),
+        }
+    }
+
+    /// Saves now, for a caller that cannot return a failure.
+    pub(super) fn save_or_log(&self) {
+        if let Err(error) = self.shared.save() {
+            self.log.warn(Subject::Reader, format_args!("{error}"));
+        }
+    }
+}
+
+impl Shared {
+    fn save(&self) -> Result<(), NodeError> {
+        // The lock comes first, so that an older position never replaces a newer one.
+        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let position = self.client.with(|client, _| self.reader.committed(client));
+        let saved = file.save(&position.or(Err(NodeError::NotResuming))?);
+        self.is_failing.store(saved.is_err(), Ordering::Relaxed);
+        saved.map_err(file_error)
+    }
+}
+
+impl Drop for PositionSaver {
+    fn drop(&mut self) {
+        if let Some((keep, thread)) = self.thread.take() {
+            drop(keep);
+            thread.join().ok();
+        }
+        self.save_or_log();
+    }
+}
+
+pub(super) fn file_error(error: CheckpointFileError) -> NodeError {
+    FileError::new(error.to_string()).into()
+}

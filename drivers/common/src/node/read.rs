@@ -1,0 +1,235 @@
+//! The options of `read`, and its wait for a station's acceptance.
+
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tidings::reader::{Acceptance, Reader};
+use tidings::{Sources, Start, Subscribe, WallMs};
+
+use super::position::{PositionSaver, file_error};
+use super::wait::{self, Wait};
+use super::{Driver, Reading};
+use crate::{CheckpointFile, Clock, NodeError, WaitError, log_subscription, timeouts};
+
+/// The start of a reader in the history of a kept realm. It converts from a [`Start`], from an age
+/// as a [`Duration`], and from a `SystemTime`.
+#[derive(Clone, Copy, Debug)]
+pub struct Since(Start);
+
+impl From<Start> for Since {
+    fn from(start: Start) -> Self {
+        Self(start)
+    }
+}
+
+impl From<Duration> for Since {
+    fn from(age: Duration) -> Self {
+        let now = Clock::start().now().wall;
+        Self(Start::Time(now.saturating_sub(millis(age))))
+    }
+}
+
+#[allow(clippy::disallowed_types, reason = "the application reads the clock")]
+impl From<std::time::SystemTime> for Since {
+    fn from(time: std::time::SystemTime) -> Self {
+        let since = time.duration_since(std::time::UNIX_EPOCH);
+        Self(Start::Time(WallMs::new(since.map_or(0, millis))))
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The options of a reader, from `Node::read`. On tokio, await it. On mio, call
+/// [`start`](Self::start).
+///
+/// Either returns the reader once a station has accepted it. An absent station is awaited for as
+/// long as the node resends, by default five minutes. A refusal is an error.
+#[derive(Debug)]
+#[must_use = "nothing is read before it is awaited or started"]
+pub struct Read<N> {
+    node: N,
+    request: Result<Subscribe, NodeError>,
+    file: Option<PathBuf>,
+    until_now: bool,
+}
+
+impl<N: Driver> Read<N> {
+    #[doc(hidden)]
+    pub fn new(node: &N, filter: &str, sources: Sources) -> Self {
+        let realm = node.context().realm_of(filter);
+        Self::with(
+            node,
+            realm.map(|realm| Subscribe::new(realm, filter, sources)),
+        )
+    }
+
+    #[doc(hidden)]
+    pub fn with(node: &N, request: Result<Subscribe, NodeError>) -> Self {
+        Self {
+            node: node.clone(),
+            request: request.map(Subscribe::reading),
+            file: None,
+            until_now: false,
+        }
+    }
+
+    /// Begins in the history of a kept realm: at [`Start::Oldest`], at a time, or some time ago. A
+    /// stored position wins over this.
+    pub fn since(mut self, since: impl Into<Since>) -> Self {
+        self.request = self.request.map(|request| request.history(since.into().0));
+        self
+    }
+
+    /// Begins with the newest fact of each topic of a kept realm. A stored position wins over this.
+    pub fn last(self) -> Self {
+        self.since(Start::Last)
+    }
+
+    /// Ends the reader when it has had what the stations held at its start.
+    pub fn until_now(mut self) -> Self {
+        self.until_now = true;
+        self
+    }
+
+    /// Continues from the position in this file, and saves commits there. The first run creates it.
+    ///
+    /// `tidings sub --resume` uses the same format. The file belongs to one filter, and is locked
+    /// while the reader lives.
+    pub fn resume(mut self, file: impl Into<PathBuf>) -> Self {
+        self.file = Some(file.into());
+        self
+    }
+
+    /// Continues from what the reader's `position` has returned in an earlier run. Pass `None` in
+    /// the first run.
+    pub fn resume_from(mut self, position: Option<&[u8]>) -> Self {
+        self.request = self.request.and_then(|request| match position {
+            Some(bytes) => request.resume_from(bytes).map_err(NodeError::BadPosition),
+            None => Ok(request.committing()),
+        });
+        self
+    }
+
+    /// Subscribes without waiting.
+    ///
+    /// # Errors
+    /// The request or the position file cannot be used.
+    #[doc(hidden)]
+    pub fn subscribe(self) -> Result<Starting<N>, NodeError> {
+        let (node, mut request) = (self.node, self.request?);
+        let (realm, filter, sources) = request.parts();
+        let (filter, context) = (filter.to_owned(), node.context());
+        let has_realm_key = node
+            .poll_client(|client, _| client.realm_key(realm))
+            .is_some();
+        if matches!(sources, Sources::Members | Sources::Org(_))
+            && !(has_realm_key || context.knows_members)
+        {
+            return Err(NodeError::UnknownMembers);
+        }
+        let file = self
+            .file
+            .map(|file| CheckpointFile::open(file, realm, &filter));
+        let file = file.transpose().map_err(file_error)?;
+        if let Some(file) = &file {
+            request = file.resume(request).map_err(file_error)?;
+        }
+        log_subscription(&request);
+        let id = node.with_client(|client, now| client.subscribe(now, request))?;
+        let reading = Reading {
+            rules: Reader::new(id, self.until_now),
+            saver: None,
+            client: node.detached(),
+            filter,
+            log: context.log,
+        };
+        Ok(Starting {
+            node,
+            reading,
+            file,
+        })
+    }
+}
+
+/// A reader that no station may have accepted yet. The driver wraps it at once, so that dropping it
+/// unsubscribes.
+#[derive(Debug)]
+pub struct Starting<N> {
+    pub node: N,
+    pub reading: Reading,
+    pub file: Option<CheckpointFile>,
+}
+
+impl Reading {
+    /// The step that waits for a station's acceptance, and then starts to save positions in `file`.
+    pub fn accepted(
+        &mut self,
+        node: &impl Driver,
+        mut file: Option<CheckpointFile>,
+    ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        let (mut wait, limit) = (Wait::default(), wait::patience(node));
+        move || {
+            let error = match node.poll_client(|client, _| self.rules.acceptance(client)) {
+                Acceptance::Accepted => return Some(self.save_in(file.take())),
+                Acceptance::RefusedByAll(reason) => NodeError::StationRefused(reason),
+                // A station that is down must not hide another's refusal for minutes.
+                Acceptance::RefusedBySome(reason) if wait.elapsed() >= timeouts::STATION => {
+                    NodeError::StationRefused(reason)
+                }
+                _ if node.is_closed() => NodeError::Wait(WaitError::Ended),
+                _ if wait.is_over(limit, || wait::log_stations(node, limit)) => {
+                    let (reached, wanted) = (0, 1);
+                    let silent = NodeError::Wait(WaitError::TimedOut { reached, wanted });
+                    wait::unreachable(node).unwrap_or(silent)
+                }
+                _ => return None,
+            };
+            Some(Err(error))
+        }
+    }
+
+    fn save_in(&mut self, file: Option<CheckpointFile>) -> Result<(), NodeError> {
+        let start = |file| PositionSaver::start(file, self.client.clone(), self.rules, self.log);
+        self.saver = file.map(start).transpose()?;
+        Ok(())
+    }
+}
+
+/// A node whose readers are awaited.
+pub trait AsyncNode: Driver {
+    type Reader;
+
+    fn start_reader(
+        read: Read<Self>,
+    ) -> impl Future<Output = Result<Self::Reader, NodeError>> + Send;
+}
+
+impl<N: AsyncNode> IntoFuture for Read<N> {
+    type Output = Result<N::Reader, NodeError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(N::start_reader(self))
+    }
+}
+
+/// A node whose calls block.
+pub trait BlockingNode: Driver {
+    type Reader;
+
+    fn start_reader(read: Read<Self>) -> Result<Self::Reader, NodeError>;
+}
+
+impl<N: BlockingNode> Read<N> {
+    /// Starts the reader, and blocks until a station has accepted it.
+    ///
+    /// # Errors
+    /// The filter, the sources or the position cannot be used. The stations refuse the reader, or
+    /// none has answered in time.
+    pub fn start(self) -> Result<N::Reader, NodeError> {
+        N::start_reader(self)
+    }
+}

@@ -1,0 +1,94 @@
+//! The state of a driver's `Reader`.
+
+use std::task::Poll;
+
+use tidings::reader::{ReadError, Reader};
+use tidings::{Client, Delivery, Item, Notice, SubscriptionId};
+
+use super::position::PositionSaver;
+use super::{Driver, Log, Subject};
+use crate::{ClientRef, NodeError, WaitError};
+
+/// A reader's rules and its position file. Drop it before its subscription.
+#[derive(Debug)]
+pub struct Reading {
+    pub(super) rules: Reader,
+    pub(super) saver: Option<PositionSaver>,
+    pub(super) client: ClientRef,
+    pub(super) filter: String,
+    pub(super) log: Log,
+}
+
+impl Reading {
+    pub fn id(&self) -> SubscriptionId {
+        self.rules.id()
+    }
+
+    /// Takes the next item or the end, under the driver's lock. Returns `None` if it must wait.
+    #[inline]
+    pub fn poll(&mut self, client: &mut Client) -> Option<Result<Option<Item>, NodeError>> {
+        match self.rules.poll(client) {
+            Poll::Ready(next) => Some(next.map_err(node_error)),
+            Poll::Pending => None,
+        }
+    }
+
+    /// Returns a fact, or `None` for a harmless notice. Call it outside the driver's lock.
+    ///
+    /// # Errors
+    /// The item reports a possible loss, a refusal or a long delay.
+    #[inline]
+    pub fn fact(&self, item: Item) -> Result<Option<Delivery>, NodeError> {
+        match item {
+            Item::Fact(fact) => Ok(Some(fact)),
+            Item::Notice(notice) => self.check(notice).map(|()| None),
+            _ => Ok(None),
+        }
+    }
+
+    #[cold]
+    fn check(&self, notice: Box<Notice>) -> Result<(), NodeError> {
+        use Notice::{Delayed, Interrupted, TwoCounters, Warning};
+        if let Delayed { .. } | Interrupted { .. } | TwoCounters { .. } | Warning { .. } = *notice {
+            let text = format_args!("reading {:?}: {notice}", self.filter);
+            self.log.warn(Subject::Reader, text);
+        }
+        let checked = self
+            .client
+            .with(|client, _| self.rules.check(client, notice));
+        // The program may exit on this error, and must not meet it again at its next start.
+        if let (Err(ReadError::Loss(_)), Some(saver)) = (&checked, &self.saver) {
+            saver.save_or_log();
+        }
+        checked.map_err(node_error)
+    }
+
+    /// Commits everything that was read.
+    ///
+    /// # Errors
+    /// The reader does not resume, or its file cannot be written.
+    #[inline]
+    pub fn commit(&self, node: &impl Driver) -> Result<(), NodeError> {
+        let committed = node.lock_client(|client| self.rules.commit(client));
+        committed.or(Err(NodeError::NotResuming))?;
+        self.saver.as_ref().map_or(Ok(()), PositionSaver::check)
+    }
+
+    /// Commits everything that was read, and returns the position.
+    ///
+    /// # Errors
+    /// The reader does not resume.
+    pub fn position(&self, node: &impl Driver) -> Result<Vec<u8>, NodeError> {
+        let position = node.poll_client(|client, _| client.checkpoint(self.id()));
+        position.or(Err(NodeError::NotResuming))
+    }
+}
+
+fn node_error(error: ReadError) -> NodeError {
+    match error {
+        ReadError::Closed => NodeError::Wait(WaitError::Ended),
+        ReadError::Delayed(reason) => NodeError::Delayed(reason),
+        ReadError::Loss(notice) => NodeError::PossibleLoss(notice),
+        ReadError::Refused(reason) => NodeError::StationRefused(reason),
+    }
+}

@@ -1,0 +1,163 @@
+//! The steps of `send`, `submit` and `flush`.
+
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+
+use serde::Serialize;
+use tidings::code::UnopenedReason;
+use tidings::{GroupId, Publish, Refusal, Refused};
+
+use super::wait::{self, Wait};
+use super::{Driver, Subject};
+use crate::files::FileError;
+use crate::formats::times;
+use crate::{NodeError, requests, timeouts};
+
+/// A publication in the realm of its topic.
+///
+/// # Errors
+/// [`NodeError::NoRealm`] or [`NodeError::Payload`].
+pub fn publication<T: Serialize + ?Sized>(
+    node: &impl Driver,
+    topic: &str,
+    value: &T,
+) -> Result<Publish, NodeError> {
+    Publish::new(node.context().realm_of(topic)?, topic, value).map_err(NodeError::Payload)
+}
+
+/// The step that waits for room and keys, and then returns the handle to the outcome.
+pub fn enqueue<N: Driver>(
+    node: &N,
+    request: Publish,
+) -> impl FnMut() -> Option<Result<N::Pending, NodeError>> {
+    offer(node, request, |request| node.try_publish(request))
+}
+
+/// Like [`enqueue`], but the outcome is left to [`flush`].
+pub fn submit(
+    node: &impl Driver,
+    request: Publish,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    offer(node, request.submitted(), |request| {
+        let failed =
+            requests::publish_with_epochs(node, node.epochs(), request, |request, kept| {
+                node.poll_client(|client, now| {
+                    requests::publish(client, now, request, kept).map(|_| client.submissions().1)
+                })
+            })?;
+        // A program that submits without end may not flush for a long time.
+        let context = node.context();
+        if let Some(failed) = failed.filter(|_| !context.has_warned.swap(true, Ordering::Relaxed)) {
+            let text = format_args!("the next flush will fail: {failed}");
+            context.log.warn(Subject::Publications, text);
+        }
+        Ok(())
+    })
+}
+
+/// Repeats `attempt` while its refusal may pass.
+fn offer<T>(
+    node: &impl Driver,
+    request: Publish,
+    attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
+) -> impl FnMut() -> Option<Result<T, NodeError>> {
+    let mut request = Some(request.covering_group());
+    let (mut for_room, mut for_keys, mut limit) = (Wait::default(), KeyWait::default(), None);
+    move || {
+        let refused = match attempt(request.take()?) {
+            Ok(taken) => return Some(Ok(taken)),
+            Err(refused) => refused,
+        };
+        request = Some(refused.request);
+        let limit = *limit.get_or_insert_with(|| wait::patience(node));
+        let error = match refused.reason {
+            Refusal::Group { group, reason } => for_keys.check(node, group, Some(reason), limit),
+            Refusal::GroupPending { group } => for_keys.check(node, group, None, limit),
+            reason @ Refusal::EpochNotKept { .. } => Some(epoch_error(node, reason)),
+            reason if reason.is_passing() && !node.is_closed() => {
+                // Resent publications can fill the window for their whole duration.
+                let limit = limit + timeouts::PUBLISH;
+                let is_over = for_room.is_over(limit, || wait::log_stations(node, limit));
+                is_over.then(|| wait::unreachable(node).unwrap_or(NodeError::Refused(reason)))
+            }
+            reason => Some(NodeError::Refused(reason)),
+        };
+        error.map(Err)
+    }
+}
+
+/// Finds out why the epoch file cannot be used.
+fn epoch_error(node: &impl Driver, refusal: Refusal) -> NodeError {
+    let cause = node.epochs().and_then(|epochs| {
+        let unwritable = || epochs.check().map_err(|error| epochs.describe(error));
+        epochs.claim_late(node).and_then(|()| unwritable()).err()
+    });
+    cause.map_or(NodeError::Refused(refusal), |cause| {
+        FileError::new(cause).into()
+    })
+}
+
+/// The step that waits for the first keys of a group, which also bring its seal policy.
+pub fn keys(
+    node: &impl Driver,
+    group: GroupId,
+    limit: Duration,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let mut wait = KeyWait::default();
+    move || match node.poll_client(|client, _| client.group(group)) {
+        Some(status) if status.policy.is_none() => {
+            wait.check(node, group, status.failed, limit).map(Err)
+        }
+        _ => Some(Ok(())),
+    }
+}
+
+#[derive(Debug, Default)]
+struct KeyWait {
+    wait: Wait,
+    failed: Option<UnopenedReason>,
+}
+
+impl KeyWait {
+    /// Returns an error if the time is up, or if the last request `failed` for a lasting reason.
+    fn check(
+        &mut self,
+        node: &impl Driver,
+        group: GroupId,
+        failed: Option<UnopenedReason>,
+        limit: Duration,
+    ) -> Option<NodeError> {
+        let context = node.context();
+        if context.lacks_keys {
+            let text = "cannot seal: node.group has no keys. add node.grant or node.keys";
+            return Some(FileError::new(text).into());
+        }
+        self.failed = failed.or(self.failed);
+        let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
+        let refusal = Refusal::Group { group, reason };
+        let log = || {
+            let limit = times::duration(limit);
+            let text = format_args!("waiting up to {limit} for the group's keys ({reason})");
+            context.log.warn(Subject::Keys, text);
+        };
+        let is_over = !refusal.is_passing() || node.is_closed() || self.wait.is_over(limit, log);
+        is_over.then_some(NodeError::Refused(refusal))
+    }
+}
+
+/// The step that waits for the outcomes of everything submitted so far. Each has its own deadline.
+pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let (count, _) = node.poll_client(|client, _| client.submissions());
+    let mut wait = Wait::default();
+    move || {
+        let Poll::Ready(result) = node.poll_client(|client, _| client.poll_flush(count)) else {
+            wait.is_over(Duration::MAX, || wait::log_unanswered(node));
+            return node
+                .is_closed()
+                .then_some(Err(NodeError::Refused(Refusal::Closed)));
+        };
+        node.context().has_warned.store(false, Ordering::Relaxed);
+        Some(result.map_err(NodeError::NotAccepted))
+    }
+}

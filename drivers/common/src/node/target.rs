@@ -1,0 +1,143 @@
+//! What `open` takes, and its wait for the first link.
+
+use std::path::{Path, PathBuf};
+
+use tidings::LinkError;
+use tidings_tls::TlsFault;
+
+use super::wait::{self, Wait};
+use super::{Driver, join_with_grants};
+use crate::files::NodeConfig;
+use crate::node_error::link_failure;
+use crate::{NodeError, NodeSettings, StationAddress, WaitError};
+
+/// What `Node::open` opens. It converts from these values:
+///
+/// | Value | The node has |
+/// |---|---|
+/// | The path of a `node.toml` | the file's key, stations, group and limits |
+/// | A station's address, such as `tcp://127.0.0.1:7400` | a fresh key, and that station |
+/// | A [`NodeConfig`] | what it says, as for a file |
+/// | [`NodeSettings`] | those settings. It resends for five minutes unless they set a time. |
+///
+/// A text is an address if it contains `://`, and otherwise a path.
+#[derive(Debug)]
+pub struct Target(Kind);
+
+#[derive(Debug)]
+enum Kind {
+    Address(String),
+    Config(Box<NodeConfig>),
+    File(PathBuf),
+    Settings(Box<NodeSettings>),
+}
+
+impl Target {
+    /// Reads the target's files.
+    ///
+    /// # Errors
+    /// A file or an address cannot be used.
+    #[doc(hidden)]
+    pub fn settings(self) -> Result<NodeSettings, NodeError> {
+        let settings = match self.0 {
+            Kind::Address(address) => {
+                StationAddress::parse(&address)?;
+                let mut config = NodeConfig::default();
+                config.stations.push(address);
+                config.for_open()?
+            }
+            Kind::Config(config) => config.for_open()?,
+            Kind::File(file) => NodeConfig::load(file)?.for_open()?,
+            Kind::Settings(settings) => *settings,
+        };
+        Ok(settings.configure(|config| config.resend_by_default(NodeConfig::RESEND_FOR)))
+    }
+}
+
+impl From<&str> for Target {
+    fn from(text: &str) -> Self {
+        match text.contains("://") {
+            true => Self(Kind::Address(text.to_owned())),
+            false => Path::new(text).into(),
+        }
+    }
+}
+
+impl From<String> for Target {
+    fn from(text: String) -> Self {
+        text.as_str().into()
+    }
+}
+
+impl From<&String> for Target {
+    fn from(text: &String) -> Self {
+        text.as_str().into()
+    }
+}
+
+impl From<&Path> for Target {
+    fn from(file: &Path) -> Self {
+        file.to_owned().into()
+    }
+}
+
+impl From<&PathBuf> for Target {
+    fn from(file: &PathBuf) -> Self {
+        file.clone().into()
+    }
+}
+
+impl From<PathBuf> for Target {
+    fn from(file: PathBuf) -> Self {
+        Self(Kind::File(file))
+    }
+}
+
+impl From<NodeConfig> for Target {
+    fn from(config: NodeConfig) -> Self {
+        Self(Kind::Config(Box::new(config)))
+    }
+}
+
+impl From<NodeSettings> for Target {
+    fn from(settings: NodeSettings) -> Self {
+        Self(Kind::Settings(Box::new(settings)))
+    }
+}
+
+/// Joins the configured group, and returns the step that waits for the first link.
+///
+/// # Errors
+/// The grant file cannot be used.
+pub fn connect(
+    node: &impl Driver,
+) -> Result<impl FnMut() -> Option<Result<(), NodeError>>, NodeError> {
+    if let Some((group, file)) = node.context().grant.clone() {
+        join_with_grants(node, group, file)?;
+    }
+    let (mut wait, limit) = (Wait::default(), wait::patience(node));
+    Ok(move || {
+        let Some(error) = wait::unreachable(node) else {
+            return Some(Ok(()));
+        };
+        if node.is_closed() {
+            return Some(Err(NodeError::Wait(WaitError::Ended)));
+        }
+        let is_over = wait.is_over(limit, || wait::log_stations(node, limit));
+        (is_over || has_wrong_addresses(node)).then_some(Err(error))
+    })
+}
+
+/// Whether every station has answered in a way that no later attempt changes.
+fn has_wrong_addresses(node: &impl Driver) -> bool {
+    let links = node.poll_client(|client, _| client.status().links);
+    let lasting = [
+        LinkError::OwnLink.text(),
+        LinkError::WrongStation.text(),
+        TlsFault::NotTls.text(),
+        TlsFault::WrongStation.text(),
+    ];
+    let mut failures = links.iter().map(link_failure);
+    failures.all(|failure| failure.is_some_and(|code| lasting.contains(&code)))
+        || links.len() == 1 && node.tls_faults().of(TlsFault::TlsRequired) > 0
+}

@@ -1,0 +1,61 @@
+//! The clock of a step that waits.
+
+use std::time::{Duration, Instant};
+
+use tidings::reader::PATIENCE;
+
+use super::{Driver, Subject};
+use crate::formats::times;
+use crate::{NodeError, links_up};
+
+/// A wait is logged after this time.
+pub const LASTING: Duration = Duration::from_secs(1);
+
+/// Starts at the first attempt that fails.
+#[derive(Debug, Default)]
+pub(super) struct Wait {
+    began: Option<Instant>,
+    is_logged: bool,
+}
+
+impl Wait {
+    pub(super) fn elapsed(&mut self) -> Duration {
+        self.began.get_or_insert_with(Instant::now).elapsed()
+    }
+
+    /// Returns whether `limit` has passed. Otherwise it calls `log` once, when the wait is lasting.
+    pub(super) fn is_over(&mut self, limit: Duration, log: impl FnOnce()) -> bool {
+        let waited = self.elapsed();
+        if (LASTING..limit).contains(&waited) && !std::mem::replace(&mut self.is_logged, true) {
+            log();
+        }
+        waited >= limit
+    }
+}
+
+/// How long a node waits for a station or for keys: as long as it resends.
+pub(super) fn patience(node: &impl Driver) -> Duration {
+    let resends_for = node.poll_client(|client, _| client.resends_for());
+    resends_for.unwrap_or(PATIENCE)
+}
+
+/// Explains why the node has no link. Returns `None` if it has one.
+pub(super) fn unreachable(node: &impl Driver) -> Option<NodeError> {
+    let status = node.poll_client(|client, _| (links_up(client) == 0).then(|| client.status()))?;
+    Some(NodeError::unreachable(&status, node.tls_faults()))
+}
+
+/// Logs that a call has waited for the stations for [`LASTING`].
+pub fn log_unanswered(node: &impl Driver) {
+    log_stations(node, patience(node));
+}
+
+pub(super) fn log_stations(node: &impl Driver, limit: Duration) {
+    let cause = unreachable(node).map(|error| error.to_string());
+    let cause = cause.as_deref().unwrap_or("it is slow to answer");
+    let text = format_args!(
+        "waiting up to {} for a station ({cause})",
+        times::duration(limit)
+    );
+    node.context().log.warn(Subject::Stations, text);
+}

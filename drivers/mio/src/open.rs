@@ -1,0 +1,178 @@
+//! Opening a node, and sending. `tidings_common::node` has the steps, and this file blocks on them.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use serde::Serialize;
+use tidings::{Accepted, Client, Now, Publish, Refused};
+use tidings_common::node::{self as steps, Context, Driver, FINISH, LASTING, TICK};
+use tidings_common::{ClientRef, EpochFile};
+use tidings_tls::TlsFaults;
+
+use crate::thread::State;
+use crate::{Node, NodeError, Pending, Target};
+
+impl Node {
+    /// Opens a node from a `node.toml`, a station's address or settings, and waits for its first
+    /// link. See [`Target`].
+    ///
+    /// The node resends each publication for five minutes, and waits as long for an absent station.
+    /// It joins the file's group, and loads a renewed grant. It writes its epoch file only when it
+    /// publishes.
+    ///
+    /// A wait of more than a second is logged with `tracing`, or on standard error if the program
+    /// has no `tracing` subscriber.
+    ///
+    /// # Errors
+    /// A file or the address cannot be used, or no station has answered in time.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f() -> Result<(), NodeError> {
+    /// let member = Node::open("alice/node.toml")?;
+    /// let anybody = Node::open("tcp://127.0.0.1:7400")?;
+    /// # Ok(()) }
+    /// ```
+    pub fn open(target: impl Into<Target>) -> Result<Self, NodeError> {
+        let node = Self::start(target.into().settings()?)?;
+        node.until(steps::connect(&node)?)?;
+        Ok(node)
+    }
+
+    /// Publishes a value, and waits until a station has accepted it.
+    ///
+    /// The topic's first segment names the realm. If a joined group covers the topic, the payload
+    /// is sealed. The call waits out an absent station or distributor.
+    ///
+    /// # Errors
+    /// [`NodeError::NotAccepted`] if a station has refused the publication, or none has answered in
+    /// time. After any other error, nothing was sent.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), NodeError> {
+    /// node.send("demo/temperature", &21.5)?;
+    /// # Ok(()) }
+    /// ```
+    pub fn send<T: Serialize + ?Sized>(
+        &self,
+        topic: &str,
+        value: &T,
+    ) -> Result<Accepted, NodeError> {
+        let pending = self.enqueue(steps::publication(self, topic, value)?)?;
+        let outcome = pending.wait_for(LASTING).unwrap_or_else(|| {
+            steps::log_unanswered(self);
+            pending.wait()
+        });
+        Ok(outcome.accepted()?)
+    }
+
+    /// Like [`send`](Self::send), but waits only for room, so that publications share signatures
+    /// and frames. Call [`flush`](Self::flush) or [`finish`](Self::finish) for the outcomes.
+    ///
+    /// # Errors
+    /// This publication was not sent. The outcomes of earlier ones are never returned here.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), NodeError> {
+    /// for number in 0..1000 {
+    ///     node.submit("demo/numbers", &number)?;
+    /// }
+    /// node.flush()?;
+    /// # Ok(()) }
+    /// ```
+    pub fn submit<T: Serialize + ?Sized>(&self, topic: &str, value: &T) -> Result<(), NodeError> {
+        self.until(steps::submit(self, steps::publication(self, topic, value)?))
+    }
+
+    /// Like [`submit`](Self::submit), for a request with its own realm, time to live or route. The
+    /// caller gets the outcome, and [`flush`](Self::flush) does not count it.
+    ///
+    /// # Errors
+    /// The publication was not sent.
+    pub fn enqueue(&self, request: Publish) -> Result<Pending, NodeError> {
+        self.until(steps::enqueue(self, request))
+    }
+
+    /// Waits for the outcome of everything that was submitted so far.
+    ///
+    /// # Errors
+    /// [`NodeError::NotAccepted`] counts the refused and the unanswered publications. Each is
+    /// reported once, to the first flush of any clone of this node.
+    pub fn flush(&self) -> Result<(), NodeError> {
+        self.until(steps::flush(self))
+    }
+
+    /// Flushes for up to a minute, and closes the node.
+    ///
+    /// # Errors
+    /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
+    pub fn finish(&self) -> Result<(), NodeError> {
+        let (began, mut flush) = (Instant::now(), steps::flush(self));
+        let flushed =
+            self.until(|| flush().or_else(|| (began.elapsed() >= FINISH).then_some(Ok(()))));
+        self.close();
+        flushed.and(self.flush())
+    }
+
+    /// Repeats a step until it has a result.
+    pub(crate) fn until<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+        let (shared, mut turns) = (self.shared(), None);
+        loop {
+            if let Some(done) = step() {
+                return done;
+            }
+            // The first round only reads the count, so that no turn after an attempt is missed.
+            let has_turned = |state: &mut State<Client>| {
+                (turns.replace(state.turns) != Some(state.turns)).then_some(())
+            };
+            shared.wait(&shared.changed, TICK, has_turned);
+        }
+    }
+}
+
+impl Driver for Node {
+    type Pending = Pending;
+
+    fn context(&self) -> &Context {
+        &self.0.context
+    }
+
+    fn epochs(&self) -> Option<&EpochFile> {
+        self.0.epochs.as_ref()
+    }
+
+    #[inline]
+    fn poll_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.shared()
+            .poll(|state, now| state.client(|client| call(client, now)))
+    }
+
+    #[inline]
+    fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R {
+        self.shared().lock().client(call)
+    }
+
+    fn detached(&self) -> ClientRef {
+        let shared = Arc::clone(&self.0.shared);
+        ClientRef::new(move |call| {
+            shared.poll(|state, now| state.client(|client| call(client, now)))
+        })
+    }
+
+    fn is_closed(&self) -> bool {
+        self.shared().lock().ended
+    }
+
+    fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
+        Self::try_publish(self, request)
+    }
+
+    fn tls_faults(&self) -> TlsFaults {
+        Self::tls_faults(self)
+    }
+}

@@ -1,0 +1,139 @@
+//! Reading facts. `tidings_common::node` has the rules, and this file blocks for the items.
+
+use std::time::Duration;
+
+use tidings::{Delivery, Item, Sources, Subscribe, SubscriptionStatus};
+use tidings_common::node::{BlockingNode, Driver, Reading};
+
+use crate::{Node, NodeError, Read, Subscription, WaitError};
+
+impl Node {
+    /// Prepares a reader for the topics that match `filter`, from the publishers in `sources`. See
+    /// [`Read`] for history and positions.
+    ///
+    /// The filter's first segment names the realm. Each sealed fact opens with the joined group
+    /// that covers its topic. A slow reader leaves its backlog at the station.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # fn f(node: Node) -> Result<(), NodeError> {
+    /// let orders = node.read("demo/acme/orders", Sources::Members);
+    /// let mut orders = orders.resume("positions").start()?;
+    /// while let Some(fact) = orders.next_fact()? {
+    ///     println!("{:?}", fact.decode::<String>());
+    ///     orders.commit()?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn read(&self, filter: &str, sources: Sources) -> Read<Self> {
+        Read::new(self, filter, sources)
+    }
+
+    /// Like [`read`](Self::read), for a request with its own realm, mode or queue.
+    pub fn read_with(&self, request: Subscribe) -> Read<Self> {
+        Read::with(self, Ok(request))
+    }
+}
+
+impl BlockingNode for Node {
+    type Reader = Reader;
+
+    fn start_reader(read: Read<Self>) -> Result<Reader, NodeError> {
+        let starting = read.subscribe()?;
+        let (node, file) = (starting.node, starting.file);
+        let mut reader = Reader {
+            subscription: Subscription::new(node.clone(), starting.reading.id()),
+            reading: starting.reading,
+            timeout: Duration::MAX,
+        };
+        node.until(reader.reading.accepted(&node, file))?;
+        Ok(reader)
+    }
+}
+
+/// The facts of a filter, from [`Node::read`]. Dropping it saves the last commit and unsubscribes.
+///
+/// A reader waits out an absent station, a late distributor and a failed membership lookup.
+#[derive(Debug)]
+pub struct Reader {
+    reading: Reading,
+    subscription: Subscription,
+    timeout: Duration,
+}
+
+impl Reader {
+    /// Returns the next fact, and passes over harmless notices. Returns `None` when the node has
+    /// closed, or after the history of [`until_now`](Read::until_now).
+    ///
+    /// # Errors
+    /// The program may read on after each of these:
+    ///
+    /// - [`NodeError::PossibleLoss`]. If all earlier facts are committed, the position passes a
+    ///   permanent loss, so that the next run does not report it again.
+    /// - [`NodeError::StationRefused`], if the stations have withdrawn the subscription.
+    /// - [`NodeError::Delayed`], after five minutes without a key or a lookup.
+    /// - [`NodeError::TimedOut`], after [`set_timeout`](Self::set_timeout).
+    pub fn next_fact(&mut self) -> Result<Option<Delivery>, NodeError> {
+        while let Some(item) = self.next()? {
+            if let Some(fact) = self.reading.fact(item)? {
+                return Ok(Some(fact));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`next_fact`](Self::next_fact), but returns every notice instead of judging it. See
+    /// [`Notice::is_loss`](tidings::Notice::is_loss).
+    ///
+    /// # Errors
+    /// The node was closed before the history of [`until_now`](Read::until_now) was complete,
+    /// or the timeout has expired.
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "a loss is an error, and no end"
+    )]
+    pub fn next(&mut self) -> Result<Option<Item>, NodeError> {
+        let (subscription, reading) = (&mut self.subscription, &mut self.reading);
+        let next = subscription.wait_for_queue(self.timeout, |queue, client| {
+            queue.count(reading.poll(client))
+        });
+        next.unwrap_or_else(|| match subscription.node.is_closed() {
+            true => Err(NodeError::Wait(WaitError::Ended)),
+            false => Err(NodeError::TimedOut),
+        })
+    }
+
+    /// Limits the wait for each item. By default, there is no limit.
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
+    /// Marks everything that was read as done, so that the next run continues after it.
+    ///
+    /// The call is cheap enough for every fact. The position reaches the file of
+    /// [`resume`](Read::resume) within a second, and when the reader is dropped. After a crash, the
+    /// next run repeats the facts since the last save.
+    ///
+    /// # Errors
+    /// The reader does not resume, or its file cannot be written.
+    pub fn commit(&self) -> Result<(), NodeError> {
+        self.reading.commit(&self.subscription.node)
+    }
+
+    /// Commits, and returns the position for [`resume_from`](Read::resume_from). A program that
+    /// stores it in one transaction with its own data handles each fact exactly once.
+    ///
+    /// The cost grows with the number of recent publishers and topics.
+    ///
+    /// # Errors
+    /// The reader does not resume.
+    pub fn position(&self) -> Result<Vec<u8>, NodeError> {
+        self.reading.position(&self.subscription.node)
+    }
+
+    /// The reader's carriers, counters and queue length.
+    pub fn status(&self) -> Option<SubscriptionStatus> {
+        self.subscription.status()
+    }
+}

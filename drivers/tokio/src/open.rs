@@ -1,0 +1,208 @@
+//! Opening a node, and sending. `tidings_common::node` has the steps, and this file awaits them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use tidings::{Accepted, Client, Group, GroupId, Now, Publish, Refused};
+use tidings_common::node::{self as steps, Context, Driver, FINISH, LASTING, TICK};
+use tidings_common::{ClientRef, EpochFile};
+use tidings_tls::TlsFaults;
+use tokio::time::timeout;
+
+use crate::engine::Lifecycle;
+use crate::{Node, NodeBuilder, NodeError, Pending, Target};
+
+impl Node {
+    /// Opens a node from a `node.toml`, a station's address or settings, and waits for its first
+    /// link. See [`Target`].
+    ///
+    /// The node resends each publication for five minutes, and waits as long for an absent station.
+    /// It joins the file's group, and loads a renewed grant. It writes its epoch file only when it
+    /// publishes.
+    ///
+    /// A wait of more than a second is logged with `tracing`, or on standard error if the program
+    /// has no `tracing` subscriber.
+    ///
+    /// # Errors
+    /// A file or the address cannot be used, or no station has answered in time.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f() -> Result<(), NodeError> {
+    /// let member = Node::open("alice/node.toml").await?;
+    /// let anybody = Node::open("tcp://127.0.0.1:7400").await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn open(target: impl Into<Target>) -> Result<Self, NodeError> {
+        let node = NodeBuilder::from(target.into().settings()?).start()?;
+        node.until(steps::connect(&node)?).await?;
+        Ok(node)
+    }
+
+    /// Publishes a value, and waits until a station has accepted it.
+    ///
+    /// The topic's first segment names the realm. If a joined group covers the topic, the payload
+    /// is sealed. The call waits out an absent station or distributor. If it is cancelled, the
+    /// publication may still be sent.
+    ///
+    /// # Errors
+    /// [`NodeError::NotAccepted`] if a station has refused the publication, or none has answered in
+    /// time. After any other error, nothing was sent.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), NodeError> {
+    /// node.send("demo/temperature", &21.5).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn send<T: Serialize + ?Sized>(
+        &self,
+        topic: &str,
+        value: &T,
+    ) -> Result<Accepted, NodeError> {
+        let request = steps::publication(self, topic, value)?;
+        let mut pending = self.enqueue(request).await?;
+        if let Ok(outcome) = timeout(LASTING, &mut pending).await {
+            return Ok(outcome.accepted()?);
+        }
+        steps::log_unanswered(self);
+        Ok(pending.await.accepted()?)
+    }
+
+    /// Like [`send`](Self::send), but waits only for room, so that publications share signatures
+    /// and frames. Call [`flush`](Self::flush) or [`finish`](Self::finish) for the outcomes.
+    /// A cancelled call has sent nothing.
+    ///
+    /// # Errors
+    /// This publication was not sent. The outcomes of earlier ones are never returned here.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # async fn f(node: Node) -> Result<(), NodeError> {
+    /// for number in 0..1000 {
+    ///     node.submit("demo/numbers", &number).await?;
+    /// }
+    /// node.flush().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn submit<T: Serialize + ?Sized>(
+        &self,
+        topic: &str,
+        value: &T,
+    ) -> Result<(), NodeError> {
+        let request = steps::publication(self, topic, value)?;
+        self.in_turn(steps::submit(self, request)).await
+    }
+
+    /// Like [`submit`](Self::submit), for a request with its own realm, time to live or route. The
+    /// caller gets the outcome, and [`flush`](Self::flush) does not count it.
+    ///
+    /// # Errors
+    /// The publication was not sent.
+    pub async fn enqueue(&self, request: Publish) -> Result<Pending, NodeError> {
+        self.in_turn(steps::enqueue(self, request)).await
+    }
+
+    /// Waits for the outcome of everything that was submitted so far.
+    ///
+    /// # Errors
+    /// [`NodeError::NotAccepted`] counts the refused and the unanswered publications. Each is
+    /// reported once, to the first flush of any clone of this node.
+    pub async fn flush(&self) -> Result<(), NodeError> {
+        self.until(steps::flush(self)).await
+    }
+
+    /// Flushes for up to a minute, and closes the node.
+    ///
+    /// # Errors
+    /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
+    pub async fn finish(&self) -> Result<(), NodeError> {
+        let flushed = timeout(FINISH, self.flush()).await;
+        self.close().await;
+        flushed.unwrap_or(Ok(())).and(self.flush().await)
+    }
+
+    /// Joins a group as [`open`](Self::open) does, for the command.
+    ///
+    /// # Errors
+    /// The file has no valid grant for the node, or the node refuses the group.
+    #[doc(hidden)]
+    pub fn join_with_grants(&self, group: Group, file: PathBuf) -> Result<GroupId, NodeError> {
+        steps::join_with_grants(self, group, file)
+    }
+
+    /// Waits for the first keys of a group, for the command.
+    ///
+    /// # Errors
+    /// The distributor has refused the node, or has not answered in time.
+    #[doc(hidden)]
+    pub async fn first_keys(&self, group: GroupId, within: Duration) -> Result<(), NodeError> {
+        self.until(steps::keys(self, group, within)).await
+    }
+
+    /// Like `until`, for a publication. Other tasks get a turn first.
+    async fn in_turn<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+        tokio::task::consume_budget().await;
+        match step() {
+            Some(done) => done,
+            None => self.until(step).await,
+        }
+    }
+
+    /// Repeats a step until it has a result.
+    pub(crate) async fn until<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+        loop {
+            // This future sees every change after its creation.
+            let changed = self.engine().changed.notified();
+            if let Some(done) = step() {
+                return done;
+            }
+            timeout(TICK, changed).await.ok();
+        }
+    }
+}
+
+impl Driver for Node {
+    type Pending = Pending;
+
+    fn context(&self) -> &Context {
+        Self::context(self)
+    }
+
+    fn epochs(&self) -> Option<&EpochFile> {
+        Self::epochs(self)
+    }
+
+    #[inline]
+    fn poll_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        let engine = self.engine();
+        engine.read(|state| call(&mut state.host.client, engine.clock.now()))
+    }
+
+    #[inline]
+    fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R {
+        call(&mut self.engine().lock().host.client)
+    }
+
+    fn detached(&self) -> ClientRef {
+        let engine = Arc::clone(self.engine());
+        ClientRef::new(move |call| engine.with(|state, now| call(&mut state.host.client, now)))
+    }
+
+    fn is_closed(&self) -> bool {
+        self.engine().lock().lifecycle != Lifecycle::Running
+    }
+
+    fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
+        Self::try_publish(self, request)
+    }
+
+    fn tls_faults(&self) -> TlsFaults {
+        Self::tls_faults(self)
+    }
+}
