@@ -6,6 +6,7 @@ mod checkpoints;
 mod history;
 mod missing;
 mod output;
+mod patience;
 mod print;
 mod reader;
 mod template;

@@ -18,7 +18,7 @@ use crate::terminal::stderr::log;
 
 /// The default of `--wait` for the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The default of `--wait` for resending, and for a publisher that has lost all stations.
+/// The default of `--wait` for resending, and for a run that has lost all stations.
 const OUTAGE_TIMEOUT: Duration = NodeConfig::RESEND_FOR;
 /// How long to wait for the links to close after a signal.
 const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);

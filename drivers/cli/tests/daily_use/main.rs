@@ -20,4 +20,5 @@ mod rules;
 mod signals;
 mod site;
 mod streams;
+mod until_now;
 mod up;

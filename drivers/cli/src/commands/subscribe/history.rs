@@ -21,7 +21,8 @@ pub(crate) struct HistoryArgs {
     /// Begin with the newest fact of each topic of a kept realm
     #[arg(long, group = "origin", conflicts_with = "since")]
     last: bool,
-    /// Exit when the history has been printed; needs --since, --last or --resume
+    /// Exit when the history has been printed; needs --since, --last or --resume; fails if no
+    /// station serves it for the time of --wait
     #[arg(long, requires = "origin")]
     pub(super) until_now: bool,
 }

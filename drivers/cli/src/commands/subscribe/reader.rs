@@ -17,6 +17,7 @@ use super::audit::Audit;
 use super::checkpoints::Checkpoints;
 use super::history::Progress;
 use super::output::Output;
+use super::patience::{Patience, is_locked_out};
 use super::print::Printer;
 use crate::startup::node::{self, ready};
 use crate::terminal::exit::{Exit, Failure, output_failed};
@@ -58,6 +59,7 @@ pub(super) struct Reader<'a> {
     /// The stations that have refused the history.
     not_kept: BTreeSet<StationRef>,
     is_caught_up: bool,
+    patience: Patience,
     progress: Progress,
     logged: LoggedOnce,
     /// Prepared before the node closes, because closed links report no clock offset.
@@ -95,6 +97,7 @@ impl<'a> Reader<'a> {
             refused_by_station: false,
             not_kept: BTreeSet::new(),
             is_caught_up: false,
+            patience: Patience::default(),
             progress: Progress::new(args.history.is_given() || args.resume.is_some()),
             logged: LoggedOnce::default(),
             clock_advice: None,
@@ -126,10 +129,7 @@ impl<'a> Reader<'a> {
         }
         log(ledger);
         read.and(saved)?;
-        let locked_out = status.is_some_and(|status| {
-            use SubscribeRefusal::{NotAllowed, NotPermitted};
-            status.carriers == 0 && matches!(status.refused, Some(NotAllowed | NotPermitted))
-        });
+        let locked_out = status.as_ref().is_some_and(is_locked_out);
         let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
         Ok(match (lost || discarded, refused) {
             (true, _) => Exit::Lost,
@@ -155,6 +155,7 @@ impl<'a> Reader<'a> {
                     self.progress.show_if_due(self.audit.delivered);
                     self.checkpoint();
                     self.save_if_due()?;
+                    self.check_served()?;
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
                 item = self.subscription.next(), if may_read => {
@@ -221,6 +222,15 @@ impl<'a> Reader<'a> {
         let next = "start one with --data DIR --keep REALM, or omit --since and --last";
         let line = format!("cannot read the history: no station keeps realm {realm:?}. {next}");
         Err(Failure::new(Exit::Refused, line))
+    }
+
+    fn check_served(&mut self) -> Result<(), Failure> {
+        match self.subscription.status() {
+            Some(status) if self.args.history.until_now => {
+                self.patience.check(&status, &self.node, &self.args.node)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn handle(&mut self, item: Item) {

@@ -1,0 +1,69 @@
+//! Ends `sub --until-now` when no station has served it for the time of `--wait`.
+//!
+//! A run without that flag has no end to wait for, so it keeps asking.
+
+use tidings::SubscriptionStatus;
+use tidings::code::SubscribeRefusal;
+use tidings_tokio::Node;
+use tokio::time::Instant;
+
+use crate::settings::node_args::NodeArgs;
+use crate::startup::node;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
+
+/// Measures how long a subscription has had nothing to read and no station.
+#[derive(Debug, Default)]
+pub(super) struct Patience {
+    unserved_since: Option<Instant>,
+    was_served: bool,
+}
+
+impl Patience {
+    /// Fails once the wait is over.
+    pub(super) fn check(
+        &mut self,
+        status: &SubscriptionStatus,
+        node: &Node,
+        args: &NodeArgs,
+    ) -> Result<(), Failure> {
+        if status.carriers > 0 {
+            (self.unserved_since, self.was_served) = (None, true);
+            return Ok(());
+        }
+        let timeout = match args.wait {
+            None if !self.was_served && is_locked_out(status) => node::CONNECT_TIMEOUT,
+            _ => node::outage_timeout(args),
+        };
+        let since = self.unserved_since.get_or_insert_with(Instant::now);
+        if since.elapsed() < timeout || status.queued > 0 {
+            return Ok(());
+        }
+        let waited = format::duration(timeout);
+        let (exit, why, next) = match (node::is_connected(node), status.refused) {
+            (false, _) => (
+                Exit::NoStation,
+                format!("no station was connected for {waited}"),
+                "check the stations",
+            ),
+            (true, Some(reason)) => (
+                Exit::Refused,
+                format!(
+                    "the subscription was refused for {waited} ({})",
+                    reason.text()
+                ),
+                reason.explain().advice,
+            ),
+            // A station has not answered yet.
+            (true, None) => return Ok(()),
+        };
+        let line = format!("cannot read the history: {why}. {next}, or wait longer with --wait");
+        Err(Failure::new(exit, line))
+    }
+}
+
+/// Whether no station carries the subscription, and the last one refused it by its rules.
+pub(super) fn is_locked_out(status: &SubscriptionStatus) -> bool {
+    use SubscribeRefusal::{NotAllowed, NotPermitted};
+    status.carriers == 0 && matches!(status.refused, Some(NotAllowed | NotPermitted))
+}
