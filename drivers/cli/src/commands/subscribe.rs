@@ -4,6 +4,7 @@ pub(super) mod args;
 mod audit;
 mod checkpoints;
 mod history;
+mod journal;
 mod missing;
 mod output;
 mod patience;
@@ -23,6 +24,7 @@ use crate::terminal::stderr::log;
 use crate::values::realm;
 use args::SubArgs;
 use audit::Audit;
+use output::{Output, Prepared};
 use reader::Reader;
 
 /// Runs `tidings sub`.
@@ -52,6 +54,8 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .as_ref()
         .map(|path| CheckpointFile::open(path, realm, filter))
         .transpose()?;
+    // This precedes the log, which may go to the same file.
+    let output = Prepared::new(args.resume.as_deref(), !args.raw)?;
     let sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
     let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
     let node = node::start(&args.node, false, resolver)?;
@@ -82,9 +86,15 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     }
     keyfile::log_identity(node.id(), args.node.key.as_deref());
     log(summary);
-    Reader::new(&args, node, subscription, position_file)
-        .run()
-        .await
+    Reader::new(
+        &args,
+        node,
+        subscription,
+        position_file,
+        Output::start(output),
+    )
+    .run()
+    .await
 }
 
 /// Ends a run that a signal stopped before it could subscribe.

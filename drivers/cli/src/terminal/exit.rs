@@ -73,10 +73,14 @@ pub(crate) fn output_failed(error: &io::Error) -> Result<Exit, Failure> {
     if error.kind() == io::ErrorKind::BrokenPipe {
         Ok(Exit::Done)
     } else {
-        Err(Failure::usage(format!(
-            "cannot write to standard output: {error}. check where it is redirected"
-        )))
+        Err(write_failure(error))
     }
+}
+
+pub(crate) fn write_failure(error: &io::Error) -> Failure {
+    Failure::usage(format!(
+        "cannot write to standard output: {error}. check where it is redirected"
+    ))
 }
 
 /// Writes `text` to standard output.

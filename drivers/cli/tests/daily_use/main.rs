@@ -15,6 +15,7 @@ mod input;
 mod membership;
 mod mesh;
 mod monitoring;
+mod partial_lines;
 mod positions;
 mod rules;
 mod signals;

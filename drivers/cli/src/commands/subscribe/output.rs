@@ -4,14 +4,17 @@
 //! system, then *consumed*. The last two differ only for a pipe.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek, SeekFrom, Write};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 
 use tokio::sync::mpsc;
 
+use super::journal::Journal;
 use crate::terminal::blocking::Blocking;
+use crate::terminal::exit::{Failure, write_failure};
 
 /// The buffer size at which the caller should stop producing and flush.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -21,7 +24,7 @@ const ATOMIC_PIPE_WRITE: usize = 4096;
 /// The kind of object behind standard output.
 #[derive(Debug)]
 enum Target {
-    File(File),
+    File(Arc<File>),
     #[cfg(unix)]
     Pipe,
     Other,
@@ -36,10 +39,35 @@ impl Target {
             std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned()?;
         let file = File::from(handle);
         Ok(match file.metadata()?.file_type() {
-            kind if kind.is_file() => Self::File(file),
+            kind if kind.is_file() => Self::File(Arc::new(file)),
             #[cfg(unix)]
             kind if std::os::unix::fs::FileTypeExt::is_fifo(&kind) => Self::Pipe,
             _ => Self::Other,
+        })
+    }
+}
+
+/// Standard output before the run writes to it.
+#[derive(Debug)]
+pub(super) struct Prepared {
+    target: Target,
+    journal: Option<Journal>,
+    has_lines: bool,
+}
+
+impl Prepared {
+    /// Completes what the previous run with these `positions` has left unfinished. `has_lines`
+    /// says whether each fact ends with a line break.
+    pub(super) fn new(positions: Option<&Path>, has_lines: bool) -> Result<Self, Failure> {
+        let target = Target::detect().unwrap_or(Target::Other);
+        let journal = match (&target, positions) {
+            (Target::File(file), Some(positions)) => Journal::start(positions, file, has_lines),
+            _ => Ok(None),
+        };
+        Ok(Self {
+            target,
+            journal: journal.map_err(|error| write_failure(&error))?,
+            has_lines,
         })
     }
 }
@@ -57,16 +85,24 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub(crate) fn start() -> Self {
-        let target = Target::detect().unwrap_or(Target::Other);
+    pub(super) fn start(prepared: Prepared) -> Self {
+        let Prepared {
+            target,
+            journal,
+            has_lines,
+        } = prepared;
         let (sender, receiver) = mpsc::channel(1);
         let written = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&written);
-        let max_write = match target {
-            Target::File(_) => usize::MAX,
-            _ => ATOMIC_PIPE_WRITE,
+        let writer = match &target {
+            Target::File(file) => {
+                let file = Arc::clone(file);
+                std::thread::spawn(move || {
+                    write_file(receiver, &file, journal, has_lines, &counter)
+                })
+            }
+            _ => std::thread::spawn(move || write_stream(receiver, &counter)),
         };
-        let writer = std::thread::spawn(move || write_all(receiver, max_write, &counter));
         Self {
             buffer: Vec::new(),
             sender,
@@ -128,14 +164,10 @@ impl Output {
 
     /// Makes the written bytes durable, if the output is a file.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        let Target::File(file) = &self.target else {
-            return Ok(());
-        };
-        file.sync_data().or_else(|error| match error.kind() {
-            // Some file systems cannot sync.
-            io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
-            _ => Err(error),
-        })
+        match &self.target {
+            Target::File(file) => sync(file),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a write has failed or the reader has exited.
@@ -143,31 +175,96 @@ impl Output {
         self.sender.is_closed() || reader_has_exited()
     }
 
-    /// Returns the error of a failed write. Does not wait for a blocked write.
+    /// Returns the error of a failed write. Does not wait for a blocked pipe.
     pub(crate) fn close(self) -> io::Result<()> {
-        if !self.sender.is_closed() {
+        if !self.sender.is_closed() && !self.is_file() {
             return Ok(());
         }
+        drop(self.sender);
         self.writer
             .join()
             .unwrap_or_else(|_| Err(io::Error::other("the writer panicked")))
     }
 }
 
-/// Writes whole lines of up to `max_write` bytes at a time. A run that ends while the pipe is full
-/// then leaves no partial line in it, unless the line is longer than that.
-fn write_all(
+/// Appends each buffer to a file. If a write fails, the file keeps its whole lines.
+fn write_file(
     mut buffers: mpsc::Receiver<Vec<u8>>,
-    max_write: usize,
+    file: &File,
+    mut journal: Option<Journal>,
+    has_lines: bool,
     written: &AtomicU64,
 ) -> io::Result<()> {
+    while let Some(buffer) = buffers.blocking_recv() {
+        let start = file.metadata()?.len();
+        if let Some(journal) = &mut journal {
+            journal.begin(start, &buffer);
+        }
+        let mut rest = &buffer[..];
+        // Unlike `write_all`, this shows how much a failed write has taken.
+        if let Err(error) = write_from(file, &mut rest) {
+            let taken = &buffer[..buffer.len() - rest.len()];
+            if has_lines {
+                remove_partial_line(file, start, taken).ok();
+            }
+            return Err(error);
+        }
+        if let Some(journal) = &mut journal {
+            journal.end();
+        }
+        written.fetch_add(buffer.len() as u64, Ordering::Release);
+    }
+    Ok(())
+}
+
+/// Writes `rest`, and advances it past the bytes that were written.
+fn write_from(file: &File, rest: &mut &[u8]) -> io::Result<()> {
+    while !rest.is_empty() {
+        match Blocking(file).write(rest)? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            length => *rest = &rest[length..],
+        }
+    }
+    Ok(())
+}
+
+/// Removes the partial line at the end of `taken`, which this run has just written at `start`.
+/// Does nothing if another writer has changed the file's length in the meantime.
+fn remove_partial_line(mut file: &File, start: u64, taken: &[u8]) -> io::Result<()> {
+    let whole = whole_lines(taken).unwrap_or(0);
+    let end = start + taken.len() as u64;
+    if whole < taken.len() && file.stream_position()? == end && file.metadata()?.len() == end {
+        file.set_len(start + whole as u64)?;
+        file.seek(SeekFrom::End(0))?;
+    }
+    Ok(())
+}
+
+/// The length of `bytes` up to and including the last line break.
+fn whole_lines(bytes: &[u8]) -> Option<usize> {
+    bytes
+        .iter()
+        .rposition(|byte| *byte == b'\n')
+        .map(|at| at + 1)
+}
+
+pub(super) fn sync(file: &File) -> io::Result<()> {
+    file.sync_data().or_else(|error| match error.kind() {
+        // Some file systems cannot sync.
+        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
+}
+
+/// Writes whole lines of up to [`ATOMIC_PIPE_WRITE`] bytes at a time. A run that ends while the
+/// pipe is full then leaves no partial line in it, unless the line is longer than that.
+fn write_stream(mut buffers: mpsc::Receiver<Vec<u8>>, written: &AtomicU64) -> io::Result<()> {
     let mut out = Blocking(io::stdout().lock());
     while let Some(buffer) = buffers.blocking_recv() {
         let mut rest = &buffer[..];
         while !rest.is_empty() {
-            let window = &rest[..rest.len().min(max_write)];
-            let line_end = window.iter().rposition(|byte| *byte == b'\n');
-            let length = line_end.map_or(window.len(), |at| at + 1);
+            let window = &rest[..rest.len().min(ATOMIC_PIPE_WRITE)];
+            let length = whole_lines(window).unwrap_or(window.len());
             out.write_all(&rest[..length])?;
             out.flush()?;
             written.fetch_add(length as u64, Ordering::Release);

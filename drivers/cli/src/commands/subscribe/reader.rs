@@ -80,13 +80,14 @@ impl<'a> Reader<'a> {
         node: Node,
         subscription: Subscription,
         position_file: Option<CheckpointFile>,
+        output: Output,
     ) -> Self {
         Self {
             args,
             node,
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
-            output: Output::start(),
+            output,
             audit: Audit::default(),
             needs_start: position_file.is_some(),
             position_file,
