@@ -35,4 +35,6 @@ async fn write_records(handle: StationHandle, mut store: RecordStore) {
         store = returned;
         handle.with(|station, now| station.handle_records_written(now, stored));
     }
+    // Closing syncs the file. On a worker thread, that could stop the runtime's timers.
+    tokio::task::spawn_blocking(move || drop(store));
 }

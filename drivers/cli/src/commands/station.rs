@@ -20,7 +20,7 @@ use super::monitor::snapshot::{Observed, rejected_connections};
 use crate::files::keyfile;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::startup::backbone::Health;
-use crate::startup::node::counter;
+use crate::startup::node::{CLOSE_AFTER_SIGNAL, counter};
 use crate::startup::station::{NO_MESH_KEY, key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -138,13 +138,24 @@ impl RunningStation {
         }
         log("closing");
         let totals = totals(station);
-        station.drain().await;
+        drain(station).await;
         if self.records.is_some_and(|records| !records.is_writable()) {
             log(
                 "warning: some records are not on disk, so a revoked member may return. run tidings record renew after the next start",
             );
         }
         log(totals);
+    }
+}
+
+/// Drains the station. Its waits for subscribers and for the disk can add up to more than the
+/// shutdown's deadline, so an urgent shutdown ends them. Acknowledged entries are on disk already.
+async fn drain(station: &StationServer) {
+    tokio::select! {
+        () = station.drain() => {}
+        () = Shutdown::urgent() => {
+            tokio::time::timeout(CLOSE_AFTER_SIGNAL, station.close()).await.ok();
+        }
     }
 }
 

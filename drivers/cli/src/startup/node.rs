@@ -21,7 +21,7 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `--wait` for resending, and for a run that has lost all stations.
 const OUTAGE_TIMEOUT: Duration = NodeConfig::RESEND_FOR;
 /// How long to wait for the links to close after a signal.
-const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
+pub(crate) const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 
 pub(crate) const SYSTEM_TOPIC: &str =
     "topics that begin with _ belong to the system. choose another";

@@ -8,6 +8,7 @@ use std::time::Duration;
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::exit::Exit;
 use super::stderr;
@@ -17,11 +18,13 @@ const DEADLINE: Duration = Duration::from_secs(8);
 /// How long waits continue after a second signal. `timeout` sends each signal twice, so a second
 /// signal must leave time for a healthy station to answer.
 const GRACE_AFTER_REPEAT: Duration = Duration::from_millis(500);
-/// How long an urgent shutdown may take to save its position and log its ledger.
+/// How long an urgent shutdown may take to close its links and log its ledger.
 const URGENT_DEADLINE: Duration = Duration::from_millis(1500);
 
 static REQUESTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
 static URGENT: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
+/// Whether [`Shutdown::saving`] is running.
+static SAVING: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::Sender::new(false));
 /// Whether [`Hangups`] has taken over SIGHUP.
 #[cfg(unix)]
 static HANGUP_RELOADS: AtomicBool = AtomicBool::new(false);
@@ -41,10 +44,10 @@ impl Shutdown {
             let repeated = async {
                 signals.next().await;
                 tokio::time::sleep(GRACE_AFTER_REPEAT).await;
-                URGENT.send_replace(true);
-                tokio::time::sleep(URGENT_DEADLINE).await;
             };
-            tokio::time::timeout(DEADLINE, repeated).await.ok();
+            timeout(DEADLINE - URGENT_DEADLINE, repeated).await.ok();
+            URGENT.send_replace(true);
+            sleep_beyond_saves(&mut signals).await;
             stderr::log("shutdown did not finish in time. the output may be incomplete");
             stderr::flush(stderr::SHORT_WAIT);
             std::process::exit(Exit::Lost as i32);
@@ -64,7 +67,8 @@ impl Shutdown {
             .ok();
     }
 
-    /// Whether a second signal has ended all waits for stations and readers.
+    /// Whether a second signal or the approaching deadline has ended all waits for stations and
+    /// readers.
     pub(crate) fn is_urgent() -> bool {
         *URGENT.borrow()
     }
@@ -80,6 +84,34 @@ impl Shutdown {
             biased;
             () = Self::requested() => None,
             done = work => Some(done),
+        }
+    }
+
+    /// Runs `save`, which waits for the disk. The deadline does not interrupt it: the next run
+    /// would repeat facts, and the process could not end before the disk answers anyway.
+    pub(crate) fn saving<T>(save: impl FnOnce() -> T) -> T {
+        SAVING.send_replace(true);
+        let result = save();
+        SAVING.send_replace(false);
+        result
+    }
+}
+
+/// Sleeps until [`URGENT_DEADLINE`] has passed without a save. During a longer save, a further
+/// signal ends the sleep.
+async fn sleep_beyond_saves(signals: &mut Signals) {
+    let mut saving = SAVING.subscribe();
+    loop {
+        if timeout(URGENT_DEADLINE, saving.changed()).await.is_ok() {
+            continue;
+        }
+        if !*saving.borrow() {
+            return;
+        }
+        stderr::log("waiting for the disk to save the position. another signal gives up on it");
+        tokio::select! {
+            _ = saving.changed() => {}
+            () = signals.next() => return,
         }
     }
 }

@@ -20,6 +20,7 @@ mod positions;
 mod rules;
 mod signals;
 mod site;
+mod slow_shutdown;
 mod streams;
 mod until_now;
 mod up;

@@ -112,11 +112,12 @@ impl<'a> Reader<'a> {
         let status = self.subscription.status();
         let node = self.node.clone();
         self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
-        // Closing comes first: it makes the core report the losses that it was still counting.
-        let ((), saved) = tokio::join!(biased; node::close(&node), async {
-            self.take_remaining();
-            self.drain_output().await
-        });
+        // Closing makes the core report the losses that it was still counting. The wait for the
+        // node's links and threads comes after the position is saved.
+        ready(node.close());
+        self.take_remaining();
+        let saved = self.drain_output().await;
+        node::close(&node).await;
         self.audit_unsealed();
         // A reader that has exited wants no more output.
         let discarded = self.completed() < self.unrepeatable_until && !self.output.is_closed();
@@ -327,12 +328,12 @@ impl<'a> Reader<'a> {
         let Some(positions) = reached.filter(|_| reached != file.checkpoint()) else {
             return Ok(());
         };
-        if let Err(error) = self.output.sync() {
+        if let Err(error) = Shutdown::saving(|| self.output.sync()) {
             // A second sync can succeed although the data is gone, so nothing more is saved.
             self.position_file = None;
             return output_failed(&error).map(drop);
         }
-        file.save(positions)?;
+        Shutdown::saving(|| file.save(positions))?;
         self.next_save = Instant::now() + SAVE_INTERVAL;
         Ok(())
     }
@@ -378,7 +379,10 @@ impl<'a> Reader<'a> {
             if !self.output.is_empty() {
                 ready(self.output.flush());
             }
-            self.save_if_due()?;
+            // A file is complete in a moment, and each save waits for the disk three times.
+            if !self.output.is_file() {
+                self.save_if_due()?;
+            }
             sleep(DRAIN_TICK).await;
             if self.completed() > completed {
                 (completed, progressed) = (self.completed(), Instant::now());
