@@ -17,6 +17,7 @@ use super::audit::Audit;
 use super::checkpoints::Checkpoints;
 use super::history::Progress;
 use super::output::Output;
+use super::patience::{Patience, is_locked_out};
 use super::print::Printer;
 use crate::startup::node::{self, ready};
 use crate::terminal::exit::{Exit, Failure, output_failed};
@@ -58,6 +59,7 @@ pub(super) struct Reader<'a> {
     /// The stations that have refused the history.
     not_kept: BTreeSet<StationRef>,
     is_caught_up: bool,
+    patience: Patience,
     progress: Progress,
     logged: LoggedOnce,
     /// Prepared before the node closes, because closed links report no clock offset.
@@ -78,13 +80,14 @@ impl<'a> Reader<'a> {
         node: Node,
         subscription: Subscription,
         position_file: Option<CheckpointFile>,
+        output: Output,
     ) -> Self {
         Self {
             args,
             node,
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
-            output: Output::start(),
+            output,
             audit: Audit::default(),
             needs_start: position_file.is_some(),
             position_file,
@@ -95,6 +98,7 @@ impl<'a> Reader<'a> {
             refused_by_station: false,
             not_kept: BTreeSet::new(),
             is_caught_up: false,
+            patience: Patience::default(),
             progress: Progress::new(args.history.is_given() || args.resume.is_some()),
             logged: LoggedOnce::default(),
             clock_advice: None,
@@ -108,11 +112,12 @@ impl<'a> Reader<'a> {
         let status = self.subscription.status();
         let node = self.node.clone();
         self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
-        // Closing comes first: it makes the core report the losses that it was still counting.
-        let ((), saved) = tokio::join!(biased; node::close(&node), async {
-            self.take_remaining();
-            self.drain_output().await
-        });
+        // Closing makes the core report the losses that it was still counting. The wait for the
+        // node's links and threads comes after the position is saved.
+        ready(node.close());
+        self.take_remaining();
+        let saved = self.drain_output().await;
+        node::close(&node).await;
         self.audit_unsealed();
         // A reader that has exited wants no more output.
         let discarded = self.completed() < self.unrepeatable_until && !self.output.is_closed();
@@ -126,10 +131,7 @@ impl<'a> Reader<'a> {
         }
         log(ledger);
         read.and(saved)?;
-        let locked_out = status.is_some_and(|status| {
-            use SubscribeRefusal::{NotAllowed, NotPermitted};
-            status.carriers == 0 && matches!(status.refused, Some(NotAllowed | NotPermitted))
-        });
+        let locked_out = status.as_ref().is_some_and(is_locked_out);
         let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
         Ok(match (lost || discarded, refused) {
             (true, _) => Exit::Lost,
@@ -155,6 +157,7 @@ impl<'a> Reader<'a> {
                     self.progress.show_if_due(self.audit.delivered);
                     self.checkpoint();
                     self.save_if_due()?;
+                    self.check_served()?;
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
                 item = self.subscription.next(), if may_read => {
@@ -221,6 +224,15 @@ impl<'a> Reader<'a> {
         let next = "start one with --data DIR --keep REALM, or omit --since and --last";
         let line = format!("cannot read the history: no station keeps realm {realm:?}. {next}");
         Err(Failure::new(Exit::Refused, line))
+    }
+
+    fn check_served(&mut self) -> Result<(), Failure> {
+        match self.subscription.status() {
+            Some(status) if self.args.history.until_now => {
+                self.patience.check(&status, &self.node, &self.args.node)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn handle(&mut self, item: Item) {
@@ -316,12 +328,12 @@ impl<'a> Reader<'a> {
         let Some(positions) = reached.filter(|_| reached != file.checkpoint()) else {
             return Ok(());
         };
-        if let Err(error) = self.output.sync() {
+        if let Err(error) = Shutdown::saving(|| self.output.sync()) {
             // A second sync can succeed although the data is gone, so nothing more is saved.
             self.position_file = None;
             return output_failed(&error).map(drop);
         }
-        file.save(positions)?;
+        Shutdown::saving(|| file.save(positions))?;
         self.next_save = Instant::now() + SAVE_INTERVAL;
         Ok(())
     }
@@ -367,7 +379,10 @@ impl<'a> Reader<'a> {
             if !self.output.is_empty() {
                 ready(self.output.flush());
             }
-            self.save_if_due()?;
+            // A file is complete in a moment, and each save waits for the disk three times.
+            if !self.output.is_file() {
+                self.save_if_due()?;
+            }
             sleep(DRAIN_TICK).await;
             if self.completed() > completed {
                 (completed, progressed) = (self.completed(), Instant::now());
