@@ -1,6 +1,5 @@
 //! Parses and converts single values: durations, names, JSON and payloads.
 
-pub(crate) mod grant;
 pub(crate) mod json;
 pub(crate) mod parse;
 pub(crate) mod payload;

@@ -10,11 +10,11 @@ mod record;
 
 use std::time::Duration;
 
-use tidings::{GroupId, Publish, RealmId, Refusal, topic};
+use tidings::{Publish, RealmId, Refusal, topic};
+use tidings_tokio::NodeError;
 use tokio::time::Instant;
 
 use crate::files::keyfile;
-use crate::startup::sealing::KeyWait;
 use crate::startup::{node, sealing};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format::count;
@@ -41,11 +41,11 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     let start = async {
         let source = Source::open(&args).await?;
         let node = node::start(&args.node, true, sealing.resolver())?;
-        let group = sealing.join(&node, &args.node, realm).await?;
+        sealing.join(&node, &args.node, realm).await?;
         node::connected(&node, &args.node).await?;
-        Ok::<_, Failure>((source, node, group))
+        Ok::<_, Failure>((source, node))
     };
-    let Some((source, node, group)) = Shutdown::cancels(start).await.transpose()? else {
+    let Some((source, node)) = Shutdown::cancels(start).await.transpose()? else {
         log(Ledger::new().line());
         return Ok(Exit::NoStation);
     };
@@ -59,8 +59,6 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     let mut sender = Sender {
         args: &args,
         realm,
-        group,
-        pulls_keys: sealing.is_pulled(),
         ledger: &ledger,
         outbox: Outbox::new(&node, &args.node, &ledger),
         next_send: Instant::now(),
@@ -109,8 +107,6 @@ fn check(args: &PubArgs) -> Result<(), Failure> {
 struct Sender<'a> {
     args: &'a PubArgs,
     realm: RealmId,
-    group: Option<GroupId>,
-    pulls_keys: bool,
     ledger: &'a Ledger,
     outbox: Outbox<'a>,
     /// The earliest time at which `--rate` allows the next publication.
@@ -171,14 +167,11 @@ impl Sender<'_> {
         if let Some(ttl) = self.args.ttl {
             request = request.ttl(ttl);
         }
-        if let Some(group) = self.group {
-            request = request.group(group);
-        }
         if self.args.one {
             request = request.one();
         }
         self.pace().await;
-        match self.send(request).await? {
+        match self.outbox.send(request, self.current_line).await {
             Ok(()) => {
                 if let Some(why) = invalid {
                     add_one(&self.ledger.sent_as_bytes);
@@ -187,34 +180,27 @@ impl Sender<'_> {
                 Ok(())
             }
             Err(Unsent::GaveUp(failure)) => Err(failure),
-            Err(Unsent::Refused(Refusal::TooLarge { limit })) => self.reject(
-                &format!("it is too large, {} bytes are allowed", count(limit.into())),
-                "split it, or raise max_frame and publication_bytes in the configuration",
-            ),
-            Err(Unsent::Refused(reason)) => Err(match (reason, self.args.node.epoch_file()) {
-                (Refusal::EpochNotKept { .. }, Some(file)) => self.failure(&format!(
-                    "{} cannot be written. check its folder, or name another file with --epochs",
-                    file.display()
-                )),
-                (reason, _) => self.failure(&reason.to_string()),
-            }),
+            Err(Unsent::Refused(error)) => self.handle_refusal(&error),
         }
     }
 
-    /// Sends a publication, and waits through an outage of the group's distributor.
-    async fn send(&mut self, request: Publish) -> Result<Result<(), Unsent>, Failure> {
-        if !self.pulls_keys {
-            return Ok(self.outbox.send(request, self.current_line).await);
-        }
-        let mut wait = KeyWait::new(node::outage_timeout(&self.args.node));
-        loop {
-            match self.outbox.send(request.clone(), self.current_line).await {
-                Err(Unsent::Refused(Refusal::Group { reason, .. })) => {
-                    wait.pause(Some(reason)).await?
-                }
-                Err(Unsent::Refused(Refusal::GroupPending { .. })) => wait.pause(None).await?,
-                sent => return Ok(sent),
+    fn handle_refusal(&self, error: &NodeError) -> Result<(), Failure> {
+        match (error, self.args.node.epoch_file()) {
+            (NodeError::Refused(Refusal::TooLarge { limit }), _) => self.reject(
+                &format!(
+                    "it is too large, {} bytes are allowed",
+                    count((*limit).into())
+                ),
+                "split it, or raise max_frame and publication_bytes in the configuration",
+            ),
+            (NodeError::Refused(Refusal::Group { .. }), _) => Err(sealing::no_keys(error)),
+            (NodeError::File(_) | NodeError::Refused(Refusal::EpochNotKept { .. }), Some(file)) => {
+                Err(self.failure(&format!(
+                    "{} cannot be written. check its folder, or name another file with --epochs",
+                    file.display()
+                )))
             }
+            _ => Err(self.failure(&error.to_string())),
         }
     }
 

@@ -12,7 +12,7 @@ mod print;
 mod reader;
 mod template;
 
-use tidings::{OnFull, RealmId, Sources, Start, Subscribe, topic};
+use tidings::{RealmId, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;
 use tidings_common::files::SourcesFile;
 
@@ -61,24 +61,18 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     let node = node::start(&args.node, false, resolver)?;
 
     let summary = format!("hears {filter} from {sources}");
-    let mut request = Subscribe::new(realm, filter, sources)
-        .mode(args.mode.into())
-        .on_full(OnFull::Pause);
+    let mut request = Subscribe::new(realm, filter, sources).mode(args.mode.into());
     if let Some(file) = &position_file {
-        request = file.resume(request)?.history(Start::Now);
-    }
-    if let Some(start) = args.history.start() {
-        request = request.history(start);
+        request = file.resume(request)?;
     }
     let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
         return Ok(stopped_early(&args));
     };
-    if let Some(group) = joined? {
-        request = request.group(group);
-    }
+    joined?;
     // Subscribing before the first link is up sends the request with the least delay.
-    let subscription = node
-        .subscribe(request)
+    let subscription = args.history.apply(node.read_with(request)).subscribe();
+    let subscription = subscription
+        .map(tidings_tokio::Reader::from)
         .map_err(|refused| refuse(&format!("{refused}. correct the filter or the sources")))?;
     let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;
     if connected.transpose()?.is_none() && !node::has_connected(&node) {

@@ -4,9 +4,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings::code::HandshakeRefusal;
-use tidings::{Group, GroupId, LinkError, LinkState};
+use tidings::{LinkError, LinkState};
 use tidings_common::NodeSettings;
 use tidings_common::files::NodeConfig;
+use tidings_common::node::{Log, Subject};
 use tidings_tokio::{Node, NodeBuilder, StaticResolver, TlsFault, WaitError};
 
 use super::failure::start_failure;
@@ -37,6 +38,12 @@ pub(crate) fn start(
         true => publisher_settings(args)?,
         false => args.merged().subscriber()?,
     };
+    // The subcommands report outages and outcomes in their own words.
+    let settings = settings.log_with(Log::to(|subject, text| {
+        if matches!(subject, Subject::Grant | Subject::Keys) {
+            log(text);
+        }
+    }));
     let builder = NodeBuilder::from(settings).resolver(resolver);
     builder.start().map_err(|error| start_failure(&error))
 }
@@ -48,14 +55,6 @@ fn publisher_settings(args: &NodeArgs) -> Result<NodeSettings, Failure> {
         log(format_args!("created epoch file {}", file.display()));
     }
     Ok(settings.resend_for(outage_timeout(args)))
-}
-
-pub(super) fn join_group(node: &Node, group: Group, prefix: &str) -> Result<GroupId, Failure> {
-    node.join_group(group).map_err(|refused| {
-        Failure::usage(format!(
-            "cannot join group {prefix:?}: {refused}. choose another"
-        ))
-    })
 }
 
 /// Closes the node. A signal shortens the wait for its links.

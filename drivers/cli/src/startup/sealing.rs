@@ -1,17 +1,21 @@
 //! Selects the sealed group of a `pub` or `sub` run.
 
-mod pulled;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use tidings::{Group, GroupId, RealmId};
+use tidings::code::UnopenedReason;
+use tidings::{Group, RealmId, Refusal};
 use tidings_common::files::load_group_keys;
-use tidings_tokio::{Node, SharedKeys, StaticResolver};
+use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
 
-pub(crate) use self::pulled::KeyWait;
-use self::pulled::PulledGroup;
 use super::node;
 use crate::settings::node_args::NodeArgs;
-use crate::settings::sealing::SealArgs;
-use crate::terminal::exit::Failure;
+use crate::settings::sealing::{PullArgs, SealArgs};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
+
+/// The default of `--wait` for the first keys. It covers one pull that times out, and a retry.
+const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The secrets of a run and the group that it uses.
 #[derive(Debug, Default)]
@@ -19,7 +23,8 @@ pub(crate) struct Sealing {
     pub(crate) keys: Vec<SharedKeys>,
     /// The group's prefix. `None` means that nothing is sealed.
     pub(crate) prefix: Option<String>,
-    pulled: Option<PulledGroup>,
+    /// The group and its grant file, if the keys come from a distributor.
+    pulled: Option<(Group, PathBuf)>,
 }
 
 impl Sealing {
@@ -29,26 +34,53 @@ impl Sealing {
         keys.fold(StaticResolver::new(), StaticResolver::group)
     }
 
-    /// Whether the keys come from a distributor.
-    pub(crate) fn is_pulled(&self) -> bool {
-        self.pulled.is_some()
-    }
-
     /// Joins the group, if there is one. With a distributor, this waits for the first keys.
     pub(crate) async fn join(
         &self,
         node: &Node,
         args: &NodeArgs,
         realm: RealmId,
-    ) -> Result<Option<GroupId>, Failure> {
-        match (&self.prefix, &self.pulled) {
-            (None, _) => Ok(None),
-            (Some(prefix), None) => {
-                node::join_group(node, Group::new(realm, prefix), prefix).map(Some)
-            }
-            (Some(prefix), Some(pulled)) => pulled.join(node, args, prefix).await.map(Some),
+    ) -> Result<(), Failure> {
+        let Some(prefix) = &self.prefix else {
+            return Ok(());
+        };
+        let joined = match self.pulled.clone() {
+            Some((group, file)) => node.join_with_grants(group, file),
+            None => node
+                .join_group(Group::new(realm, prefix))
+                .map_err(Into::into),
+        };
+        let group = joined.map_err(|error| match error {
+            NodeError::Refused(reason) => Failure::usage(format!(
+                "cannot join group {prefix:?}: {reason}. choose another"
+            )),
+            other => Failure::usage(other.to_string()),
+        })?;
+        if self.pulled.is_some() {
+            node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
+            let keys = node.first_keys(group, args.wait.unwrap_or(FIRST_KEYS_TIMEOUT));
+            keys.await.map_err(|error| no_keys(&error))?;
         }
+        Ok(())
     }
+}
+
+/// Ends a run whose wait for keys has failed.
+pub(crate) fn no_keys(error: &NodeError) -> Failure {
+    let NodeError::Refused(Refusal::Group { reason, .. }) = *error else {
+        return Failure::new(Exit::Refused, error.to_string());
+    };
+    let code = reason.explain();
+    let advice = match reason {
+        UnopenedReason::NoDistributor => format!(
+            "check that one runs, and that its clock agrees with this host's, which shows {}",
+            format::utc(format::now())
+        ),
+        _ => code.advice.to_owned(),
+    };
+    let why = code.means;
+    let line = format!("cannot get the group's keys: {why} ({reason}). {advice}");
+    Failure::new(Exit::Refused, line)
 }
 
 /// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
@@ -77,7 +109,7 @@ pub(crate) fn choose(
         pull.grant = pull.grant.or_else(|| node.file.grant.clone());
     }
     if let Some(prefix) = wanted
-        && let Some(pulled) = PulledGroup::choose(&pull, node, realm, prefix, name)?
+        && let Some(pulled) = pulled_group(&pull, node, realm, prefix, name)?
     {
         return Ok(Sealing {
             keys: Vec::new(),
@@ -122,6 +154,32 @@ pub(crate) fn choose(
         prefix,
         pulled: None,
     })
+}
+
+/// The group to pull keys for, and its grant file. Returns `None` without `--grant`.
+fn pulled_group(
+    args: &PullArgs,
+    node: &NodeArgs,
+    realm: RealmId,
+    prefix: &str,
+    name: &str,
+) -> Result<Option<(Group, PathBuf)>, Failure> {
+    let Some(file) = args.grant.clone() else {
+        return Ok(None);
+    };
+    let group = Group::new(realm, prefix);
+    let why = match args.distributor {
+        _ if !covers(prefix, name) => {
+            &format!("it does not cover {name:?}. choose a prefix of that")
+        }
+        _ if node.key.is_none() => "a grant belongs to one node. add that node's --key FILE",
+        Some(distributor) => return Ok(Some((group.pin_distributor(distributor), file))),
+        None if node.trusts(realm) => return Ok(Some((group.pull_keys(), file))),
+        None => "its distributor is unknown. add --trust REALM=KEYID, or --distributor NODEID",
+    };
+    Err(Failure::usage(format!(
+        "cannot use group {prefix:?}: {why}"
+    )))
 }
 
 /// Whether a topic or filter lies at or below `prefix`.

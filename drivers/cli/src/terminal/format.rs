@@ -98,6 +98,8 @@ fn can_move_cursor() -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

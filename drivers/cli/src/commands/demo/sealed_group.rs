@@ -235,7 +235,8 @@ impl SealedGroup {
             let sealed = said(SECRET, n)?.group(self.group);
             for (node, request) in [(&self.publisher, sealed), (&self.intruder, said(LIE, n)?)] {
                 let published = node.publish(request).await;
-                published.map_err(|refused| broken(&refused.reason))?;
+                // The ledger counts what arrives.
+                _ = published.map_err(|refused| broken(&refused.reason))?;
             }
         }
         let deadline = Instant::now() + WITHIN;

@@ -12,9 +12,9 @@ use tracing::Level;
 
 use super::issuer::{Issued, Issuer};
 use crate::commands::monitor::RenewalMetrics;
+use crate::files::signedfile::is_ending;
 use crate::terminal::format;
 use crate::terminal::stderr::log_at;
-use crate::values::grant::is_ending;
 
 pub(super) struct Lapses {
     every: Option<Duration>,

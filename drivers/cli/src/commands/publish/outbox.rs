@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tidings::{Outcome, Publish, Refusal};
-use tidings_tokio::{Node, Pending};
+use tidings::{Outcome, Publish};
+use tidings_tokio::{Node, NodeError, Pending};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ledger::{Ledger, add_one};
@@ -32,7 +32,7 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) enum Unsent {
     /// No station was connected, or none accepted an earlier publication, for the time of `--wait`.
     GaveUp(Failure),
-    Refused(Refusal),
+    Refused(NodeError),
 }
 
 /// A publication that awaits its outcome.
@@ -49,7 +49,8 @@ pub(crate) struct Outbox<'a> {
     args: &'a NodeArgs,
     ledger: &'a Ledger,
     pending: VecDeque<Unsettled>,
-    next_check: Instant,
+    /// When a link was last seen to be up.
+    checked_at: Instant,
     /// Whether the node has resent a publication in vain for the whole time of `--wait`.
     has_lapsed: bool,
     /// The first and the last line of the current run of unknown outcomes.
@@ -63,64 +64,53 @@ impl<'a> Outbox<'a> {
             args,
             ledger,
             pending: VecDeque::new(),
-            next_check: Instant::now(),
+            checked_at: Instant::now(),
             has_lapsed: false,
             unknown: None,
         }
     }
 
-    /// Publishes `request`, waiting for room in the window and through an outage. Cancel safe.
-    pub(crate) async fn send(
-        &mut self,
-        mut request: Publish,
-        line: Option<u64>,
-    ) -> Result<(), Unsent> {
+    /// Publishes `request`, waiting for room, for keys and through an outage. Cancel safe.
+    pub(crate) async fn send(&mut self, request: Publish, line: Option<u64>) -> Result<(), Unsent> {
         // A lapse while the input was idle does not end the run. The outage may be long over.
         self.has_lapsed = false;
-        loop {
+        let mut enqueue = std::pin::pin!(self.node.enqueue(request));
+        let outcome = loop {
             while ready(self.settle_next()) == Some(true) {}
             if self.pending.len() >= MAX_PENDING {
                 self.settle_next().await;
             }
-            let since = self.wait_for_link().await.map_err(Unsent::GaveUp)?;
-            let refused = match self.node.try_publish(request) {
-                Ok(outcome) => {
-                    add_one(&self.ledger.published);
-                    self.pending.push_back(Unsettled {
-                        outcome,
-                        line,
-                        since,
-                    });
-                    return Ok(());
-                }
-                Err(refused) => refused,
-            };
-            match refused.reason {
-                Refusal::WouldBlock | Refusal::GroupPending { .. } => {
-                    let room = timeout(MAX_CHECK_INTERVAL, self.node.ready_to_publish());
-                    room.await.ok();
-                }
-                // Only a node that does not resend refuses this way.
-                Refusal::NoStation => self.next_check = since,
-                other => return Err(Unsent::Refused(other)),
+            self.wait_for_link().await.map_err(Unsent::GaveUp)?;
+            if let Some(outcome) = ready(&mut enqueue) {
+                break outcome;
             }
-            request = refused.request;
-        }
+            // An outcome that makes room may be a lapse, so it is looked at first.
+            tokio::select! {
+                biased;
+                true = self.settle_next() => {}
+                outcome = &mut enqueue => break outcome,
+                () = sleep(MAX_CHECK_INTERVAL) => {}
+            }
+        };
+        self.pending.push_back(Unsettled {
+            outcome: outcome.map_err(Unsent::Refused)?,
+            line,
+            since: Instant::now(),
+        });
+        add_one(&self.ledger.published);
+        Ok(())
     }
 
-    /// Waits through an outage, and returns the current time.
-    async fn wait_for_link(&mut self) -> Result<Instant, Failure> {
+    /// Waits through an outage.
+    async fn wait_for_link(&mut self) -> Result<(), Failure> {
         if self.has_lapsed {
             return Err(self.give_up());
         }
-        let now = Instant::now();
-        if now < self.next_check {
-            return Ok(now);
+        if self.checked_at.elapsed() >= MIN_CHECK_INTERVAL {
+            node::reconnected(self.node, self.args).await?;
+            self.checked_at = Instant::now();
         }
-        node::reconnected(self.node, self.args).await?;
-        let now = Instant::now();
-        self.next_check = now + MIN_CHECK_INTERVAL;
-        Ok(now)
+        Ok(())
     }
 
     fn give_up(&self) -> Failure {
@@ -176,7 +166,7 @@ impl<'a> Outbox<'a> {
         let (outcome, line, since) = ((&mut oldest.outcome).await, oldest.line, oldest.since);
         self.pending.pop_front();
         self.ledger.settle(outcome);
-        let is_accepted = matches!(outcome, Outcome::Routed { .. } | Outcome::NoSubscriber);
+        let is_accepted = outcome.accepted().is_ok();
         self.has_lapsed |= !is_accepted && since.elapsed() >= node::outage_timeout(self.args);
         match is_accepted || matches!(outcome, Outcome::Refused(_)) {
             true => self.log_unknown(),

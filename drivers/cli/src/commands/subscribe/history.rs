@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use clap::Args;
 use tidings::{Start, WallMs};
+use tidings_tokio::{Node, Read};
 
 use crate::terminal::format::{self, clock, count};
 use crate::terminal::stderr::{self, log};
@@ -28,14 +29,18 @@ pub(crate) struct HistoryArgs {
 }
 
 impl HistoryArgs {
-    /// Where the flags start the subscription, unless it has a saved position.
-    pub(super) fn start(&self) -> Option<Start> {
-        self.since.or_else(|| self.last.then_some(Start::Last))
+    /// Starts a reader where the flags say, unless it has a saved position.
+    pub(super) fn apply(&self, read: Read<Node>) -> Read<Node> {
+        match (self.since, self.last) {
+            (Some(start), _) => read.since(start),
+            (None, true) => read.last(),
+            (None, false) => read,
+        }
     }
 
     /// Whether any of the flags is given. Only then does `sub` print `caught_up`.
     pub(super) fn is_given(&self) -> bool {
-        self.start().is_some() || self.until_now
+        self.since.is_some() || self.last || self.until_now
     }
 }
 

@@ -1,15 +1,16 @@
 //! The main loop of `sub`: moves items from the subscription to the output, and ends the run.
 //!
-//! A slow output fills the subscription's queue. `OnFull::Pause` then withholds credit.
+//! A slow output fills the reader's queue. The node then withholds credit.
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
+use tidings::reader::PATIENCE;
 use tidings::{Delivery, Item, Notice, StationRef};
 use tidings_common::CheckpointFile;
-use tidings_tokio::{Node, Subscription};
+use tidings_tokio::Node;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::args::SubArgs;
@@ -42,7 +43,7 @@ const MAX_FINAL_ITEMS: usize = 1 << 16;
 pub(super) struct Reader<'a> {
     args: &'a SubArgs,
     node: Node,
-    subscription: Subscription,
+    subscription: tidings_tokio::Reader,
     printer: Printer,
     output: Output,
     audit: Audit,
@@ -59,6 +60,8 @@ pub(super) struct Reader<'a> {
     /// The stations that have refused the history.
     not_kept: BTreeSet<StationRef>,
     is_caught_up: bool,
+    /// How long facts had waited for a key or a lookup at the last notice, while they still wait.
+    delayed_for: Option<Duration>,
     patience: Patience,
     progress: Progress,
     logged: LoggedOnce,
@@ -78,7 +81,7 @@ impl<'a> Reader<'a> {
     pub(super) fn new(
         args: &'a SubArgs,
         node: Node,
-        subscription: Subscription,
+        subscription: tidings_tokio::Reader,
         position_file: Option<CheckpointFile>,
         output: Output,
     ) -> Self {
@@ -98,6 +101,7 @@ impl<'a> Reader<'a> {
             refused_by_station: false,
             not_kept: BTreeSet::new(),
             is_caught_up: false,
+            delayed_for: None,
             patience: Patience::default(),
             progress: Progress::new(args.history.is_given() || args.resume.is_some()),
             logged: LoggedOnce::default(),
@@ -121,6 +125,8 @@ impl<'a> Reader<'a> {
         self.audit_unsealed();
         // A reader that has exited wants no more output.
         let discarded = self.completed() < self.unrepeatable_until && !self.output.is_closed();
+        // Only a resuming run gets the delayed facts later.
+        let discarded = discarded || self.delayed_for.is_some() && self.args.resume.is_none();
         self.log_unread();
         let unsealed = node::counter(&node.status().counters, "clear_refused");
         let (ledger, lost) = self
@@ -161,7 +167,7 @@ impl<'a> Reader<'a> {
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
                 item = self.subscription.next(), if may_read => {
-                    let Some(item) = item else { break };
+                    let Ok(Some(item)) = item else { break };
                     self.handle_queued(item);
                 }
                 open = self.output.flush(), if !self.output.is_empty() => {
@@ -187,9 +193,14 @@ impl<'a> Reader<'a> {
                 self.checkpoint();
             }
             if !(self.needs_start || self.is_complete() || self.output.is_full()) {
-                next = ready(self.subscription.next()).flatten();
+                next = self.queued_item();
             }
         }
+    }
+
+    /// The next item, if it is there without a wait.
+    fn queued_item(&mut self) -> Option<Item> {
+        ready(self.subscription.next())?.ok()?
     }
 
     /// Saves the position at which a station accepts the subscription. Without it, the next run
@@ -227,12 +238,18 @@ impl<'a> Reader<'a> {
     }
 
     fn check_served(&mut self) -> Result<(), Failure> {
-        match self.subscription.status() {
-            Some(status) if self.args.history.until_now => {
-                self.patience.check(&status, &self.node, &self.args.node)
-            }
-            _ => Ok(()),
+        let Some(status) = self.subscription.status() else {
+            return Ok(());
+        };
+        self.delayed_for.take_if(|_| status.waiting == 0);
+        if !self.args.history.until_now {
+            return Ok(());
         }
+        if self.delayed_for >= Some(PATIENCE) {
+            let line = "cannot read the history: facts still wait for a key or a lookup. check the distributor and the stations";
+            return Err(Failure::new(Exit::Lost, line));
+        }
+        self.patience.check(&status, &self.node, &self.args.node)
     }
 
     fn handle(&mut self, item: Item) {
@@ -251,6 +268,10 @@ impl<'a> Reader<'a> {
                 if self.args.history.is_given() {
                     self.printer.notice(self.output.buffer(), &notice);
                 }
+            }
+            Item::Notice(notice) if let Notice::Delayed { waited, .. } = *notice => {
+                self.delayed_for = Some(waited);
+                log(notice);
             }
             Item::Notice(notice) => {
                 if let Notice::SubscriptionRefused { station, reason } = *notice {
@@ -291,7 +312,7 @@ impl<'a> Reader<'a> {
         if self.position_file.is_none() {
             return true;
         }
-        let Ok(positions) = self.subscription.checkpoint() else {
+        let Ok(positions) = self.subscription.position() else {
             return false;
         };
         self.checkpoints.push(self.output.produced(), positions);
@@ -303,7 +324,7 @@ impl<'a> Reader<'a> {
             if self.checkpoint() {
                 return;
             }
-            match ready(self.subscription.next()).flatten() {
+            match self.queued_item() {
                 // The previous checkpoint stands, so the next run repeats some facts.
                 Some(Item::Fact(_)) if self.is_complete() => return,
                 Some(item) => self.handle(item),
@@ -343,11 +364,10 @@ impl<'a> Reader<'a> {
         // With `--resume`, facts after the last checkpoint belong to the next run.
         let is_open = !self.output.is_closed();
         let wants_facts = self.args.resume.is_none() && is_open;
-        while let Some(item) = ready(self.subscription.next()).flatten() {
+        while let Some(item) = self.queued_item() {
             let printing = wants_facts && !self.is_complete();
             let wanted = match &item {
                 Item::Notice(notice) => match **notice {
-                    Notice::Ended { .. } => false,
                     // These are reported with a delay, so they can concern facts before the end.
                     Notice::Dropped { .. } | Notice::Conflict { .. } | Notice::Lagged { .. } => {
                         true
