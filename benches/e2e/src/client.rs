@@ -1,5 +1,6 @@
 //! The clients of each system, behind one interface.
 
+pub(crate) mod calls;
 pub(crate) mod mio;
 pub(crate) mod mqtt;
 pub(crate) mod nats;

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use tidings::OnFull;
 
 /// The usual number of unacknowledged messages per publisher, for every system.
 pub(crate) const WINDOW: usize = 1024;
@@ -12,7 +13,10 @@ pub(crate) enum System {
     Tidings,
     Tls,
     Sealed,
+    Calls,
     Mio,
+    Pause,
+    MioPause,
     Pipes,
     Kept,
     Backbone,
@@ -30,6 +34,9 @@ impl System {
             Self::Tls => "tidings, TLS",
             Self::Sealed => "tidings, sealed",
             Self::Mio => "tidings, mio nodes",
+            Self::Calls => "tidings, submit and read",
+            Self::Pause => "tidings, reader with Pause",
+            Self::MioPause => "tidings, mio reader with Pause",
             Self::Pipes => "tidings pub and sub",
             Self::Kept => "tidings, kept realm",
             Self::Backbone => "tidings, backbone",
@@ -43,6 +50,14 @@ impl System {
 
     pub(crate) fn has_station(self) -> bool {
         self == Self::Backbone || !(self.has_nats() || self == Self::Mosquitto)
+    }
+
+    /// What the subscriber's full queue does.
+    pub(crate) fn on_full(self) -> OnFull {
+        match self {
+            Self::Pause | Self::MioPause => OnFull::Pause,
+            _ => OnFull::default(),
+        }
     }
 
     pub(crate) fn has_nats(self) -> bool {
@@ -158,7 +173,8 @@ impl LoadName {
         use System::*;
         match self {
             Self::Small => &[
-                Tidings, Tls, Sealed, Mio, Pipes, Backbone, Jetstream, Nats, Mosquitto,
+                Tidings, Calls, Tls, Sealed, Mio, Pause, MioPause, Pipes, Backbone, Jetstream,
+                Nats, Mosquitto,
             ],
             Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats, Mosquitto],
             Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::Result;
-use crate::client::{Publisher, Subscriber, mio, mqtt, nats, node, pipes};
+use crate::client::{Publisher, Subscriber, calls, mio, mqtt, nats, node, pipes};
 use crate::job::{Finished, Job, Role};
 use crate::load::System;
 use crate::message::{Ledger, now, payload};
@@ -22,6 +22,8 @@ pub(crate) fn run(job: Job) -> Result<()> {
             System::Nats => work::<async_nats::Client, async_nats::Subscriber>(&job).await,
             System::Mosquitto => work::<mqtt::Sender, mqtt::Receiver>(&job).await,
             System::Mio => work::<mio::Sender, tidings_mio::Subscription>(&job).await,
+            System::MioPause => work::<node::Sender, tidings_mio::Subscription>(&job).await,
+            System::Calls => work::<calls::Sender, calls::Receiver>(&job).await,
             System::Pipes => work::<pipes::Sender, pipes::Receiver>(&job).await,
             _ => work::<node::Sender, tidings_tokio::Subscription>(&job).await,
         }

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use tidings::{Refusal, Sources};
+use tidings::Refusal;
 use tidings_mio::{Node, Pending, Subscription};
 
-use super::node::{check_outcome, publication, record};
-use super::{Publisher, Subscriber, TOPIC};
+use super::node::{check_outcome, publication, record, subscription};
+use super::{Publisher, Subscriber};
 use crate::Result;
 use crate::job::Job;
 use crate::message::Ledger;
@@ -56,7 +56,7 @@ impl Sender {
 
 impl Subscriber for Subscription {
     async fn connect(job: &Job) -> Result<Self> {
-        Ok(Node::connect(&job.address)?.subscribe_to(TOPIC, Sources::Open)?)
+        Ok(Node::connect(&job.address)?.subscribe_and_wait(subscription(job), STARTUP)?)
     }
 
     async fn receive(&mut self, ledger: &mut Ledger) -> Result<()> {

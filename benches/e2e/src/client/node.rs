@@ -97,7 +97,7 @@ impl Sender {
 impl Subscriber for Subscription {
     async fn connect(job: &Job) -> Result<Self> {
         let (node, group) = connect(job).await?;
-        let mut request = Subscribe::new(*REALM, filter(TOPIC, '/', job.load), Sources::Open);
+        let mut request = subscription(job);
         if let Some(group) = group {
             request = request.group(group);
         }
@@ -122,6 +122,11 @@ async fn connect(job: &Job) -> Result<(Node, Option<GroupId>)> {
     let group = node.join_group(Group::new(*REALM, GROUP))?;
     node.connected(1, STARTUP).await?;
     Ok((node, Some(group)))
+}
+
+pub(super) fn subscription(job: &Job) -> Subscribe {
+    let request = Subscribe::new(*REALM, filter(TOPIC, '/', job.load), Sources::Open);
+    request.on_full(job.system.on_full())
 }
 
 pub(super) fn publication(payload: &str) -> Result<Publish> {

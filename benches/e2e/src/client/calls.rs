@@ -1,0 +1,57 @@
+//! tidings nodes on tokio that use `open`, `submit` and `read`, with a commit for every fact.
+
+use std::collections::VecDeque;
+
+use tempfile::TempDir;
+use tidings::Sources;
+use tidings_tokio::{Node, Reader};
+
+use super::{Publisher, Subscriber, TOPIC, filter, topics};
+use crate::Result;
+use crate::job::Job;
+use crate::message::Ledger;
+
+pub(crate) struct Sender {
+    node: Node,
+    topics: VecDeque<String>,
+}
+
+impl Publisher for Sender {
+    async fn connect(job: &Job) -> Result<Self> {
+        Ok(Self {
+            node: Node::open(&job.address).await?,
+            topics: topics(TOPIC, '/', job.load).into(),
+        })
+    }
+
+    async fn send(&mut self, payload: String) -> Result<()> {
+        self.topics.rotate_left(1);
+        Ok(self.node.submit(&self.topics[0], &payload).await?)
+    }
+
+    async fn finish(&mut self) -> Result<()> {
+        Ok(self.node.flush().await?)
+    }
+}
+
+pub(crate) struct Receiver {
+    reader: Reader,
+    _folder: TempDir,
+}
+
+impl Subscriber for Receiver {
+    async fn connect(job: &Job) -> Result<Self> {
+        let (node, folder) = (Node::open(&job.address).await?, tempfile::tempdir()?);
+        let read = node.read(&filter(TOPIC, '/', job.load), Sources::Open);
+        Ok(Self {
+            reader: read.resume(folder.path().join("positions")).await?,
+            _folder: folder,
+        })
+    }
+
+    async fn receive(&mut self, ledger: &mut Ledger) -> Result<()> {
+        let fact = self.reader.next_fact().await?.ok_or("the reader ended")?;
+        ledger.record(fact.decode::<&str>()?.as_bytes())?;
+        Ok(self.reader.commit()?)
+    }
+}
