@@ -178,7 +178,8 @@ impl Subscribe {
     /// Applies the rules of the drivers' `read`, under which nothing is lost that a station has.
     ///
     /// - The subscription withholds credit, as with [`OnFull::Pause`].
-    /// - It asks for [`history`](Self::history) from its position, or else from now.
+    /// - It asks for [`history`](Self::history) from its position, or else from now. For a kept
+    ///   realm, the client must accept [batch signatures](crate::ClientConfig::batches).
     /// - Each sealed fact opens with the joined group that covers its topic.
     /// - Facts wait for a failing distributor or lookup, and the stream gets
     ///   [`Notice::Delayed`](crate::Notice::Delayed).

@@ -18,6 +18,7 @@ mod limits;
 mod loss_reports;
 mod order;
 mod pump;
+mod reading;
 mod refusals;
 mod resending;
 mod runs;

@@ -2,6 +2,7 @@
 
 mod access;
 mod bursts;
+mod outages;
 mod periods;
 mod restarts;
 mod storage;

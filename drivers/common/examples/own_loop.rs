@@ -1,25 +1,31 @@
 //! A blocking driver for one station. It publishes a greeting and prints the facts of a topic.
+//! With a position file it resumes, and with a `node.toml` it reads the members of a private realm.
 
 mod print;
 
 use std::io::{ErrorKind::TimedOut, ErrorKind::WouldBlock, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use tidings::pump::{Pump, Step};
-use tidings::{Binding, Client, ClientConfig, Duration, Publish, RealmId, Sources, Subscribe};
-use tidings_common::{Clock, generate_key, generate_seeds, timeouts::CONNECT};
+use tidings::{Action, Binding, Duration, Publish, RealmId, Sources, Subscribe};
+use tidings_common::{CheckpointFile, files::NodeConfig, timeouts::CONNECT};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let [_, port, topic] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: own_loop PORT TOPIC".into());
+    let [_, port, topic, paths @ ..] = &Vec::from_iter(std::env::args())[..] else {
+        return Err("usage: own_loop PORT TOPIC [POSITIONS [NODE_TOML]]".into());
     };
     let address = SocketAddr::from(([127, 0, 0, 1], port.parse()?));
-    let realm = RealmId::of_topic(topic).ok_or("the topic must begin with a realm")?;
-    let (clock, (seed, entropy)) = (Clock::start(), generate_seeds()?);
-    let config = ClientConfig::new(generate_key()?).allow_local(true);
-    let config = config.station(None).resend_for(Duration::from_secs(300));
-    let mut client = Client::new(config.build()?, seed, entropy, clock.now());
-    client.subscribe(clock.now(), Subscribe::new(realm, topic, Sources::Open))?;
-    client.publish(clock.now(), Publish::new(realm, topic, "hello")?)?;
+    let (name, _) = topic.split_once('/').ok_or("write the topic as REALM/…")?;
+    let (realm, greeting) = (RealmId::of_name(name), format!("{name}/hello"));
+    let mut node = paths.get(1).map_or(Ok(<_>::default()), NodeConfig::load)?;
+    node.stations = vec![format!("tcp://{address}")];
+    let (mut client, clock) = node.client()?;
+    let sources = node.group.map_or(Sources::Open, |_| Sources::Members);
+    let open = |path| CheckpointFile::open(path, realm, topic);
+    let mut file = paths.first().map(open).transpose()?;
+    let request = Subscribe::new(realm, topic, sources).reading();
+    let request = file.iter().try_fold(request, |it, file| file.resume(it))?;
+    let id = client.subscribe(clock.now(), request)?;
+    client.publish(clock.now(), Publish::new(realm, greeting, "hello")?)?;
 
     let (mut pump, mut socket, mut buffer) = (Pump::new(client), None, [0; 16_384]);
     loop {
@@ -40,6 +46,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             (Step::Wait(wait), Some(stream)) if let [station] = *wait.may_read => {
                 let timeout = clock.until(wait.deadline).max(Duration::from_millis(1));
                 stream.set_read_timeout(Some(timeout))?;
+                if let Some(file) = &mut file {
+                    file.save(&pump.client_mut().checkpoint(id)?)?;
+                }
                 match stream.read(&mut buffer) {
                     Ok(count @ 1..) => pump.received(clock.now(), station, &buffer[..count]),
                     Err(error) if matches!(error.kind(), WouldBlock | TimedOut) => {}
@@ -47,6 +56,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 }
             }
             (Step::Wait(wait), _) => std::thread::sleep(clock.until(wait.deadline)),
+            (Step::Other(Action::Settle { outcome, .. }), _) => _ = outcome.accepted()?,
             (step, _) => print::step(step),
         }
     }

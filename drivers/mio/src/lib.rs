@@ -1,21 +1,34 @@
 //! The mio driver of tidings: nodes and stations with a blocking API and no async runtime.
 //!
+//! ```no_run
+#![doc = include_str!("../examples/read_blocking.rs")]
+//! ```
+//!
+//! | Call of [`Node`] | Does |
+//! |---|---|
+//! | `open` | starts a node from a `node.toml` or a station's address |
+//! | `send` | publishes, and fails unless a station accepts |
+//! | `submit`, `flush` | publish a stream, and check all its outcomes |
+//! | `finish` | flushes and closes |
+//! | `read` | returns facts, or an error if some may be lost |
+//!
+//! The repository's `docs/guide.md` continues with private realms, history, positions and calls.
+//! [`Node::start`], [`Node::publish`] and [`Node::subscribe`] are the lower level, where the
+//! program chooses every policy itself. This crate re-exports the core's everyday types, and the
+//! whole core as [`tidings`].
+//!
+//! # Threads
+//!
 //! A [`Node`] or [`StationServer`] has one thread that polls its sockets and verifies signatures.
-//! Handles call the core under the same lock, and subscriptions read directly from its bounded
-//! queues. The [`Resolver`] runs on a second thread on demand. Diagnostics are logged with
-//! `tracing` under the target `tidings`.
-//!
-//! ```
-#![doc = include_str!("../examples/hello.rs")]
-//! ```
-//!
-//! This crate re-exports the core's everyday types, and the whole core as [`tidings`].
+//! Handles call the core under the same lock, and readers take their items directly from its
+//! bounded queues. Further threads call the [`Resolver`], reload a grant and save a position.
+//! Diagnostics are logged with `tracing` under the target `tidings`.
 //!
 //! # Features
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
+//! | `files` (default) | the calls above, and the `tidings` command's keys, sources, positions and configuration |
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `sim` | the simulator, as `tidings::sim` |

@@ -39,7 +39,7 @@ fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     let writer = node(3, &station.address());
     for n in 0..50 {
         let pending = writer.try_publish(numbered("idle/paused", n)).unwrap();
-        pending.wait();
+        _ = pending.wait();
     }
     // A node without a reachable station, a closed node, and a node whose station is silent.
     let lonely = Node::start(dialling(4, &common::closed_address())).unwrap();

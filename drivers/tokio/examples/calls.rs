@@ -12,7 +12,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let station = station.listen("127.0.0.1:0")?.start().await?;
     let realm = RealmId::of_name("demo");
 
-    let target = Node::connect(&station.address()).await?;
+    let target = Node::open(station.address()).await?;
     let service = target.serve(realm, "shout", Duration::from_secs(5)).await?;
     tokio::spawn(async move {
         while let Some(request) = service.next().await {
@@ -23,7 +23,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     });
 
-    let caller = Node::connect(&station.address()).await?;
+    let caller = Node::open(station.address()).await?;
     let call = Call::new(realm, target.id(), "shout", "hello");
     println!("{}", String::from_utf8(caller.call(&call).await?)?);
     Ok(())

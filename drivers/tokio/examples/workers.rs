@@ -28,7 +28,7 @@ async fn main() -> Result<(), Error> {
     let facts = node.subscribe_and_wait(request.committing(), Duration::from_secs(10));
     let mut feed = Feed::new(facts.await?, &orders, Tracking::default());
     for order in 1..=ORDERS {
-        node.publish_to("shop/orders", &order).await?;
+        node.send("shop/orders", &order).await?;
     }
 
     while feed.passed() < ORDERS

@@ -1,34 +1,41 @@
 //! The tokio driver of tidings: nodes and stations over TLS 1.3, or over TCP on loopback.
 //!
+//! ```no_run
+#![doc = include_str!("../examples/read.rs")]
+//! ```
+//!
+//! | Call of [`Node`] | Does |
+//! |---|---|
+//! | `open` | starts a node from a `node.toml` or a station's address |
+//! | `send` | publishes, and fails unless a station accepts |
+//! | `submit`, `flush` | publish a stream, and check all its outcomes |
+//! | `finish` | flushes and closes |
+//! | `read` | returns facts, or an error if some may be lost |
+//!
+//! The repository's `docs/guide.md` continues with private realms, history, positions and calls.
+//! [`Node::builder`], [`Node::publish`] and [`Node::subscribe`] are the lower level, where the
+//! program chooses every policy itself. This crate re-exports the core's everyday types, and the
+//! whole core as [`tidings`].
+//!
+//! # Threads and tasks
+//!
 //! A [`Node`] or [`StationServer`] keeps the core's state machine behind a mutex, with one task per
 //! link and one timer task. A station's link tasks verify single signatures outside the lock, so it
 //! uses all threads of the runtime. A node uses its own threads to verify signatures
-//! ([`NodeBuilder::verify_threads`]) and to call its [`Resolver`]. Subscriptions read directly from
-//! the core's bounded queues. Links and diagnostics are logged with `tracing` under the target
-//! `tidings`.
-//!
-//! ```
-#![doc = include_str!("../examples/hello.rs")]
-//! ```
-//!
-//! This crate re-exports the core's everyday types, and the whole core as [`tidings`]. The
-//! repository's `docs/guide.md` continues with stable keys, resuming, sealing and tests.
+//! ([`NodeBuilder::verify_threads`]), to call its [`Resolver`], to reload a grant and to save a
+//! position. Readers take their items directly from the core's bounded queues. Links and
+//! diagnostics are logged with `tracing` under the target `tidings`.
 //!
 //! # Features
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `files` (default) | the `tidings` command's keys, sources, positions and configuration |
+//! | `files` (default) | the calls above, and the `tidings` command's keys, sources, positions and configuration |
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |
 //! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `sim` | the simulator, as `tidings::sim` |
-
-/// Compiles the programs of the guide.
-#[cfg(all(doctest, feature = "files", feature = "json"))]
-#[doc = include_str!("../../../docs/guide.md")]
-mod guide {}
 
 mod calls;
 mod deprecated;

@@ -43,7 +43,7 @@ async fn idle_paused_lonely_and_closed_nodes_cost_no_time() {
     let mut full = subscribe(&up(node(2, &station)).await, pausing()).await;
     let writer = up(node(3, &station)).await;
     for n in 0..50 {
-        writer
+        _ = writer
             .try_publish(numbered("idle/paused", n))
             .unwrap()
             .await;

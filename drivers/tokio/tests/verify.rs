@@ -42,7 +42,7 @@ async fn threads_start_when_needed_and_end_with_the_node_and_a_burst_waits_for_t
     assert_eq!(verifiers(), 2);
 
     let writer = up(node(3, &station).verify_threads(0)).await;
-    writer
+    _ = writer
         .publish(numbered("verify/burst", BURST))
         .await
         .unwrap();

@@ -258,7 +258,7 @@ async fn a_long_publication_on_a_slow_connection_is_stored_once() {
     let station = Watched::start(&throttle(&nats), &[]);
     let mut reader = subscribe(&station, request("demo/large")).await;
     // The publisher stops waiting after 5 s, but the station carries on.
-    connect(&station)
+    _ = connect(&station)
         .await
         .publish(large(900_000))
         .await
@@ -284,7 +284,7 @@ async fn a_backlog_on_a_slow_connection_is_no_outage() {
     }
     // The station reads this entry back after the backlog, and so later than an outage begins.
     let sent = Instant::now();
-    delayed.publish(fact(0)).await.unwrap();
+    _ = delayed.publish(fact(0)).await.unwrap();
     assert_eq!(read_until(&mut reader, "0").await, "0");
     assert!(sent.elapsed() > Duration::from_secs(15));
     assert_eq!(slow.counter("backbone_outages"), 0);

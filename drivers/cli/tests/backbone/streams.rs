@@ -45,7 +45,7 @@ async fn a_replay_of_several_pages_survives_the_restart_of_everything() {
     let publisher = connect(&station).await;
     for number in 3..7 {
         let large = Publish::new(realm(), "demo/large", &"x".repeat(1_040_000));
-        publisher.publish(large.unwrap()).await.unwrap();
+        _ = publisher.publish(large.unwrap()).await.unwrap();
         publish(&publisher, number..number + 1).await;
     }
     drop((publisher, station));

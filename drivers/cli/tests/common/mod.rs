@@ -28,6 +28,14 @@ pub(crate) fn tidings(args: &[&str]) -> Command {
     command
 }
 
+/// The path of an example of any crate. `cargo test --workspace` builds them all.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let command = PathBuf::from(env!("CARGO_BIN_EXE_tidings"));
+    let example = command.with_file_name("examples").join(name);
+    assert!(example.exists(), "run cargo build --workspace --examples");
+    example
+}
+
 /// Runs to the end.
 pub(crate) fn run(args: &[&str]) -> Output {
     tidings(args).output().unwrap()

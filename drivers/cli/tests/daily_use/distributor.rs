@@ -50,6 +50,17 @@ impl Org {
         self.start(0, &format!("distributor run acme --key keys.key {flags}"))
     }
 
+    fn config_of_alice(&self) -> NodeConfig {
+        let value = |flag: &str| flag.split_once('=').unwrap().1.to_owned();
+        let (trust, at) = (value(&self.realm.trust), value(&self.stations[0].1));
+        let text = format!(
+            "[node]\nstations = ['{at}']\ntrust = ['{trust}']\n\
+             key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'"
+        );
+        self.realm.site.write("alice.toml", text);
+        NodeConfig::load(self.realm.site.folder.join("alice.toml")).unwrap()
+    }
+
     /// Runs `pub` or `sub` in the group. Alice uses the distributor's station, and Bob the other.
     fn member(&self, name: &str, line: &str) -> Process {
         let flags = format!("--key {name}.key --grant {name}.grant --group demo/acme");
@@ -335,14 +346,7 @@ fn a_node_whose_file_names_a_group_seals_or_refuses() {
 fn a_program_pulls_keys_with_the_grant_of_its_file() {
     let org = Org::new();
     let _distributor = org.distributor("").awaits("is ready");
-    let value = |flag: &str| flag.split_once('=').unwrap().1.to_owned();
-    let (trust, at) = (value(&org.realm.trust), value(&org.stations[0].1));
-    let text = format!(
-        "[node]\nstations = ['{at}']\ntrust = ['{trust}']\n\
-         key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'"
-    );
-    org.realm.site.write("alice.toml", text);
-    let config = NodeConfig::load(org.realm.site.folder.join("alice.toml")).unwrap();
+    let config = org.config_of_alice();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _entered = runtime.enter();
     let node = NodeBuilder::from(config.publisher().unwrap())
@@ -352,6 +356,22 @@ fn a_program_pulls_keys_with_the_grant_of_its_file() {
         .join_group(config.joined_group(node.id()).unwrap().unwrap())
         .unwrap();
     wait_until(|| node.group(group).unwrap().policy.is_some());
+}
+
+#[test]
+fn an_open_node_loads_a_renewed_grant() {
+    let org = Org::new();
+    let _distributor = org.distributor("--refusing demo/acme").awaits("is ready");
+    let site = &org.realm.site;
+    let alice = site.start("id alice.key").exits(0).out();
+    let renewed = format!("realm grant realm.key {alice} demo/acme");
+    let renewed = org.realm.run(0, &renewed).out();
+    let node = tidings_mio::Node::open(org.config_of_alice()).unwrap();
+    // The organisation's grant does not cover a restricted prefix.
+    let refusal = node.send("demo/acme/a", "early").unwrap_err().to_string();
+    assert!(refusal.contains("not_authorized"), "{refusal}");
+    site.write("alice.grant", renewed);
+    wait_until(|| node.send("demo/acme/a", "hello").is_ok());
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod end_to_end;
 mod explain;
 mod files;
 mod first_steps;
+mod guide;
 mod input;
 mod membership;
 mod mesh;

@@ -17,7 +17,13 @@ pub(crate) trait Commands {
     /// Publishes the lines of its input, and ends when the server has them all.
     fn publisher(&self, folder: &Path, servers: &Targets, rate: Option<u32>) -> Command;
 
-    /// Prints each line as the field `payload` of a JSON object. Continues its previous run.
+    /// Whether the publisher keeps to its rate. Otherwise its input does.
+    fn has_rate(&self) -> bool {
+        true
+    }
+
+    /// Prints each line as it is, or as the field `payload` of a JSON object.
+    /// Continues its previous run.
     fn subscriber(&self, folder: &Path, servers: &Targets) -> Command;
 }
 

@@ -15,6 +15,7 @@ mod commands;
 mod common;
 mod history;
 mod kept;
+mod library;
 mod memory;
 #[allow(dead_code, reason = "the test `backbone` uses the rest")]
 #[path = "../backbone/nats.rs"]

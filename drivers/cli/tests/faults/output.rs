@@ -1,4 +1,4 @@
-//! Reads a subscriber's JSON lines, and counts the numbers in them.
+//! Reads a subscriber's lines, and counts the numbers in them.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -55,7 +55,13 @@ impl Received {
     }
 
     pub(crate) fn record(&mut self, line: &str) {
-        let item: Item = serde_json::from_str(line).expect(line);
+        let item = match line.starts_with('{') {
+            true => serde_json::from_str(line).expect(line),
+            false => Item {
+                payload: line.to_owned(),
+                ..Item::default()
+            },
+        };
         if let Some(notice) = item.notice {
             if !HARMLESS.contains(&notice.as_str()) {
                 self.losses.push(Loss {

@@ -85,7 +85,7 @@ impl Party {
         self.child.as_ref().unwrap().id()
     }
 
-    fn has_ended(&mut self) -> bool {
+    pub(crate) fn has_ended(&mut self) -> bool {
         self.child.as_mut().unwrap().try_wait().unwrap().is_some()
     }
 

@@ -127,10 +127,18 @@ impl Pipeline {
         let command = self.commands.publisher(&self.folder, &servers, rate);
         let mut pipe = BufWriter::new(self.publisher.start(command));
         let (input, ranges) = channel::<Range<u64>>();
+        let pause = rate.filter(|_| !self.commands.has_rate());
+        let pause = pause.map(|rate| Duration::from_secs(1) / rate);
         // A publisher that fails stops reading, which ends this thread.
         thread::spawn(move || {
             ranges.into_iter().try_for_each(|mut lines| {
-                lines.try_for_each(|number| writeln!(pipe, "{number}"))?;
+                lines.try_for_each(|number| {
+                    writeln!(pipe, "{number}")?;
+                    pause.map_or(Ok(()), |pause| {
+                        thread::sleep(pause);
+                        pipe.flush()
+                    })
+                })?;
                 pipe.flush()
             })
         });

@@ -265,3 +265,20 @@ fn clones_draw_different_nonces_after_a_call_through_the_driver() {
     assert!(!repeats([true, false]));
     assert!(!repeats([false, true]));
 }
+
+#[test]
+fn an_action_that_a_quiet_call_causes_is_due() {
+    let (mut node, mut relay) = (node(), relay());
+    let numbers = connect(&mut node, &mut relay);
+    run(&mut node, &mut relay, numbers, |node, _| is_up(node));
+    while !matches!(node.step(), Step::Nothing) {}
+    node.take(|client| client.last_epoch(), |_| true);
+    assert!(!node.is_due());
+    let request = tidings::Publish::new(tidings::RealmId::of_name("demo"), "demo/a", &1);
+    let now = node.now();
+    node.take(
+        |client| client.publish(now, request.unwrap()).unwrap(),
+        |_| true,
+    );
+    assert!(node.is_due());
+}

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, topic};
+use tidings::{Client, ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, topic};
 
 use super::group_keys::load_group_keys;
 use super::key::{epoch_file, load_key, prepare_epochs};
@@ -15,7 +15,7 @@ use crate::formats::readers::{
 };
 use crate::formats::tomlfile::{self, Context, Section};
 use crate::formats::{FileError, parse, realm, signedfile};
-use crate::{Clock, NodeSettings, StaticResolver, generate_key};
+use crate::{Clock, NodeError, NodeSettings, StaticResolver, generate_key};
 
 /// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -208,6 +208,19 @@ impl NodeConfig {
         settings.context.knows_members = self.sources.is_some();
         settings.context.realm = self.realm.as_deref().map(RealmId::of_name);
         Ok(settings)
+    }
+
+    /// A client for a driver of your own, and the clock for its calls. It has the settings of a
+    /// [`subscriber`](Self::subscriber), and resends.
+    ///
+    /// The driver dials `stations` by their index. It answers the questions about the files `keys`
+    /// and `sources`, and stores the epochs if it needs to.
+    ///
+    /// # Errors
+    /// A file, an address or a setting cannot be used.
+    pub fn client(&self) -> Result<(Client, Clock), NodeError> {
+        let parts = self.subscriber()?.resend_for(Self::RESEND_FOR).build()?;
+        Ok((parts.client, parts.clock))
     }
 
     /// The request that joins `group`, with the grants that `node` can use now.

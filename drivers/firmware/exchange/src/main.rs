@@ -75,9 +75,11 @@ fn main() -> Result {
         for seq in round * ROUND + 1..=(round + 1) * ROUND {
             let text = format!("fact {seq}");
             c.write_line(&text)?;
-            mio.publish_to(MIO, &text)?;
-            runtime.block_on(tokio.publish_to(TOKIO, &text))?;
-            runtime.block_on(sealer.publish(Publish::new(realm, SEALED, &text)?.group(group)))?;
+            mio.send(MIO, &text)?;
+            runtime.block_on(tokio.send(TOKIO, &text))?;
+            runtime
+                .block_on(sealer.publish(Publish::new(realm, SEALED, &text)?.group(group)))?
+                .accepted()?;
         }
         Ok(())
     };

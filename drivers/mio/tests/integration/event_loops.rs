@@ -149,7 +149,7 @@ fn a_subscription_resumes_from_its_checkpoint() {
     let reader = node(2, &station.address());
     let mut facts = subscribe(&reader, open("loops/commit").committing());
     for n in 0..10 {
-        writer.publish(numbered("loops/commit", n)).unwrap();
+        _ = writer.publish(numbered("loops/commit", n)).unwrap();
     }
     let mut last = None;
     for _ in 0..5 {
@@ -250,7 +250,7 @@ fn draining_delivers_all_retained_facts() {
     let reader = node(2, &station.address());
     let mut facts = subscribe(&reader, open("loops/drain"));
     for n in 0..100 {
-        reader.publish(numbered("loops/drain", n)).unwrap();
+        _ = reader.publish(numbered("loops/drain", n)).unwrap();
     }
     station.drain();
     for n in 0..100 {

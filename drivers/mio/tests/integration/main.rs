@@ -8,6 +8,8 @@ mod driver;
 mod event_loops;
 mod mesh;
 mod mixed;
+#[cfg(feature = "files")]
+mod open;
 mod records;
 mod shortcuts;
 mod sockets;

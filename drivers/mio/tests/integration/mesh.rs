@@ -148,7 +148,7 @@ fn a_mixed_mesh_delivers_everywhere_once_and_rotates_anycasts() {
     let nodes = [0, 1, 2].map(|n| node(10 + n, &servers[usize::from(n)].address()));
     let mut streams = nodes.each_ref().map(|node| subscribe(node, open("mesh/*")));
     for (n, node) in (0..30).zip(nodes.iter().cycle()) {
-        node.publish(numbered(TOPIC, n)).unwrap();
+        _ = node.publish(numbered(TOPIC, n)).unwrap();
         assert_eq!(
             streams.each_mut().map(|stream| number(&fact(stream))),
             [n; 3]
@@ -156,7 +156,7 @@ fn a_mixed_mesh_delivers_everywhere_once_and_rotates_anycasts() {
     }
 
     for n in 0..10 {
-        nodes[0].publish(numbered("mesh/jobs", n).one()).unwrap();
+        _ = nodes[0].publish(numbered("mesh/jobs", n).one()).unwrap();
     }
     let mut jobs = Vec::new();
     for (stream, share) in streams.iter_mut().zip([4, 3, 3]) {
@@ -195,7 +195,7 @@ fn a_peer_that_restarts_elsewhere_is_dialled_at_its_new_address() {
         assert_eq!(call!(b.add_peer(&moved.address())), Ok(false));
         a.kill();
         assert_peer_gap(facts.next(TIMEOUT));
-        node(11, &moved.address())
+        _ = node(11, &moved.address())
             .publish(numbered(TOPIC, 7))
             .unwrap();
         assert_eq!(number(&fact(&mut facts)), 7);

@@ -25,7 +25,7 @@ fn the_first_segment_names_the_realm() {
     assert_eq!(facts.status().unwrap().carriers, 1);
     let outcome = writer.publish_to("suite/a", &7).unwrap();
     assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
-    writer.publish(numbered("suite/a", 8)).unwrap();
+    _ = writer.publish(numbered("suite/a", 8)).unwrap();
     for expected in [7, 8] {
         assert_eq!(number(&fact(&mut facts)), expected);
     }
@@ -65,7 +65,7 @@ fn facts_and_notices_queued_at_close_reach_the_handlers() {
         .unwrap();
     let mut read = node.subscribe_and_wait(open("a"), TIMEOUT).unwrap();
     for n in 0..10 {
-        node.publish(numbered("a", n)).unwrap();
+        _ = node.publish(numbered("a", n)).unwrap();
         fact(&mut read);
     }
     node.close();
@@ -122,7 +122,7 @@ fn a_checkpoint_before_the_first_fact_resumes() {
         .subscribe_and_wait(open("a").committing(), TIMEOUT)
         .unwrap();
     let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
-    first.publish(numbered("a", 7)).unwrap();
+    _ = first.publish(numbered("a", 7)).unwrap();
     let second = Node::connect(&station.address()).unwrap();
     let mut resumed = second.subscribe_and_wait(request, TIMEOUT).unwrap();
     loop {

@@ -66,7 +66,7 @@ fn a_burst_of_connections_holds_nobody_up() {
         .map(|_| TcpStream::connect(station.local_addr()).unwrap())
         .collect();
     for n in 0..20 {
-        reader.publish(numbered("sockets/burst", n)).unwrap();
+        _ = reader.publish(numbered("sockets/burst", n)).unwrap();
         assert_eq!(number(&fact(&mut facts)), n);
     }
     until("all are links", || {

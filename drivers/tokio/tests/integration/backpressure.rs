@@ -16,7 +16,7 @@ async fn partial_writes_resume() {
         .collect();
     for _ in 0..5 {
         let large = Publish::new(realm(), "pressure/partial", &text).unwrap();
-        writer.publish(large).await.unwrap();
+        _ = writer.publish(large).await.unwrap();
         assert!(fact(&mut facts).await.decode::<String>().unwrap() == text);
     }
     assert!(station.io().partial_writes > 5, "{:?}", station.io());
@@ -81,11 +81,11 @@ async fn a_paused_reader_loses_nothing_of_50_000_facts() {
                 }
             }
             while waiting.len() > 200 {
-                waiting.pop_front().unwrap().await;
+                _ = waiting.pop_front().unwrap().await;
             }
         }
         for pending in waiting {
-            pending.await;
+            _ = pending.await;
         }
         writer
     });
@@ -120,7 +120,7 @@ async fn publish_waits_for_room_and_keeps_its_turn() {
         })
         .collect();
     for task in tasks {
-        task.await.unwrap().unwrap();
+        _ = task.await.unwrap().unwrap();
     }
     let mut heard = Vec::new();
     for _ in 0..200 {

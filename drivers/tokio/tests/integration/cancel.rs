@@ -13,7 +13,7 @@ async fn next_can_be_dropped_at_any_poll_without_losing_an_item() {
     let mut facts = subscribe(&reader, open("cancel/next")).await;
     let publisher = tokio::spawn(async move {
         for n in 0..300 {
-            writer.publish(numbered("cancel/next", n)).await.unwrap();
+            _ = writer.publish(numbered("cancel/next", n)).await.unwrap();
         }
     });
     let mut heard = Vec::new();
@@ -45,7 +45,7 @@ async fn a_dropped_pending_cancels_nothing_and_cancel_does() {
     pending.cancel().unwrap();
     assert_eq!(pending.await, Outcome::Cancelled);
     // The next publication arrives whether or not the cancelled one did.
-    writer.publish(numbered("cancel/pending", 2)).await.unwrap();
+    _ = writer.publish(numbered("cancel/pending", 2)).await.unwrap();
     loop {
         match facts.next().await.unwrap() {
             Item::Fact(fact) if number(&fact) == 2 => break,

@@ -91,7 +91,7 @@ async fn stations_that_die_in_turn_lose_nothing() {
     over.store(true, Ordering::SeqCst);
     let published = publishing.await.unwrap();
     let last = tidings::Publish::new(crate::common::realm(), "chaos/facts", "last").unwrap();
-    writer.publish(last).await.unwrap();
+    _ = writer.publish(last).await.unwrap();
     assert_eq!(reading.await.unwrap(), published);
     assert!(
         published > 100,

@@ -27,7 +27,7 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
         let joins = node(4, &station).order_timeout(Duration::from_millis(1));
         let passing = up(joins).await;
         let mut heard = subscribe(&passing, open("churn/facts")).await;
-        writer
+        _ = writer
             .publish(numbered("churn/facts", round))
             .await
             .unwrap();

@@ -64,14 +64,14 @@ async fn a_restart_replays_from_the_oldest_unacknowledged_fact() {
     let mut worker = topic.join("g").unwrap();
     let mut checkpoints = vec![soon(feed.next()).await.unwrap().unwrap()];
     for n in 1..=4 {
-        writer.publish(numbered("a", n)).await.unwrap();
+        _ = writer.publish(numbered("a", n)).await.unwrap();
         assert_eq!(deliver(&mut feed, &mut worker).await.id, n);
     }
     for id in [4, 3, 1] {
         worker.ack(id).unwrap();
     }
     checkpoints.push(soon(feed.next()).await.unwrap().unwrap());
-    writer.publish(numbered("a", 5)).await.unwrap();
+    _ = writer.publish(numbered("a", 5)).await.unwrap();
     deliver(&mut feed, &mut worker).await;
     reader.close().await;
 
@@ -95,7 +95,7 @@ async fn a_failed_fact_holds_the_position_until_it_is_skipped() {
     let node = up(node(2, &station)).await;
     let (mut feed, topic) = feed(&node).await;
     soon(feed.next()).await.unwrap();
-    node.publish(numbered("a", 7)).await.unwrap();
+    _ = node.publish(numbered("a", 7)).await.unwrap();
     for _ in 0..2 {
         let error = soon(feed.next()).await.unwrap_err();
         assert_eq!(error.outcome, Outcome::Nack(NackReason::NoSubscribers));
@@ -109,7 +109,7 @@ async fn a_failed_fact_holds_the_position_until_it_is_skipped() {
     assert!(soon(feed.next()).await.unwrap().is_some());
 
     topic.close();
-    node.publish(numbered("a", 8)).await.unwrap();
+    _ = node.publish(numbered("a", 8)).await.unwrap();
     let error = soon(feed.next()).await.unwrap_err();
     assert_eq!((error.outcome, feed.passed()), (Outcome::Closed, 1));
 }
@@ -205,7 +205,7 @@ async fn a_fact_crosses_two_topics_and_its_publication_moves_the_position() {
     let mut output = subscribe(&peer, open("suite/out")).await;
     let mut routes = start(&wiring, &router).await;
     let before = status(&mut routes, "routes.in", |route| route.checkpoint.is_some()).await;
-    peer.publish(numbered("suite/in", 7)).await.unwrap();
+    _ = peer.publish(numbered("suite/in", 7)).await.unwrap();
     let copy = fact(&mut output).await;
     assert_eq!((number(&copy), copy.publisher()), (7, router.id()));
     let after = status(&mut routes, "routes.in", |route| route.forwarded == 1).await;
@@ -224,7 +224,7 @@ async fn a_rejected_fact_stops_its_route_unless_the_route_skips() {
         let wiring = wiring(&[TWO_TOPICS, &inbound].concat());
         let mut routes = start(&wiring, &node).await;
         let mut worker = wiring.global["from_b"].subscribe().unwrap();
-        node.publish(numbered("suite/in", 7)).await.unwrap();
+        _ = node.publish(numbered("suite/in", 7)).await.unwrap();
         message(&mut worker).await;
         worker.reject(1, "invalid").unwrap();
         let route = status(&mut routes, "routes.in", |route| route.failed == 1).await;
@@ -255,7 +255,7 @@ async fn a_skipping_route_holds_its_position_when_a_later_destination_is_unavail
             tokio::spawn(async move { while hung.recv().await.is_some() {} });
         }
         let before = status(&mut routes, "routes.in", |route| route.checkpoint.is_some()).await;
-        node.publish(numbered("suite/in", 7)).await.unwrap();
+        _ = node.publish(numbered("suite/in", 7)).await.unwrap();
         // Nine attempts would use up both topics.
         let retrying = status(&mut routes, relay, |route| route.failed > 9).await;
         assert!(retrying.last_error.unwrap().contains(cause), "{cause}");
@@ -282,7 +282,8 @@ async fn a_route_never_publishes_a_sealed_fact() {
     let node = up(node(2, &station).resolver(StaticResolver::new().group(keys.unwrap()))).await;
     let group = node.join_group(Group::new(realm(), "suite/acme")).unwrap();
     let mut facts = subscribe(&node, open("suite/acme/a").group(group)).await;
-    node.publish(numbered("suite/acme/a", 7).group(group))
+    _ = node
+        .publish(numbered("suite/acme/a", 7).group(group))
         .await
         .unwrap();
 

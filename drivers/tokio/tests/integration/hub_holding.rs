@@ -27,7 +27,7 @@ async fn network() -> (StationServer, Node, Node) {
 
 async fn publish(node: &Node, numbers: impl IntoIterator<Item = u64>) {
     for n in numbers {
-        node.publish(numbered("suite/in", n)).await.unwrap();
+        _ = node.publish(numbered("suite/in", n)).await.unwrap();
     }
 }
 
@@ -157,7 +157,7 @@ async fn a_busy_route_leaves_its_backlog_at_the_station() {
     publish(&peer, 1..=600).await;
     // The node's link still runs.
     let mut marker = subscribe(&router, open("suite/marker")).await;
-    peer.publish(numbered("suite/marker", 0)).await.unwrap();
+    _ = peer.publish(numbered("suite/marker", 0)).await.unwrap();
     fact(&mut marker).await;
 
     let mut worker = wiring.global["from_t"].subscribe().unwrap();
@@ -179,7 +179,7 @@ async fn a_lag_ends_the_route_and_a_restart_recovers_the_facts() {
     publish(&peer, 1..=20).await;
     // The marker arrives behind the facts.
     let mut marker = subscribe(&router, open("suite/marker")).await;
-    peer.publish(numbered("suite/marker", 0)).await.unwrap();
+    _ = peer.publish(numbered("suite/marker", 0)).await.unwrap();
     fact(&mut marker).await;
 
     let mut worker = wiring.global["from_t"].subscribe().unwrap();
@@ -258,7 +258,7 @@ async fn no_checkpoint_of_a_feed_passes_a_lag() {
     soon(feed.next()).await.unwrap();
     let mut marker = subscribe(&router, open("suite/marker")).await;
     publish(&peer, 1..=20).await;
-    peer.publish(numbered("suite/marker", 0)).await.unwrap();
+    _ = peer.publish(numbered("suite/marker", 0)).await.unwrap();
     fact(&mut marker).await;
     tokio::select! {
         passed = feed.next() => panic!("{passed:?}"),

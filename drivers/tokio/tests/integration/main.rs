@@ -15,6 +15,8 @@ mod hub;
 mod hub_example;
 #[cfg(feature = "hub")]
 mod hub_holding;
+#[cfg(feature = "files")]
+mod open;
 mod planted_bugs;
 mod publishing;
 mod shortcuts;

@@ -31,14 +31,14 @@ async fn epochs_increase_across_restarts_despite_a_clock_change() {
     let mut facts = subscribe(&reader, open("epochs/**")).await;
     // Simulate a previous run whose clock was an hour ahead.
     let first = up(node(4, &station)).await;
-    first.publish(numbered("elsewhere", 0)).await.unwrap();
+    _ = first.publish(numbered("elsewhere", 0)).await.unwrap();
     let ahead = first.last_epoch() + 3_600_000_000;
     std::fs::write(&file, format!("{ahead}\n")).unwrap();
     let mut last = ahead;
     for run in 0..3 {
         let writer = up(node(3, &station).epoch_file(&file)).await;
         assert!(writer.last_epoch() >= last, "run {run}");
-        writer.publish(numbered("epochs/a", run)).await.unwrap();
+        _ = writer.publish(numbered("epochs/a", run)).await.unwrap();
         let heard = epoch_of(&mut facts, run).await;
         assert!(heard > last, "run {run}: {heard} is not above {last}");
         assert!(read(&file) >= heard, "it was written before it was used");
@@ -89,7 +89,7 @@ async fn nothing_is_published_under_an_epoch_that_cannot_be_written_down() {
     // The retry succeeds once the file is writable.
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(&file, "0\n").unwrap();
-    writer.publish(refused.request).await.unwrap();
+    _ = writer.publish(refused.request).await.unwrap();
     assert!(read(&file) >= writer.last_epoch());
     std::fs::remove_dir_all(&folder).unwrap();
 }
@@ -124,9 +124,9 @@ async fn a_publisher_is_announced_from_its_first_publication_to_its_end() {
     );
     // A publisher without `announce` sends no announcements.
     let quiet = writer.publisher(false).unwrap();
-    quiet.publish(numbered("publisher/a", 1)).await.unwrap();
+    _ = quiet.publish(numbered("publisher/a", 1)).await.unwrap();
     drop(quiet);
-    writer.publish(numbered("after", 2)).await.unwrap();
+    _ = writer.publish(numbered("after", 2)).await.unwrap();
     assert_eq!(texts(&mut announced, 1).await, ["after"]);
 }
 

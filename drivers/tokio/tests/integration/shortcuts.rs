@@ -31,7 +31,7 @@ async fn the_first_segment_names_the_realm() {
     assert_eq!(facts.status().unwrap().carriers, 1);
     let outcome = writer.publish_to("suite/a", &7).await.unwrap();
     assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
-    writer.publish(numbered("suite/a", 8)).await.unwrap();
+    _ = writer.publish(numbered("suite/a", 8)).await.unwrap();
     for expected in [7, 8] {
         assert_eq!(number(&fact(&mut facts).await), expected);
     }
@@ -75,7 +75,7 @@ async fn facts_and_notices_queued_at_close_reach_the_handlers() {
         .unwrap();
     let mut read = node.subscribe_and_wait(open("a"), TIMEOUT).await.unwrap();
     for n in 0..10 {
-        node.publish(numbered("a", n)).await.unwrap();
+        _ = node.publish(numbered("a", n)).await.unwrap();
         fact(&mut read).await;
     }
     node.close().await;
@@ -133,7 +133,7 @@ async fn a_checkpoint_before_the_first_fact_resumes() {
         .await
         .unwrap();
     let request = open("a").resume_from(&facts.checkpoint().unwrap()).unwrap();
-    first.publish(numbered("a", 7)).await.unwrap();
+    _ = first.publish(numbered("a", 7)).await.unwrap();
     let second = Node::connect(&station.address()).await.unwrap();
     let mut resumed = second.subscribe_and_wait(request, TIMEOUT).await.unwrap();
     loop {

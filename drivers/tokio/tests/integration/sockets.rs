@@ -19,7 +19,7 @@ async fn copies_that_race_over_a_slowed_station_are_one_fact() {
     let mut facts = reader.subscribe(open("sockets/race")).unwrap();
     facts.wait_accepted(2, TIMEOUT).await.unwrap();
     for n in 0..100 {
-        writer.publish(numbered("sockets/race", n)).await.unwrap();
+        _ = writer.publish(numbered("sockets/race", n)).await.unwrap();
     }
     for n in 0..100 {
         assert_eq!(number(&fact(&mut facts).await), n);
@@ -39,7 +39,7 @@ async fn signatures_checked_by_other_threads_change_nothing_else() {
     let mut facts = subscribe(&reader, open("sockets/asked")).await;
     let publishing = tokio::spawn(async move {
         for n in 0..500 {
-            writer.publish(numbered("sockets/asked", n)).await.unwrap();
+            _ = writer.publish(numbered("sockets/asked", n)).await.unwrap();
         }
     });
     for n in 0..500 {

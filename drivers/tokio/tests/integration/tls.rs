@@ -113,7 +113,7 @@ async fn a_recorded_link_shows_neither_payload_nor_topic_nor_who_it_was() {
         let node = up(node(2, &through)).await;
         let mut facts = subscribe(&node, open(TOPIC)).await;
         let publish = Publish::new(realm(), TOPIC, PAYLOAD).unwrap();
-        node.publish(publish).await.unwrap();
+        _ = node.publish(publish).await.unwrap();
         assert_eq!(fact(&mut facts).await.decode::<String>().unwrap(), PAYLOAD);
         let tape = tape.lock().unwrap().clone();
         let (id, realm) = (node.id(), realm());

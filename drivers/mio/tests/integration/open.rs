@@ -1,0 +1,67 @@
+//! How `send`, `submit` and `read` block. The tokio driver's tests cover the shared rules.
+
+use std::time::Duration;
+
+use tidings_mio::{Node, NodeError, Sources};
+
+use crate::common::{TIMEOUT, dialling, station};
+
+const TOPIC: &str = "demo/a";
+
+#[test]
+fn a_stream_beyond_every_window_arrives_in_order_and_resumes_after_its_commit() {
+    const COUNT: u64 = 20_000;
+    let (folder, station) = (tempfile::tempdir().unwrap(), station());
+    let node = Node::open(station.address()).unwrap();
+    let resume = || {
+        let read = node.read(TOPIC, Sources::Open);
+        let mut reader = read
+            .resume(folder.path().join("positions"))
+            .start()
+            .unwrap();
+        reader.set_timeout(TIMEOUT);
+        reader
+    };
+    let (mut reader, writer) = (resume(), Node::open(station.address()).unwrap());
+    let writer = std::thread::spawn(move || {
+        (0..COUNT).try_for_each(|number| writer.submit(TOPIC, &number))?;
+        writer.finish()
+    });
+    for number in 0..COUNT {
+        if number == COUNT - 10 {
+            drop(reader);
+            reader = resume();
+        }
+        let fact = reader.next_fact().unwrap().unwrap();
+        assert_eq!(fact.decode::<u64>().unwrap(), number);
+        reader.commit().unwrap();
+    }
+    writer.join().unwrap().unwrap();
+}
+
+#[test]
+fn a_reader_times_out_and_ends_with_its_node() {
+    let station = station();
+    let node = Node::open(station.address()).unwrap();
+    let mut reader = node.read(TOPIC, Sources::Open).start().unwrap();
+    reader.set_timeout(Duration::from_millis(50));
+    assert!(matches!(reader.next_fact(), Err(NodeError::TimedOut)));
+    reader.set_timeout(TIMEOUT);
+    let waiting = std::thread::spawn(move || reader.next_fact().unwrap().is_none());
+    node.finish().unwrap();
+    assert!(waiting.join().unwrap());
+}
+
+#[test]
+fn a_flush_counts_the_publications_without_an_answer() {
+    let station = station();
+    let settings = dialling(2, &station.address()).resend_for(Duration::from_secs(1));
+    let node = Node::open(settings).unwrap();
+    station.close();
+    (0..3).for_each(|number| node.submit(TOPIC, &number).unwrap());
+    let Err(NodeError::NotAccepted(failed)) = node.flush() else {
+        panic!("the flush has succeeded");
+    };
+    assert_eq!(failed.unknown + failed.refused, 3);
+    node.flush().unwrap();
+}

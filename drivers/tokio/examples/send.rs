@@ -1,0 +1,13 @@
+//! Publishes each line of standard input, and fails unless a station has accepted all of them.
+
+use tidings_tokio::Node;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let target = std::env::args().nth(1).ok_or("name a station or a file")?;
+    let node = Node::open(target).await?;
+    for line in std::io::stdin().lines() {
+        node.submit("demo/acme/news", &line?).await?;
+    }
+    Ok(node.finish().await?)
+}
