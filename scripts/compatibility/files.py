@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import history
 from releases import CURRENT, FIRST, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene
 
@@ -22,6 +23,8 @@ def checks(release: Release) -> Iterator[Check]:
         yield "grants and the list of removed nodes", partial(check_distributor, old)
         for flags in ("", "--backbone-batch-signatures"):
             yield f"JetStream streams {flags}", partial(check_streams, old, flags)
+    if release.has_history:
+        yield from history.file_checks(release)
 
 
 def check_node_files(released: Path) -> None:

@@ -31,6 +31,11 @@ class Release:
     commit: str
 
     @property
+    def has_history(self) -> bool:
+        """Whether it has kept realms, signed exports and `up`."""
+        return self not in (FIRST, SECOND)
+
+    @property
     def tree(self) -> Path:
         return WORK / self.commit
 
@@ -40,7 +45,8 @@ class Release:
 
 
 FIRST = Release("0.1.0", "8aa17a3")
-RELEASES = [FIRST, Release("0.1.1", "3855931")]
+SECOND = Release("0.1.1", "3855931")
+RELEASES = [FIRST, SECOND, Release("0.1.2", "5ff95525")]
 
 
 def build_commands() -> None:
@@ -168,7 +174,7 @@ def extract(release: Release) -> None:
     partial = release.tree.with_suffix(".partial")
     partial.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-x"], cwd=partial, input=archive.stdout, check=True)
-    # Both releases have the version 0.1.0 in their manifests, which one lock file cannot hold.
+    # The first two releases have the version 0.1.0 in their manifests, which one lock file cannot hold.
     manifest = partial / "Cargo.toml"
     manifest.write_text(manifest.read_text().replace('"0.1.0"', f'"{release.version}"'))
     partial.rename(release.tree)

@@ -74,6 +74,11 @@ class Process:
         self.child.stdin.close()
         self.expect()
 
+    def stop(self) -> None:
+        """Sends SIGTERM, and expects a normal end."""
+        self.child.terminate()
+        self.output()
+
     def kill(self) -> None:
         self.child.kill()
         self.child.wait()
@@ -144,19 +149,22 @@ class Scene(ExitStack):
         process = self.start(binary, f"station --listen {self.scheme}://127.0.0.1:0 {flags}")
         return Station(process.child, process.stdout, process.stderr)
 
-    def peer(self, binary: Path, key: str, peer: str) -> Station:
+    def peer(self, binary: Path, key: str, peer: str, keeps: bool = False) -> Station:
         flags = f"--key {key} --mesh-name demo --peer {peer} --metrics 127.0.0.1:0"
+        if keeps:
+            flags += f" --data {key}.data --keep demo"
         return self.station(binary, flags)
 
-    def mesh(self, first: Path, second: Path) -> tuple[Station, Station]:
+    def mesh(self, first: Path, second: Path, keeps: bool = False) -> tuple[Station, Station]:
         """Starts two connected stations with the keys `a` and `b`. The second dials the first."""
         self.keygen(first, "a")
         id_of_b = self.keygen(second, "b")
         # B has no port yet, so A gets one that refuses connections.
         unused = self.enter_context(socket.socket())
         unused.bind(("127.0.0.1", 0))
-        a = self.peer(first, "a", f"{self.scheme}://{id_of_b}@127.0.0.1:{unused.getsockname()[1]}")
-        b = self.peer(second, "b", a.address)
+        at_b = f"{self.scheme}://{id_of_b}@127.0.0.1:{unused.getsockname()[1]}"
+        a = self.peer(first, "a", at_b, keeps)
+        b = self.peer(second, "b", a.address, keeps)
         a.wait_for("connected to 1 of 1 peers")
         return a, b
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+import history
 from releases import CURRENT, FIRST, Release
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
@@ -27,6 +28,8 @@ def checks(release: Release) -> Iterator[Check]:
         for scheme in SCHEMES:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, old, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, old, a, b)
+    if release.has_history:
+        yield from history.wire_checks(release)
 
 
 def check_exchange(
@@ -61,7 +64,8 @@ def check_topic_limit(node: Path) -> None:
         at = scene.station(CURRENT, "--config station.toml").flag
         scene.subscribe(node, f"demo/** --from open {at}")
         for topic, code in [("a", 0), ("b", 0), ("c", EXIT_REFUSED)]:
-            scene.start(node, f"pub demo/{topic} hello {at}").expect(code)
+            # From 0.1.2 on, a publisher resends after this refusal until its wait is over.
+            scene.start(node, f"pub demo/{topic} hello --wait 5s {at}").expect(code)
 
 
 def check_mesh(node: Path, first: Path, second: Path, scheme: str) -> None:

@@ -1,0 +1,127 @@
+"""Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+
+from releases import CURRENT, Release
+from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene
+
+KEEP = "--data data --keep demo"
+EXPORT = "--since start --until-now"
+ALL = "".join(LINES)
+
+
+def file_checks(release: Release) -> Iterator[Check]:
+    old = release.command
+    yield "the kept log of a stopped station", partial(check_log, old, Process.stop)
+    yield "the kept log of a killed station", partial(check_log, old, Process.kill)
+    yield "a signed export", partial(check_export, old)
+    yield "the folders of up and invite, with periods.keys", partial(check_up, old)
+
+
+def wire_checks(release: Release) -> Iterator[Check]:
+    old = release.command
+    for name, one, other in [("released", old, CURRENT), ("current", CURRENT, old)]:
+        yield f"history at a {name} station", partial(check_replay, one, other)
+        yield f"a kept mesh that a {name} station joins", partial(check_kept_mesh, other, one)
+
+
+def check_log(released: Path, end: Callable[[Process], None]) -> None:
+    """The log keeps its entries, its last values, its station's id and its readers' positions."""
+    with Scene() as scene:
+        station = scene.station(released, KEEP)
+        at = station.flag
+        scene.run(released, f"pub demo/lines input {at}")
+        scene.run(released, f"pub demo/other -m old {at}")
+        sub = "sub demo/lines --from open --resume resume"
+        first = scene.start(released, f"{sub} --since start --count 100 {at}")
+        first.expect(stdout="".join(LINES[:100]))
+        # A killed station leaves its newest entries in the write-ahead log.
+        end(station)
+
+        at = scene.station(CURRENT, KEEP).flag
+        scene.start(CURRENT, f"{sub} --until-now {at}").expect(stdout="".join(LINES[100:]))
+        read = f"sub demo/** --from open {at}"
+        scene.start(CURRENT, f"{read} --last --until-now").expect(stdout=f"{LINES[-1]}old\n")
+        scene.run(CURRENT, f"pub demo/other -m new {at}")
+        scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
+
+
+def check_export(released: Path) -> None:
+    """The current command verifies a released export, and notices a changed or a missing line."""
+    with Scene() as scene:
+        node = scene.keygen(released, "node.key")
+        scene.run(released, "group keygen demo/acme group.keys")
+        at = scene.station(released, KEEP).flag
+        pub = f"--key node.key {at}"
+        scene.run(released, f"pub demo/acme/lines input --keys group.keys {pub}")
+        scene.run(released, f"pub demo/acme/single -m single --keys group.keys {pub}")
+        sub = f"sub demo/acme/** --from open --keys group.keys --json --signed {EXPORT} {at}"
+        export = scene.run(released, sub)
+        verify = f"verify export --keys group.keys --from {node}"
+
+        scene.write("export", export)
+        if f"verified {len(LINES) + 1}," not in (report := scene.run(CURRENT, verify)):
+            raise Failure(f"verify did not count every fact: {report}")
+        lines = export.splitlines(keepends=True)
+        for damaged in (export.replace("line 7", "line 8"), "".join(lines[:50] + lines[51:])):
+            scene.write("export", damaged)
+            scene.start(CURRENT, verify).output(code=1)
+
+
+def check_up(released: Path) -> None:
+    """The current `up` takes over the members, the revocations and the sealed history."""
+    with Scene() as scene:
+        up = scene.start(released, "up team --group demo/acme --listen tls://127.0.0.1:0")
+        up.wait_for("is ready")
+        for name in ("alice", "bob", "revoked"):
+            scene.run(released, f"invite team {name}")
+        scene.run(released, "invite team --revoke revoked")
+        scene.run(released, f"pub {member('alice')} input")
+        up.stop()
+
+        scene.start(CURRENT, "up team").wait_for("is ready")
+        # Only `periods.keys` still has the key of these facts.
+        for binary in (released, CURRENT):
+            scene.start(binary, f"sub {member('bob')} --from members {EXPORT}").expect(stdout=ALL)
+        scene.start(CURRENT, f"pub {member('revoked')} -m no --wait 1s").expect(EXIT_REFUSED)
+
+        scene.run(CURRENT, "invite team --renew alice")
+        scene.run(CURRENT, "invite team carol")
+        sub = scene.subscribe(released, f"{member('carol')} --from members --count 1")
+        scene.run(CURRENT, f"pub {member('alice')} -m new")
+        sub.expect(stdout="new\n")
+        scene.run(CURRENT, "invite team --revoke bob")
+        scene.start(CURRENT, f"pub {member('bob')} -m no --wait 1s").expect(EXIT_REFUSED)
+
+
+def member(name: str) -> str:
+    return f"demo/acme/lines --config {name}/node.toml"
+
+
+def check_replay(station: Path, node: Path) -> None:
+    """Nodes of one version use every kind of start at a station of the other."""
+    with Scene() as scene:
+        at = scene.station(station, KEEP).flag
+        scene.run(node, f"pub demo/lines input {at}")
+        sub = f"sub demo/lines --from open {at}"
+        for flags, expected in [
+            ("--since 1h --until-now", LINES),
+            ("--last --until-now", LINES[-1:]),
+            ("--since start --resume resume --count 100", LINES[:100]),
+            ("--resume resume --until-now", LINES[100:]),
+        ]:
+            scene.start(node, f"{sub} {flags}").expect(stdout="".join(expected))
+
+
+def check_kept_mesh(first: Path, second: Path) -> None:
+    """Each station of a mesh copies the other's log."""
+    with Scene() as scene:
+        a, b = scene.mesh(first, second, keeps=True)
+        for source, destination, topic in [(a, b, "demo/a"), (b, a, "demo/b")]:
+            scene.run(first, f"pub {topic} input {source.flag}")
+            sub = f"sub {topic} --from open --since start {destination.flag}"
+            scene.start(second, f"{sub} --count {len(LINES)}").expect(stdout=ALL)
+            # All facts have arrived there now, so they must be in that station's own log.
+            scene.start(second, f"{sub} --until-now").expect(stdout=ALL)
