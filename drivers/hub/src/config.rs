@@ -11,8 +11,10 @@
 
 mod check;
 mod cycles;
+mod duration;
 mod error;
 mod file;
+mod hints;
 mod schema;
 mod scope;
 mod wiring;
@@ -77,11 +79,15 @@ impl Config {
 
     /// Checks the configuration, and creates its topics and its receivers' groups.
     ///
+    /// A valid value that is probably a slip, such as the filter `shop/#`, is logged as a warning
+    /// with `tracing`, under the target `tidings`.
+    ///
     /// # Errors
     /// A value, reference or combination is invalid, the routes form a cycle, or the hub refuses a
     /// topic. No topic is created then.
     pub fn apply<T: Payload>(&self, hub: &Hub<T>) -> Result<Wiring<T>, ConfigError> {
         check::check(&self.0)?;
+        hints::log(&self.0);
         wiring::build(&self.0, hub)
     }
 

@@ -3,13 +3,13 @@
 use tidings::RealmId;
 use tidings::topic::{check_filter, check_topic};
 
-use super::cycles;
 use super::error::ConfigError;
 use super::schema::{
     Acks, Destination, File, Lag, OnFailure, Policies, Propagation, Receiver, Route, Source,
     SubscriptionMode,
 };
 use super::scope::Scope;
+use super::{cycles, hints};
 use crate::{Mode, OnFull};
 
 /// Whether a rule is broken, the key relative to the entry, and the problem.
@@ -159,21 +159,11 @@ fn route(scope: Scope<'_>, route: &Route) -> [Rule; 3] {
 }
 
 fn subscription(filter: &str) -> Rule {
-    const KEY: &str = ".from.subscription";
-    // The wildcards of MQTT and NATS are plain names here, so the route would receive nothing.
-    let foreign = filter.split('/').any(|segment| {
-        let mut parts = segment.split('.');
-        segment != "*" && parts.any(|part| ["#", "+", ">", "*"].contains(&part))
-    });
-    if foreign {
-        let hint = "separate segments with /, and write * for one segment or ** for the rest, \
-                    as in shop/**; #, + and > are not wildcards";
-        return (true, KEY, hint);
-    }
     (
         check_filter(filter).is_err() || RealmId::of_topic(filter).is_none(),
-        KEY,
-        "must be a filter that starts with a realm, such as shop/orders/*",
+        ".from.subscription",
+        hints::filter(filter)
+            .unwrap_or("must be a filter that starts with a realm, such as shop/orders/*"),
     )
 }
 

@@ -1,10 +1,10 @@
 //! The keys of a configuration file and their defaults.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, de};
+use serde::{Deserialize, Deserializer};
 
+use super::duration::{self, Written};
 use crate::{AckMode, Mode, OnFull, OnLag, TopicOptions, Tracking};
 
 const QUEUE_CAPACITY: usize = 128;
@@ -96,7 +96,9 @@ impl Topic {
             Acks::All => AckMode::All,
             Acks::AtLeast(count) => AckMode::AtLeast(count),
         };
-        options.redelivery_delay = redelivery.delay.unwrap_or(options.redelivery_delay);
+        options.redelivery_delay = redelivery
+            .delay
+            .map_or(options.redelivery_delay, |delay| delay.value);
         options.max_attempts = redelivery.max_attempts.unwrap_or(options.max_attempts);
         if let Some(capacity) = redelivery.dead_letter_capacity {
             options.dead_letter_capacity = capacity;
@@ -109,7 +111,8 @@ impl Topic {
         let (acks, defaults) = (&self.policies.ack_propagation, Tracking::default());
         let tracking = Tracking::new(
             acks.max_in_flight.unwrap_or(defaults.max_in_flight),
-            acks.timeout.unwrap_or(defaults.timeout),
+            acks.timeout
+                .map_or(defaults.timeout, |timeout| timeout.value),
         );
         let on_full = exporter.and_then(|exporter| exporter.queue_on_full);
         let mode = exporter.and_then(|exporter| exporter.ack_propagation);
@@ -171,8 +174,8 @@ pub(super) enum Acks {
 pub(super) struct AckPropagation {
     pub(super) mode: Propagation,
     pub(super) max_in_flight: Option<usize>,
-    #[serde(deserialize_with = "duration")]
-    timeout: Option<Duration>,
+    #[serde(deserialize_with = "duration::read")]
+    pub(super) timeout: Option<Written>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -186,8 +189,8 @@ pub(super) enum Propagation {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Redelivery {
-    #[serde(deserialize_with = "duration")]
-    delay: Option<Duration>,
+    #[serde(deserialize_with = "duration::read")]
+    pub(super) delay: Option<Written>,
     pub(super) max_attempts: Option<u32>,
     pub(super) dead_letter_capacity: Option<usize>,
 }
@@ -258,23 +261,6 @@ pub(super) enum OnFailure {
     #[default]
     Stop,
     Skip,
-}
-
-fn duration<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
-    let text = String::deserialize(input)?;
-    let mut units = text.split(|char: char| !char.is_alphabetic());
-    let problem = if units.any(|unit| unit == "M") {
-        "M could mean minutes or months; write m or months".into()
-    } else if text.matches(char::is_numeric).count() > 16 {
-        // `humantime` panics on a sum of exactly 2^64 seconds, which takes more digits than this.
-        "too many digits; write a duration such as 30s".into()
-    } else {
-        match humantime::parse_duration(&text) {
-            Ok(duration) => return Ok(Some(duration)),
-            Err(error) => format!("{error}; write a duration such as 30s"),
-        }
-    };
-    Err(de::Error::custom(problem))
 }
 
 /// Gives the defaults to a section without a value, such as `routes:` in YAML.

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tidings_hub::config::{Config, Wiring};
+use tidings_hub::config::{Config, Route, Wiring};
 use tidings_hub::{AckMode, Error, Hub, Mode, OnLag, TopicOptions, Tracking};
 
 use crate::drain;
@@ -142,28 +142,73 @@ routes:
     assert_eq!(acyclic.routes.len(), 4);
 }
 
+/// Loads a configuration, and returns what that logs.
+fn load_with_log(yaml: &str) -> (Wiring<u64>, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let logger = tracing_subscriber::fmt().with_writer(file.reopen().unwrap());
+    let wiring = tracing::subscriber::with_default(logger.finish(), || load(yaml));
+    (wiring, std::fs::read_to_string(file).unwrap())
+}
+
 #[test]
-fn habits_from_other_systems_get_a_hint() {
-    let with = |old, new: &str| include_str!("every_key.yaml").replace(old, new);
-    for filter in ["shop/#", "shop/+/new", "shop.>", "shop.*", "shop/orders.>"] {
-        let error = refusal(&with("shop/orders", filter));
+fn wildcards_of_other_systems_are_plain_names_and_get_a_hint() {
+    let with = |filter| include_str!("every_key.yaml").replace("shop/orders", filter);
+    let has_hint = |text: &str| text.contains("from.subscription: ") && text.contains("shop/**");
+    for filter in ["shop/#", "shop/+/new", "shop.>", "shop/orders.>"] {
+        let (wiring, log) = load_with_log(&with(filter));
+        assert!(has_hint(&log), "{filter}: {log}");
+        let mut routes = wiring.routes.values();
         assert!(
-            error.contains("from.subscription: ") && error.contains("shop/**"),
-            "{error}"
+            routes.any(
+                |route| matches!(route, Route::Inbound { filter: kept, .. } if kept == filter)
+            )
         );
     }
+    let error = refusal(&with("shop.*"));
+    assert!(has_hint(&error), "{error}");
     for filter in ["shop/c#", "shop/a+b", "shop/v1.2/*"] {
-        load(&with("shop/orders", filter));
+        assert_eq!(load_with_log(&with(filter)).1, "");
     }
-    let timeout = |text| format!("topics: {{t: {{policies: {{redelivery: {{delay: {text}}}}}}}}}");
-    for text in ["2M", "1h 2M", "2 M"] {
-        assert!(
-            refusal(&timeout(text)).contains("write m or months"),
-            "{text}"
-        );
+}
+
+fn with_delay(text: &str) -> String {
+    format!("topics: {{t: {{policies: {{redelivery: {{delay: {text}}}}}}}}}")
+}
+
+#[test]
+fn a_capital_m_means_months_and_gets_a_hint() {
+    const MONTH: u64 = 2_630_016;
+    for (text, seconds, has_hint) in [
+        ("2M", 2 * MONTH, true),
+        ("1h 2M", 2 * MONTH + 3600, true),
+        ("2 M", 2 * MONTH, true),
+        ("2months", 2 * MONTH, false),
+        ("2m", 120, false),
+    ] {
+        let (wiring, log) = load_with_log(&with_delay(text));
+        let delay = wiring.global["t"].topic().options().redelivery_delay;
+        assert_eq!(delay, Duration::from_secs(seconds), "{text}");
+        let hint = "topics.t.policies.redelivery.delay: M means months";
+        assert_eq!(log.contains(hint), has_hint, "{text}: {log}");
     }
-    assert!(refusal(&timeout("18446744073709551615s 1000ms")).contains("too many digits"));
-    load(&timeout("2months"));
+    let yaml = "groups: {g: {topics: {t: {policies: {ack_propagation: {timeout: 2M}}}}}}";
+    let (_, log) = load_with_log(yaml);
+    assert!(log.contains("groups.g.topics.t.policies.ack_propagation.timeout: M"));
+}
+
+#[test]
+fn a_duration_is_refused_for_its_size_and_not_for_its_digits() {
+    let wiring = load(&with_delay("1000000000ns 1000000us 1000ms"));
+    let delay = wiring.global["t"].topic().options().redelivery_delay;
+    assert_eq!(delay, Duration::from_secs(3));
+    for text in [
+        "18446744073709551615s 1000ms",
+        "18446744073709551615s1000ms",
+        "18446744073709551615.5s 500 ms 1x",
+    ] {
+        assert!(refusal(&with_delay(text)).contains("too many digits"));
+    }
+    refusal(&with_delay("18446744073709551615s 1000000000.5ns"));
 }
 
 #[test]
