@@ -569,6 +569,9 @@ closed_set! {
         NearLimit = 16, "near_limit",
             "a table is nearly full; local only",
             "raise its limit before the table fills up";
+        PeerBehind = 17, "peer_behind",
+            "the backlog for a peer has filled 40 % of its ring, and an overflow causes a gap; local only",
+            "restore the link, or raise the limit that the reason names";
     }
 }
 

@@ -51,6 +51,8 @@ pub(super) enum MeshEvent {
     Answered(FilterKey),
     /// This station dropped a number of a peer's claims.
     ClaimsDropped(StationRef, u64),
+    /// The backlog for a peer approaches the named limit.
+    Behind(StationRef, &'static str),
 }
 
 /// A peer that has claimed the topic of a publication.
@@ -314,8 +316,10 @@ impl Mesh {
         for station in to {
             if let Some(peer) = self.get_mut(station) {
                 let object = shared.get_or_insert_with(|| Bytes::copy_from_slice(object));
-                peer.feed.push(object.clone());
+                let limit = peer.feed.push(object.clone());
                 peer.wake(links);
+                self.events
+                    .extend(limit.map(|limit| MeshEvent::Behind(station, limit)));
             }
         }
     }
@@ -389,6 +393,7 @@ impl Mesh {
                 .count(),
             backlog: peer.feed.backlog(),
             backlog_bytes: peer.feed.backlog_bytes(),
+            behind: peer.feed.warning(),
             same_rules: peer.rules.map(|digest| digest == *rules),
             complete_until: peer.horizon().wall,
             last_error: peer.last_error,

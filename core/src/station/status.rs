@@ -51,6 +51,9 @@ pub struct PeerStatus {
     pub backlog: u64,
     /// The total size of those publications.
     pub backlog_bytes: u64,
+    /// Set from the diagnostic `peer_behind` until the backlog is below 20 % of the peer's ring. It
+    /// holds the highest percentage since then, and the name of the limit that this refers to.
+    pub behind: Option<(u8, &'static str)>,
     /// Whether the peer has this station's [`AccessRules`](crate::AccessRules). `None` without a
     /// link, and for a peer that is too old to say.
     pub same_rules: Option<bool>,

@@ -1,5 +1,6 @@
 //! Stations that act as one: membership, routing, outages and misbehaving peers.
 
+mod backlog;
 mod batches;
 mod credit;
 mod kept;

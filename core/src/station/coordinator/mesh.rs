@@ -323,6 +323,10 @@ impl Station {
                     self.answer_if_confirmed(now, &key);
                     self.mesh.retry_anycasts(&mut self.links);
                 }
+                MeshEvent::Behind(peer, limit) => {
+                    self.reports
+                        .record_for(now, DiagnosticCode::PeerBehind, Some(peer), limit);
+                }
                 MeshEvent::ClaimsDropped(peer, count) => {
                     self.counts.peer_claims_dropped += count;
                     self.report_peer(

@@ -25,8 +25,9 @@ impl Station {
     /// reached its limit on `topics` or `dedup_entries`. A refused call uses no sequence number.
     pub fn publish(&mut self, now: Now, request: Publish) -> Result<u64, Refused<Publish>> {
         let now = self.advance_clock(now);
-        self.publish_own(now, &request)
-            .map_err(|reason| Refused { reason, request })
+        let published = self.publish_own(now, &request);
+        self.update_mesh(now);
+        published.map_err(|reason| Refused { reason, request })
     }
 
     fn publish_own(&mut self, now: Now, request: &Publish) -> Result<u64, Refusal> {

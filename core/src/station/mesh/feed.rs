@@ -16,6 +16,10 @@ use crate::wire::{
     Frame, Position, Progress, ResumeOutcome, RunWriter, Subscribed, Via, event_head,
 };
 
+/// The backlog at which the station warns, as a share of the ring. It leaves time to act. The
+/// warning ends below half of this.
+const WARN_PERCENT: u8 = 40;
+
 #[derive(Debug)]
 struct Entry {
     /// Shared with the feeds of other peers.
@@ -42,6 +46,8 @@ pub(super) struct Feed {
     sent: u64,
     sending: Option<Sending>,
     congested_above: u64,
+    /// The highest [`Self::fill`] since the warning began. Read it through [`Self::warning`].
+    warning: Option<(u8, &'static str)>,
 }
 
 impl Feed {
@@ -53,6 +59,7 @@ impl Feed {
             sent: 0,
             sending: None,
             congested_above: limits.peer_ring_items.min(limits.ring_items) as u64 / 2,
+            warning: None,
         }
     }
 
@@ -64,6 +71,8 @@ impl Feed {
 
     /// Starts sending after `resume`. If that is not a position of this feed, `new_run` begins.
     pub(super) fn open(&mut self, resume: Option<Position>, new_run: RunId) -> Subscribed {
+        // Resending raises the backlog, which must not revive an ended warning.
+        self.warning = self.warning();
         let known = resume.filter(|at| Some(at.run) == self.run && at.offset <= self.ring.end());
         match known {
             Some(position) => self.sent = position.offset,
@@ -92,7 +101,9 @@ impl Feed {
         self.sending.is_some()
     }
 
-    pub(super) fn push(&mut self, object: Bytes) {
+    /// Returns the name of a limit if a warning about it begins.
+    pub(super) fn push(&mut self, object: Bytes) -> Option<&'static str> {
+        let earlier = self.warning();
         let (length, bytes_before) = (object.len(), self.total_bytes);
         self.total_bytes += length as u64;
         self.ring.push(
@@ -102,6 +113,26 @@ impl Feed {
             },
             length,
         );
+        let reached = Some(self.fill()).filter(|(percent, _)| *percent >= WARN_PERCENT);
+        self.warning = earlier.max(reached);
+        reached
+            .filter(|_| earlier.is_none())
+            .map(|(_, limit)| limit)
+    }
+
+    /// The warning about the backlog, until the backlog has halved.
+    pub(super) fn warning(&self) -> Option<(u8, &'static str)> {
+        self.warning.filter(|_| self.fill().0 >= WARN_PERCENT / 2)
+    }
+
+    /// The backlog as a percentage of the limit that it is closest to, and that limit's name.
+    fn fill(&self) -> (u8, &'static str) {
+        let percent = |used: u64, limit: usize| {
+            (used.saturating_mul(100) / limit.max(1) as u64).min(100) as u8
+        };
+        let items = percent(self.backlog(), self.ring.capacity());
+        let bytes = percent(self.backlog_bytes(), self.ring.max_bytes());
+        (items, "peer_ring_items").max((bytes, "peer_ring_bytes"))
     }
 
     /// Frees the publications up to `offset`, and queues the answer behind the others.

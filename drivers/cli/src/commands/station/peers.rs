@@ -12,17 +12,11 @@ use crate::commands::explain;
 use crate::settings::station::StationPart;
 use crate::terminal::stderr::log_event;
 
-/// The backlog at which a warning is logged, as a share of the peer's ring.
-const WARN_PERCENT: u64 = 40;
-
 /// Logs each change in the state of a peer.
 pub(super) struct PeerLog {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of connected peers that was logged last.
     connected: usize,
-    /// The capacity of each peer's ring.
-    ring_items: u64,
-    ring_bytes: u64,
     /// Whether this station has rules that a peer could undermine.
     is_restrictive: bool,
 }
@@ -51,8 +45,6 @@ impl PeerLog {
         let mut log = Self {
             peers: BTreeMap::new(),
             connected: 0,
-            ring_items: settings.limits.peer_ring_items as u64,
-            ring_bytes: settings.limits.peer_ring_bytes as u64,
             is_restrictive: false,
         };
         log.follow(settings);
@@ -80,13 +72,10 @@ impl PeerLog {
             return;
         }
         let statuses = station.status().peers;
-        let percent = |used: u64, capacity: u64| used.saturating_mul(100) / capacity.max(1);
         for status in &statuses {
             if let Some(peer) = self.peers.get_mut(&status.id) {
                 peer.update(status);
-                let items = (percent(status.backlog, self.ring_items), "peer_ring_items");
-                let bytes = percent(status.backlog_bytes, self.ring_bytes);
-                peer.check_backlog(items.max((bytes, "peer_ring_bytes")));
+                peer.check_backlog(status);
                 peer.check_rules(status, self.is_restrictive);
             }
         }
@@ -132,15 +121,15 @@ impl Peer {
         }
     }
 
-    /// Warns once while there is time to act, and again after the backlog has halved.
-    fn check_backlog(&mut self, (percent, limit): (u64, &str)) {
-        if percent >= WARN_PERCENT && !self.is_behind {
+    /// Logs the core's warning. Unlike its diagnostic, the status names every peer that is behind.
+    fn check_backlog(&mut self, status: &PeerStatus) {
+        if let Some((percent, limit)) = status.behind.filter(|_| !self.is_behind) {
             let what = format!(
                 "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise {limit}"
             );
             self.log(Level::WARN, "near_limit", Some(limit), &what);
         }
-        self.is_behind = percent >= WARN_PERCENT / if self.is_behind { 2 } else { 1 };
+        self.is_behind = status.behind.is_some();
     }
 
     fn check_rules(&mut self, status: &PeerStatus, is_restrictive: bool) {
