@@ -17,6 +17,9 @@
 //!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
+//!
+//! `writing-v1/` holds the first journal of `sub --resume`, and the output of the run that was
+//! killed while it wrote the line `interrupted`.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -138,6 +141,19 @@ fn a_position_file_restores_its_station_and_its_publisher() {
     assert_eq!(items[1]["notice"], "restarted");
     assert_eq!(items[1]["publisher"], NODE);
     assert!(items[2]["epoch"].as_u64().unwrap() > LAST_EPOCH);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_journal_completes_its_write() {
+    let (files, station) = (Files::of("writing-v1"), Station::start(&[]));
+    let output = fs::File::options().append(true).open(files.path("facts"));
+    let (positions, at) = (files.path("positions"), &station.address);
+    let sub = ["sub", "demo/lines", "--from", "open", "--station", at];
+    let sub = [&sub[..], &["--resume", &positions]].concat();
+    let _subscriber = Subscriber::start(&sub, output.unwrap().into(), 1);
+    let facts = fs::read_to_string(files.path("facts")).unwrap();
+    assert_eq!(facts, "earlier\n".repeat(100) + "interrupted\n");
 }
 
 #[test]
