@@ -88,12 +88,15 @@ impl Drop for Journal {
 fn repair(output: &File, entry: Option<Entry>, has_lines: bool) -> io::Result<()> {
     let length = output.metadata()?.len();
     let split = entry.and_then(|entry| entry.split_at(length));
+    // Where the output cannot be read, its length is the only sign of a partial line.
+    let ends_in_mid_line =
+        || ends_with(length, b"\n").map_or_else(|_| split.is_some(), |ends| !ends);
     if let Some((written, rest)) = split
         && ends_with(length, written).unwrap_or(false)
     {
         append(output, length, rest)?;
         log("completed the last write of the previous run");
-    } else if has_lines && length > 0 && !ends_with(length, b"\n").unwrap_or(split.is_none()) {
+    } else if has_lines && length > 0 && ends_in_mid_line() {
         append(output, length, b"\n")?;
         log(format_args!(
             "warning: standard output may end in a partial line, at byte {length}. a line break now follows it; check that line"
