@@ -1,6 +1,7 @@
 //! Prints the trace hash of each of the first N simulator seeds (2,000 by default).
 //!
-//! Usage: `traces [--mesh | --backbone] [--batches] [N]`. The flags are those of the `sim` example.
+//! Usage: `traces [--mesh | --backbone | --kept | --resending] [--batches] [N]`. The flags are
+//! those of the `sim` example.
 //!
 //! A refactoring must not change the output. Run this before and after, and compare with `diff`.
 
@@ -12,9 +13,11 @@ fn main() -> Result<(), String> {
         match word.as_str() {
             "--backbone" => options.backbone = true,
             "--batches" => options.batches = true,
+            "--kept" => options.kept = true,
             "--mesh" => options.mesh = true,
+            "--resending" => options.resending = true,
             _ => {
-                let wrong = |_| format!("{word} is not --backbone, --batches, --mesh or a count");
+                let wrong = |_| format!("{word} is neither a known flag nor a count");
                 count = word.parse().map_err(wrong)?;
             }
         }
