@@ -11,10 +11,7 @@
 //! | `Logs` | each realm's log, and the place of each cursor in it |
 //! | `Duplicates` | the publications that were already admitted |
 //! | `Fallback` | the filters whose readers need single signatures |
-//! | `Holds` | the sequences that wait for a publication to return |
-//! | `Backpressure` | publishers that wait for slow subscribers |
-//! | `AnycastWaits` | publishers that wait for room in an anycast queue |
-//! | `Parked` | waiting publications whose links are still read |
+//! | `Flow` | publishers that wait, their parked publications and their held sequences |
 //! | `Mesh` | peers, their claims and the publications retained for them |
 //! | `Relay` | anycast publications that the driver carries to a station |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
@@ -23,20 +20,17 @@
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
 
-mod anycast_waits;
-mod backpressure;
 mod config;
 mod coordinator;
 mod cursor;
 mod dead_letters;
 mod duplicates;
 mod fallback;
-mod holds;
+mod flow;
 mod link_verifier;
 mod links;
 mod logs;
 mod mesh;
-mod parked;
 mod pending;
 mod realms;
 mod records;

@@ -2,7 +2,7 @@
 //!
 //! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
-//! `transmit` serves a link. `waiting` holds publishers back for slow readers. `backbone` is the
+//! `transmit` serves a link. `waiting` decides whether a publication waits. `backbone` is the
 //! driver's side of the external logs and the relay. `kept` is that of the stores, and reads the
 //! logs of peers. `access` applies the operator's rules, and `refusals` describes what was refused.
 //! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
@@ -26,17 +26,14 @@ mod timers;
 mod transmit;
 mod waiting;
 
-use super::anycast_waits::AnycastWaits;
-use super::backpressure::Backpressure;
 use super::config::{StationConfig, ValidStationConfig};
 use super::dead_letters::{DeadLetter, DeadLetters};
 use super::duplicates::Duplicates;
 use super::fallback::Fallback;
-use super::holds::Holds;
+use super::flow::Flow;
 use super::links::Links;
 use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
-use super::parked::Parked;
 use super::pending::PendingAnswers;
 use super::realms::Realms;
 use super::records::Records;
@@ -108,11 +105,8 @@ pub struct Station {
     subscriptions: Subscriptions,
     logs: Logs,
     duplicates: Duplicates,
-    backpressure: Backpressure,
-    anycast_waits: AnycastWaits,
-    parked: Parked,
+    flow: Flow,
     fallback: Fallback,
-    holds: Holds,
     mesh: Mesh,
     relay: Relay,
     pending: PendingAnswers,
@@ -154,11 +148,8 @@ impl Station {
             subscriptions: Subscriptions::default(),
             logs: Logs::new(now, &config.log_choice(), limits, &mut entropy),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
-            backpressure: Backpressure::new(limits.ring_items, config.waits_for_subscribers()),
-            anycast_waits: AnycastWaits::default(),
-            parked: Parked::new(limits.read_bytes),
+            flow: Flow::new(limits, config.waits_for_subscribers()),
             fallback: Fallback::new(limits),
-            holds: Holds::new(limits.publish_window),
             mesh: Mesh::new(now, &config, seed),
             relay: Relay::new(config.backbone_realms(), config.backbone_budget()),
             pending: PendingAnswers::default(),
@@ -282,13 +273,10 @@ impl Station {
         }
     }
 
-    /// Releases everything that the parts hold for a link. Returns `false` if it had already ended.
+    /// Releases everything that the parts keep for a link. Returns `false` if it had already ended.
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
-        self.backpressure.remove_link(link);
-        self.parked.remove_link(link);
-        self.holds.remove_link(link);
-        self.anycast_waits.remove_link(link);
+        self.flow.remove_link(link);
         self.records.remove_link(link);
         for log in self.logs.kept.values_mut() {
             log.remove_link(now.mono, link);

@@ -403,6 +403,14 @@ impl Links {
         }
     }
 
+    /// Prompts the driver to read a paused link before its retry deadline.
+    pub(super) fn retry_input(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.retry_input = true;
+            self.connections.mark_ready(link, &mut self.actions);
+        }
+    }
+
     /// Chooses the first subscription that has credit, and whose link can queue an anycast
     /// publication of `length` bytes.
     pub(super) fn choose_anycast<'a>(
@@ -581,13 +589,6 @@ impl PeerLinks for Links {
     fn wake_feed(&mut self, link: LinkId) {
         if let Some(state) = self.state(link) {
             state.feed_ready = true;
-            self.connections.mark_ready(link, &mut self.actions);
-        }
-    }
-
-    fn retry_input(&mut self, link: LinkId) {
-        if let Some(state) = self.state(link) {
-            state.retry_input = true;
             self.connections.mark_ready(link, &mut self.actions);
         }
     }

@@ -190,6 +190,12 @@ impl Mesh {
         Some(self.peers[self.search(id).ok()?].horizon())
     }
 
+    /// How long the feed of a peer has left a `feed_sync` unanswered.
+    pub(super) fn feed_lag(&self, now: Instant, station: StationRef) -> Duration {
+        self.get(station)
+            .map_or(Duration::ZERO, |peer| peer.reader.lag(now))
+    }
+
     /// Records the end of a link. Returns whether the peer is left without one.
     pub(super) fn detach(&mut self, now: Now, station: StationRef, link: LinkId) -> bool {
         let peer = self.get_mut(station);
@@ -333,15 +339,6 @@ impl Mesh {
                 let (events, body) = feed.write(reader, out);
                 (events, body, feed.has_output())
             })
-    }
-
-    /// Retries the anycasts that wait for a subscription's answer or for room in its queue.
-    pub(super) fn retry_anycasts(&self, links: &mut impl PeerLinks) {
-        for peer in &self.peers {
-            if let Some(link) = peer.reader.anycast_deadline.and(peer.link) {
-                links.retry_input(link);
-            }
-        }
     }
 
     pub(super) fn poll_event(&mut self) -> Option<MeshEvent> {

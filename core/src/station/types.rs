@@ -16,8 +16,6 @@ use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// How long a filter outlives its last subscription.
 pub(super) const LINGER: Duration = Duration::from_secs(120);
-/// The interval at which waiting publications are tried, because a wait can also end with time.
-pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The filter that a station claims in a realm that it keeps.
 pub(super) const WHOLE_REALM: &str = "**";
@@ -137,8 +135,6 @@ pub(super) trait PeerLinks {
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
     /// Announces that the link's feed has output.
     fn wake_feed(&mut self, link: LinkId);
-    /// Prompts the driver to read a paused link before its retry deadline.
-    fn retry_input(&mut self, link: LinkId);
 }
 
 /// A ring whose readers can slow publishers down.

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
-use super::waiting::Wait;
 use crate::code::PublishRefusal;
+use crate::station::flow::Wait;
 use crate::station::types::{CursorId, Origin, PeerLinks, RealmIndex};
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
@@ -20,31 +20,16 @@ impl Station {
             .filter(|_| publication.one && self.relay.carries(&publication.realm))
     }
 
-    /// Starts, continues or ends the wait of an anycast from a node.
-    pub(super) fn defer_anycast(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        input: &Submission<'_>,
-    ) -> Option<Wait> {
-        let obstacle = self.anycast_obstacle(link, input);
-        if !input.publication.one || obstacle == Some(Wait::Driver) {
-            return obstacle;
-        }
-        let waits = self.anycast_waits.defer(now.mono, link, obstacle.is_some());
-        obstacle.filter(|_| waits)
-    }
-
-    /// Finds out whether the relay is full, or all subscribers of an anycast lack room.
+    /// Finds out whether the relay is full, or all subscribers of a node's anycast lack room.
     ///
     /// A call never waits for a subscriber, so that one slow caller cannot delay the replies to
     /// others.
     pub(super) fn anycast_obstacle(&self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
         let publication = &input.publication;
         if self.relay_origin(input).is_some() {
-            return self.relay.is_full().then_some(Wait::Driver);
+            return self.relay.is_full().then_some(Wait::Relay);
         }
-        if !publication.one
+        if input.origin.is_none()
             || !self.config.waits_for_subscribers()
             || !self.links.has_batches(link)
             || call::is_call_topic(publication.topic)
@@ -61,20 +46,6 @@ impl Station {
                 .choose_local(&local, publication)
                 .is_err_and(|refusal| refusal.reason == PublishRefusal::QueueFull);
         is_full.then_some(Wait::Worker)
-    }
-
-    /// Retries the anycasts of nodes and peers, because a queue may have room again.
-    pub(super) fn retry_anycasts(&mut self) {
-        self.mesh.retry_anycasts(&mut self.links);
-        for link in self.anycast_waits.links().collect::<Vec<_>>() {
-            self.retry_publisher(link);
-        }
-    }
-
-    pub(super) fn anycast_timeout(&mut self, now: Now) {
-        if let Some(link) = self.anycast_waits.handle_timeout(now.mono) {
-            self.retry_publisher(link);
-        }
     }
 
     pub(super) fn route_anycast(
@@ -182,12 +153,7 @@ impl Station {
         let Some((cursor, key)) = worker else {
             return Ok(());
         };
-        if self.mesh.lacking(key).next().is_some()
-            && self
-                .mesh
-                .get_mut(sender)
-                .is_some_and(|peer| peer.defer_anycast(now.mono))
-        {
+        if self.mesh.lacking(key).next().is_some() && self.wait_for_worker(now, sender) {
             return Err(PublishRefusal::QueueFull.into());
         }
         self.answer_pending(now, cursor);

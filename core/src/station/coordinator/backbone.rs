@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::code::{ObjectFault, PublishRefusal};
@@ -127,6 +128,6 @@ impl Station {
             ..self.direct(publication.publisher, publication)
         };
         let admitted = self.admit(now, &input).map_err(|refused| refused.reason)?;
-        Ok(admitted.subscribers != Some(0))
+        Ok(!matches!(admitted, Admitted::Stored(0, _)))
     }
 }

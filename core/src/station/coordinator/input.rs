@@ -81,9 +81,7 @@ impl Station {
                 NextFrame::Frame { body, taken } => (body, taken),
                 NextFrame::More { .. } => return Ok(Intake::Open),
                 NextFrame::Stop(intake) => {
-                    if !self.parked.has_line(link) {
-                        self.backpressure.end_deferral(link);
-                    }
+                    self.flow.handle_unread(link);
                     return Ok(intake);
                 }
             };

@@ -7,6 +7,7 @@ use super::submission::Submission;
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::error::LinkError;
+use crate::station::flow::Wait;
 use crate::station::logs::FrameResult;
 use crate::station::mesh::FEED_ID;
 use crate::station::types::{RealmIndex, Rejection};
@@ -26,8 +27,7 @@ impl Station {
         let request = log.poll_request(self.now, &mut effects);
         self.apply(self.now, effects);
         if matches!(request, Some(Request::Commit(_))) {
-            let released = self.backpressure.release_log_waiters();
-            self.resume_publishers(released);
+            self.release(Wait::Log);
         }
         request
     }
@@ -39,8 +39,7 @@ impl Station {
             let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
             let effects = log.handle_event(now, event, matching);
             self.apply(now, effects);
-            let released = self.backpressure.release_log_waiters();
-            self.resume_publishers(released);
+            self.release(Wait::Log);
             self.retry_parked(now);
         }
     }
@@ -212,7 +211,7 @@ impl Station {
             floor: Some(floor),
             ..self.relayed(peer, publication)
         };
-        if self.wait_for_log(link, &input).is_some() {
+        if self.wait(now, link, Some(&input)).is_some() {
             return None;
         }
         let size = self.check_size(event.publication.len());

@@ -10,6 +10,7 @@ use crate::error::{ConfigError, LinkError, Misuse};
 use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
+use crate::station::flow::Wait;
 use crate::station::mesh::MeshEvent;
 use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
@@ -68,6 +69,7 @@ impl Station {
             self.end_link(now, link, Ending::Local(CloseReason::Normal));
         }
         self.remove_queue(Queue::Feed(station));
+        self.flow.reset_peer(station);
         for log in self.logs.kept.values_mut() {
             log.remove_peer(peer);
         }
@@ -226,11 +228,10 @@ impl Station {
     ) -> Option<Intake> {
         use PublishRefusal::{BadKeyForm, KeyIdMismatch, QueueFull, SignatureInvalid};
         let Ok(publication) = self.parse(link, object, proof) else {
-            self.mesh.get_mut(station)?.finish_event(false);
+            self.mesh.get_mut(station)?.finish_event();
             return Some(Intake::Open);
         };
-        let peer = self.mesh.get(station)?;
-        let (sender, may_wait) = (peer.id, peer.may_wait(now.mono));
+        let sender = self.mesh.get(station)?.id;
         let kept = self
             .logs
             .kept
@@ -238,28 +239,24 @@ impl Station {
             .filter(|_| !publication.one);
         let is_kept = kept.is_some();
         if kept.is_some_and(|log| !log.uses_feed(sender)) {
-            self.mesh.get_mut(station)?.finish_event(false);
+            self.mesh.get_mut(station)?.finish_event();
             return Some(Intake::Open);
         }
         let input = self.relayed(sender, publication);
-        let wait = match may_wait {
-            true => self.defer(now, link, &input),
-            false => self.wait_for_log(link, &input),
-        };
-        if wait.is_some() {
+        if self.wait(now, link, Some(&input)).is_some() {
             return Some(Intake::Later);
         }
-        self.backpressure.end_deferral(link);
         let admitted = self
             .check_size(object.len())
             .and_then(|()| self.admit(now, &input));
         let refusal = admitted.err().map(|rejection| rejection.reason);
-        let (peer, publication) = (self.mesh.get_mut(station)?, &input.publication);
-        if refusal == Some(QueueFull) && peer.defer_anycast(now.mono) {
+        if refusal == Some(QueueFull) && self.wait_for_worker(now, station) {
             return Some(Intake::Later);
         }
-        let hole = peer.finish_event(publication.one && refusal.is_none());
+        let publication = &input.publication;
+        let hole = self.mesh.get_mut(station)?.finish_event();
         match refusal {
+            None if publication.one => self.flow.reset_peer(station),
             None | Some(BadKeyForm | KeyIdMismatch | SignatureInvalid) => {}
             Some(reason) => {
                 self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
@@ -321,7 +318,7 @@ impl Station {
                 },
                 MeshEvent::Answered(key) => {
                     self.answer_if_confirmed(now, &key);
-                    self.mesh.retry_anycasts(&mut self.links);
+                    self.release(Wait::WorkerForPeer);
                 }
                 MeshEvent::ClaimsDropped(peer, count) => {
                     self.counts.peer_claims_dropped += count;

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use super::publish::Admitted;
 use crate::code::PublishRefusal;
 use crate::error::{Refusal, Refused};
 use crate::request::Publish;
@@ -79,11 +80,12 @@ impl Station {
             _ => Refusal::WouldBlock,
         })?;
         self.sequences.commit(realm, topic, false, number);
-        let local = || {
-            self.realms
+        Ok(match admitted {
+            Admitted::Stored(subscribers, _) => subscribers,
+            Admitted::Pending => self
+                .realms
                 .subscribers(&realm, topic)
-                .map_or(0, |all| all.len() as u64)
-        };
-        Ok(admitted.subscribers.unwrap_or_else(local))
+                .map_or(0, |all| all.len() as u64),
+        })
     }
 }

@@ -1,20 +1,24 @@
 //! The path of a publication through a station:
 //!
 //! ```text
-//! check ─► copy? ─► verify ─► route ─┬─► anycast
-//!                                    └─► the realm's log, and the peers
+//! check ─► hold? ─► obstacle? ─► copy? ─► verify ─► route ─► append ─► answer
+//!                      │ ▲
+//!                      ▼ │
+//!                      Flow
 //! ```
+//!
+//! The functions stand in that order. A peer's publication joins the path at the obstacle, and one
+//! of the station itself or of the relay at the check for a copy.
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
-use super::waiting::Wait;
+use super::waiting::Place;
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
-use crate::station::backpressure::Answer;
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
-use crate::station::holds::Cause;
+use crate::station::flow::{Cause, Wait};
 use crate::station::logs::Slot;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
 use crate::time::Now;
@@ -22,14 +26,24 @@ use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
 use crate::{LinkId, NodeId, call};
 
 /// The result of admitting a publication.
-pub(super) struct Admitted {
-    /// `None` if the log or the relay reports the number later.
-    pub(super) subscribers: Option<u64>,
-    /// The ring to which the publication was appended.
-    topic: Option<TopicId>,
+pub(super) enum Admitted {
+    /// The publication has reached this many subscribers, through this ring if it has one.
+    Stored(u64, Option<TopicId>),
+    /// The log or the relay answers the publisher later.
+    Pending,
 }
 
 impl Station {
+    /// Whether to ignore a `publish` during a shutdown, because another station can store it in
+    /// the same log. A refusal would be final, but a publisher resends what is unanswered.
+    pub(super) fn leaves_unanswered(&self, frame: &wire::Publish<'_>) -> bool {
+        let is_shared = || {
+            let publication = Publication::parse(frame.publication, self.config.signer.0.profile());
+            Some(self.logs.get(&publication.ok()?.realm)?.is_shared())
+        };
+        self.draining && frame.route == Route::All && is_shared() == Some(true)
+    }
+
     /// Admits, refuses or parks a publication. Unless the result is `Open`, it stays in the buffer.
     pub(super) fn handle_publish(
         &mut self,
@@ -47,143 +61,15 @@ impl Station {
             return Intake::Paused;
         }
         let checked = self.check_publish(now, link, sender, (frame, proof), verified);
-        let is_first = !self.parked.has_line(link);
-        let wait = match &checked {
-            Ok(input) if !is_first && self.must_follow(now, link, input) => Some(Wait::Line),
-            _ => self.try_publish(now, (link, frame.id), &checked, is_first),
+        let place = match self.flow.parked.has_line(link) {
+            true => Place::Behind,
+            false => Place::First,
         };
+        let wait = self.try_publish(now, (link, frame.id), &checked, place);
         match wait.zip(checked.as_ref().ok()) {
             Some((wait, input)) => self.park(now, link, frame, input, wait),
             None => Intake::Open,
         }
-    }
-
-    /// Answers a `publish` now or later, unless it must wait.
-    ///
-    /// `is_first` means that no earlier publication of the link waits.
-    pub(super) fn try_publish(
-        &mut self,
-        now: Now,
-        (link, id): Origin,
-        checked: &Checked<Submission<'_>>,
-        is_first: bool,
-    ) -> Option<Wait> {
-        let hold = checked
-            .as_ref()
-            .ok()
-            .and_then(|input| self.check_holds(link, input));
-        if is_first {
-            if let (Ok(input), None) = (checked, hold)
-                && let Some(wait) = self.wait(now, link, input)
-            {
-                return Some(wait);
-            }
-            self.backpressure.end_deferral(link);
-        }
-        let name = checked.as_ref().ok().map(|input| input.publication.topic);
-        let checked = match hold {
-            Some(Cause::BatchSigned) => {
-                self.counts.turned_back += 1;
-                #[cfg(feature = "sim")]
-                crate::sim::Decision::record(&mut self.decisions, (link, id), true);
-                self.links.answer(link, &Frame::SignSingly(id));
-                return None;
-            }
-            Some(Cause::Refused(reason)) => Err(reason.into()),
-            None => checked.as_ref().map_err(|rejection| *rejection),
-        };
-        self.links.begin_publish(link);
-        let admitted = checked.and_then(|input| Ok((self.admit(now, input)?, input)));
-        #[cfg(feature = "sim")]
-        crate::sim::Decision::record(&mut self.decisions, (link, id), admitted.is_err());
-        match admitted {
-            Ok((
-                Admitted {
-                    subscribers: None, ..
-                },
-                _,
-            )) => {}
-            Ok((
-                Admitted {
-                    subscribers: Some(subscribers),
-                    topic,
-                },
-                input,
-            )) => {
-                let answer = Answer {
-                    link,
-                    id,
-                    subscribers,
-                };
-                let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-                let delayed = input
-                    .queues(topic)
-                    .any(|queue| self.backpressure.delay(now.mono, queue, answer, lag));
-                if !delayed {
-                    self.links.answer_publish(link, id, Ok(subscribers));
-                }
-            }
-            Err(rejection) => {
-                self.reports.name_topic(name);
-                self.refuse_publish(now, link, id, rejection);
-            }
-        }
-        None
-    }
-
-    /// Whether to ignore a `publish` during a shutdown, because another station can store it in
-    /// the same log. A refusal would be final, but a publisher resends what is unanswered.
-    pub(super) fn leaves_unanswered(&self, frame: &wire::Publish<'_>) -> bool {
-        let is_shared = || {
-            let publication = Publication::parse(frame.publication, self.config.signer.0.profile());
-            Some(self.logs.get(&publication.ok()?.realm)?.is_shared())
-        };
-        self.draining && frame.route == Route::All && is_shared() == Some(true)
-    }
-
-    pub(super) fn refuse_publish(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        id: u64,
-        rejection: Rejection<PublishRefusal>,
-    ) {
-        self.counts.publications_refused += 1;
-        let reason = rejection.reason.text();
-        self.report_refusal(now, link, DiagnosticCode::FactsDropped, reason);
-        self.links.answer_publish(link, id, Err(rejection));
-    }
-
-    /// Returns why a publication must go back to its publisher, if it must.
-    fn check_holds(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
-        let publication = &input.publication;
-        if let Some(cause) = self.holds.check(link, publication) {
-            return Some(cause);
-        }
-        let unreadable = publication.batch.is_some()
-            && (self.fallback.matches(publication)
-                || self.check_size(publication.bytes.len()).is_err()
-                || input.claimants.iter().any(|claimant| claimant.terms.single));
-        unreadable.then(|| {
-            self.holds.insert(link, publication, Cause::BatchSigned);
-            Cause::BatchSigned
-        })
-    }
-
-    /// Holds the sequence behind a passing refusal, if its publisher will resend it.
-    fn hold(
-        &mut self,
-        input: &Submission<'_>,
-        passing: Rejection<PublishRefusal>,
-    ) -> Rejection<PublishRefusal> {
-        if let Some((link, _)) = input.origin
-            && !input.publication.one
-            && self.links.resends(link)
-        {
-            self.holds
-                .insert(link, &input.publication, Cause::Refused(passing.reason));
-        }
-        passing
     }
 
     /// Runs the checks that need no signature verification.
@@ -222,6 +108,293 @@ impl Station {
         let mut input = self.direct(sender, publication);
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         Ok(input)
+    }
+
+    /// Decides on a checked `publish`, or returns what it must wait for.
+    pub(super) fn try_publish(
+        &mut self,
+        now: Now,
+        (link, id): Origin,
+        checked: &Checked<Submission<'_>>,
+        place: Place,
+    ) -> Option<Wait> {
+        let input = checked.as_ref().ok();
+        if place == Place::Behind && input.is_some_and(|input| self.must_follow(now, link, input)) {
+            return Some(Wait::Line);
+        }
+        let hold = input.and_then(|input| self.check_holds(link, input));
+        if place == Place::First
+            && let Some(wait) = self.wait(now, link, input.filter(|_| hold.is_none()))
+        {
+            return Some(wait);
+        }
+        let admitted = match (checked, hold) {
+            (Err(rejection), _) => Err(*rejection),
+            (Ok(_), Some(Cause::Refused(reason))) => Err(reason.into()),
+            (Ok(_), Some(Cause::BatchSigned)) => {
+                self.turn_back((link, id));
+                return None;
+            }
+            (Ok(input), None) => self.admit(now, input),
+        };
+        self.answer_publish(now, (link, id), input, admitted);
+        None
+    }
+
+    /// Returns why a publication must go back to its publisher, if it must.
+    fn check_holds(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
+        let publication = &input.publication;
+        if let Some(cause) = self.flow.holds.check(link, publication) {
+            return Some(cause);
+        }
+        let unreadable = publication.batch.is_some()
+            && (self.fallback.matches(publication)
+                || self.check_size(publication.bytes.len()).is_err()
+                || input.claimants.iter().any(|claimant| claimant.terms.single));
+        unreadable.then(|| {
+            self.flow
+                .holds
+                .insert(link, publication, Cause::BatchSigned);
+            Cause::BatchSigned
+        })
+    }
+
+    /// Verifies a publication, remembers it and routes it to its subscribers.
+    ///
+    /// A refused publication is not remembered, so its publisher can retry it.
+    pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
+        let publication = &input.publication;
+        let remote = input.active_peers().count() as u64;
+        let fingerprint = match self.verify(now, input)? {
+            Some(Lookup::New(fingerprint)) => Some(fingerprint),
+            None => None,
+            // A log may contain a copy, but it must not miss an entry of a peer.
+            Some(Lookup::Evicted) if input.floor.is_some() => None,
+            Some(Lookup::Evicted) => {
+                self.faults.add(ObjectFault::Duplicate);
+                return Err(self.dedup_full());
+            }
+            Some(Lookup::Unforwarded(entry, local)) if input.via == Via::Direct => {
+                return self.admit_copy(now, input, local + remote, Some(entry));
+            }
+            Some(Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers)) => {
+                return self.admit_copy(now, input, subscribers, None);
+            }
+        };
+        let destination = match publication.one {
+            true => self.route_anycast(now, input)?,
+            false => self
+                .route(now, input)
+                .map_err(|rejection| self.hold(input, rejection))?,
+        };
+        let subscribers = match &destination {
+            Destination::Nowhere => Some(remote),
+            Destination::Log(slot) => slot.readers.map(|local| local + remote),
+            Destination::Anycast(..) | Destination::Peer(_) => Some(1),
+            Destination::Relay(_) => None,
+        };
+        if let Some(fingerprint) = &fingerprint {
+            let reached = subscribers.unwrap_or(1);
+            let remembered =
+                self.duplicates
+                    .insert(now, publication, fingerprint, input.via, reached);
+            if remembered.is_err() && input.floor.is_none() {
+                let rejection = self.dedup_full();
+                return Err(self.hold(input, rejection));
+            }
+        }
+        // A publication whose answer is outstanding counts when it is stored. The station that
+        // takes a relayed anycast counts that.
+        let is_relayed = matches!(destination, Destination::Relay(_));
+        self.counts.admitted += u64::from(subscribers.is_some() || input.origin.is_none());
+        self.counts.batch_signed += u64::from(publication.batch.is_some() && !is_relayed);
+        let topic = self.deliver(now, input, destination);
+        self.mesh
+            .forward(input.feeds(), publication.bytes, &mut self.links);
+        if subscribers == Some(0) {
+            self.add_dead_letter(now, input);
+        }
+        Ok(subscribers.map_or(Admitted::Pending, |count| Admitted::Stored(count, topic)))
+    }
+
+    /// Recognises a copy, and checks the signature and the dates of any other publication.
+    ///
+    /// `None` means that this station does not track the copies of the publication.
+    fn verify(&mut self, now: Now, input: &Submission<'_>) -> Checked<Option<Lookup>> {
+        let publication = &input.publication;
+        let log = self
+            .logs
+            .get(&publication.realm)
+            .ok_or(PublishRefusal::NotAllowed)?;
+        match log.refusal(publication) {
+            Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
+                return Err(rejection);
+            }
+            Some(passing) => return Err(self.hold(input, passing)),
+            None => {}
+        }
+        let freshness = Freshness::at(now.wall);
+        // Copies meet in a shared log, or at the station that takes a relayed anycast. Subscribers
+        // recognise those of an expired publication by their numbers.
+        let is_untracked = match publication.one {
+            true => self.relay_origin(input).is_some(),
+            false if input.floor.is_some() => freshness.is_expired(publication.expires_at()),
+            false => log.is_shared(),
+        };
+        let mut verify = |hash: Option<&_>| {
+            match hash {
+                _ if input.verified => {}
+                Some(hash) => self.verifier.verify_hashed(publication, hash)?,
+                None => self.verifier.verify(publication)?,
+            }
+            publication.check_dates(freshness.back_to(input.floor))
+        };
+        let lookup = match is_untracked {
+            true => verify(None).map(|()| None),
+            false => self
+                .duplicates
+                .check(now, publication, |hash| verify(Some(hash)))
+                .map(Some),
+        };
+        self.schedule_sweep(now);
+        lookup.map_err(|fault| self.count_fault(fault).into())
+    }
+
+    /// Passes a copy on to those whom the original could not reach.
+    ///
+    /// `unforwarded` is the entry of an original from a peer, which may not reach all other peers.
+    fn admit_copy(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+        subscribers: u64,
+        unforwarded: Option<EntryRef>,
+    ) -> Checked<Admitted> {
+        let copy = &input.publication;
+        let topic = input.topic.filter(|_| self.fallback.is_missed(copy));
+        // A lookup compares only the hash or the signature, so these bytes may be forged.
+        if (topic.is_some() || unforwarded.is_some()) && !input.verified {
+            self.verifier
+                .verify(copy)
+                .map_err(|fault| self.count_fault(fault))?;
+        }
+        self.faults.add(ObjectFault::Duplicate);
+        if topic.is_some() {
+            self.fallback.remove_missed(copy);
+            self.append(now, input, &Slot::default());
+        }
+        if let Some(entry) = unforwarded {
+            self.duplicates.set_forwarded(entry, copy, subscribers);
+            self.mesh
+                .forward(input.feeds(), copy.bytes, &mut self.links);
+        }
+        let log = self.logs.get_mut(&copy.realm).filter(|_| !copy.one);
+        let is_delayed = log
+            .zip(input.origin)
+            .is_some_and(|(log, origin)| log.delay_copy(origin));
+        Ok(match is_delayed {
+            true => Admitted::Pending,
+            false => Admitted::Stored(subscribers, topic),
+        })
+    }
+
+    /// Queues or appends a publication, and returns its ring if it has one.
+    fn deliver(&mut self, now: Now, input: &Submission<'_>, to: Destination) -> Option<TopicId> {
+        let publication = &input.publication;
+        match to {
+            Destination::Nowhere => {}
+            Destination::Log(slot) => return self.append(now, input, &slot),
+            Destination::Anycast(link, id) => {
+                let cursor = self.subscriptions.get_mut(self.links.cursor(link, id)?)?;
+                cursor.credit.spend(1, publication.bytes.len());
+                self.links
+                    .queue_anycast(link, id, input.via, publication.bytes)
+            }
+            Destination::Peer(peer) => {
+                self.mesh
+                    .forward([peer], publication.bytes, &mut self.links)
+            }
+            Destination::Relay(origin) => self.relay.forward(origin, publication),
+        }
+        None
+    }
+
+    /// Answers a decided `publish`, unless its log, the relay or a slow reader delays the answer.
+    fn answer_publish(
+        &mut self,
+        now: Now,
+        origin @ (link, id): Origin,
+        input: Option<&Submission<'_>>,
+        admitted: Checked<Admitted>,
+    ) {
+        #[cfg(feature = "sim")]
+        crate::sim::Decision::record(&mut self.decisions, origin, admitted.is_err());
+        self.links.begin_publish(link);
+        match admitted {
+            Ok(Admitted::Stored(subscribers, ring)) => {
+                let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+                let delay = |queue| self.flow.delay(now.mono, queue, (origin, subscribers), lag);
+                if !input.is_some_and(|input| input.queues(ring).any(delay)) {
+                    self.links.answer_publish(link, id, Ok(subscribers));
+                }
+            }
+            Ok(Admitted::Pending) => {}
+            Err(rejection) => {
+                self.reports
+                    .name_topic(input.map(|input| input.publication.topic));
+                self.refuse_publish(now, link, id, rejection);
+            }
+        }
+    }
+
+    /// Asks the publisher for a single signature.
+    fn turn_back(&mut self, (link, id): Origin) {
+        #[cfg(feature = "sim")]
+        crate::sim::Decision::record(&mut self.decisions, (link, id), true);
+        self.counts.turned_back += 1;
+        self.links.answer(link, &Frame::SignSingly(id));
+    }
+
+    pub(super) fn refuse_publish(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        id: u64,
+        rejection: Rejection<PublishRefusal>,
+    ) {
+        self.counts.publications_refused += 1;
+        let reason = rejection.reason.text();
+        self.report_refusal(now, link, DiagnosticCode::FactsDropped, reason);
+        self.links.answer_publish(link, id, Err(rejection));
+    }
+
+    /// Holds the sequence behind a passing refusal, if its publisher will resend it.
+    fn hold(
+        &mut self,
+        input: &Submission<'_>,
+        passing: Rejection<PublishRefusal>,
+    ) -> Rejection<PublishRefusal> {
+        if let Some((link, _)) = input.origin
+            && !input.publication.one
+            && self.links.resends(link)
+        {
+            self.flow
+                .holds
+                .insert(link, &input.publication, Cause::Refused(passing.reason));
+        }
+        passing
+    }
+
+    pub(super) fn add_dead_letter(&mut self, now: Now, input: &Submission<'_>) {
+        let is_misrouted = input.via == Via::Mesh && input.publication.one;
+        let reason = match is_misrouted {
+            true => DeadLetterReason::MisroutedAnycast,
+            false => DeadLetterReason::NoSubscriber,
+        };
+        self.counts.anycasts_unrouted += u64::from(is_misrouted);
+        self.dead_letters
+            .add_publication(now, reason, input.sender, &input.publication);
+        self.schedule_sweep(now);
     }
 
     pub(super) fn direct<'a>(
@@ -269,176 +442,6 @@ impl Station {
     pub(super) fn count_fault(&mut self, fault: ObjectFault) -> PublishRefusal {
         self.faults.add(fault);
         PublishRefusal::from_text(fault.text()).unwrap_or(PublishRefusal::Malformed)
-    }
-
-    /// Verifies a publication, remembers it and routes it to its subscribers.
-    ///
-    /// A refused publication is not remembered, so its publisher can retry it.
-    pub(super) fn admit(&mut self, now: Now, input: &Submission<'_>) -> Checked<Admitted> {
-        let publication = &input.publication;
-        let remote = input.active_peers().count() as u64;
-        let fingerprint = match self.verify(now, input)? {
-            Some(Lookup::New(fingerprint)) => Some(fingerprint),
-            None => None,
-            // A log may hold a copy, but it must not miss an entry of a peer.
-            Some(Lookup::Evicted) if input.floor.is_some() => None,
-            Some(Lookup::Evicted) => {
-                self.faults.add(ObjectFault::Duplicate);
-                return Err(self.dedup_full());
-            }
-            Some(Lookup::Unforwarded(entry, local)) if input.via == Via::Direct => {
-                return self.admit_copy(now, input, local + remote, Some(entry));
-            }
-            Some(Lookup::Copy(subscribers) | Lookup::Unforwarded(_, subscribers)) => {
-                return self.admit_copy(now, input, subscribers, None);
-            }
-        };
-        let destination = match publication.one {
-            true => self.route_anycast(now, input)?,
-            false => self
-                .route(now, input)
-                .map_err(|rejection| self.hold(input, rejection))?,
-        };
-        let subscribers = match &destination {
-            Destination::Nowhere => Some(remote),
-            Destination::Log(slot) => slot.readers.map(|local| local + remote),
-            Destination::Anycast(..) | Destination::Peer(_) => Some(1),
-            Destination::Relay(_) => None,
-        };
-        if let Some(fingerprint) = &fingerprint {
-            let reached = subscribers.unwrap_or(1);
-            let remembered =
-                self.duplicates
-                    .insert(now, publication, fingerprint, input.via, reached);
-            if remembered.is_err() && input.floor.is_none() {
-                let rejection = self.dedup_full();
-                return Err(self.hold(input, rejection));
-            }
-        }
-        // A publication whose answer is outstanding counts when it is stored. The station that
-        // takes a relayed anycast counts that.
-        let is_relayed = matches!(destination, Destination::Relay(_));
-        self.counts.admitted += u64::from(subscribers.is_some() || input.origin.is_none());
-        self.counts.batch_signed += u64::from(publication.batch.is_some() && !is_relayed);
-        let topic = self.deliver(now, input, destination);
-        self.mesh
-            .forward(input.feeds(), publication.bytes, &mut self.links);
-        if subscribers == Some(0) {
-            self.add_dead_letter(now, input);
-        }
-        Ok(Admitted { subscribers, topic })
-    }
-
-    /// Recognises a copy, and checks the signature and the dates of any other publication.
-    ///
-    /// `None` means that this station does not track the copies of the publication.
-    fn verify(&mut self, now: Now, input: &Submission<'_>) -> Checked<Option<Lookup>> {
-        let publication = &input.publication;
-        let log = self
-            .logs
-            .get(&publication.realm)
-            .ok_or(PublishRefusal::NotAllowed)?;
-        match log.refusal(publication) {
-            Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
-                return Err(rejection);
-            }
-            Some(passing) => return Err(self.hold(input, passing)),
-            None => {}
-        }
-        let freshness = Freshness::at(now.wall);
-        // Copies meet in a shared log, or at the station that takes a relayed anycast. Subscribers
-        // recognise those of an expired publication by their numbers.
-        let is_untracked = match publication.one {
-            true => self.relay_origin(input).is_some(),
-            false if input.floor.is_some() => freshness.is_expired(publication.expires_at()),
-            false => log.is_shared(),
-        };
-        let mut verify = |hash: Option<&_>| {
-            match hash {
-                _ if input.verified => {}
-                Some(hash) => self.verifier.verify_hashed(publication, hash)?,
-                None => self.verifier.verify(publication)?,
-            }
-            publication.check_dates(freshness.back_to(input.floor))
-        };
-        let lookup = match is_untracked {
-            true => verify(None).map(|()| None),
-            false => self
-                .duplicates
-                .check(now, publication, |hash| verify(Some(hash)))
-                .map(Some),
-        };
-        self.schedule_sweep(now);
-        lookup.map_err(|fault| self.count_fault(fault).into())
-    }
-
-    /// Queues or appends a publication, and returns its ring if it has one.
-    fn deliver(&mut self, now: Now, input: &Submission<'_>, to: Destination) -> Option<TopicId> {
-        let publication = &input.publication;
-        match to {
-            Destination::Nowhere => {}
-            Destination::Log(slot) => return self.append(now, input, &slot),
-            Destination::Anycast(link, id) => {
-                let cursor = self.subscriptions.get_mut(self.links.cursor(link, id)?)?;
-                cursor.credit.spend(1, publication.bytes.len());
-                self.links
-                    .queue_anycast(link, id, input.via, publication.bytes)
-            }
-            Destination::Peer(peer) => {
-                self.mesh
-                    .forward([peer], publication.bytes, &mut self.links)
-            }
-            Destination::Relay(origin) => self.relay.forward(origin, publication),
-        }
-        None
-    }
-
-    /// Passes a copy on to those whom the original could not reach.
-    ///
-    /// `unforwarded` is the entry of an original from a peer, which may not reach all other peers.
-    fn admit_copy(
-        &mut self,
-        now: Now,
-        input: &Submission<'_>,
-        subscribers: u64,
-        unforwarded: Option<EntryRef>,
-    ) -> Checked<Admitted> {
-        let copy = &input.publication;
-        let topic = input.topic.filter(|_| self.fallback.is_missed(copy));
-        // A lookup compares only the hash or the signature, so these bytes may be forged.
-        if (topic.is_some() || unforwarded.is_some()) && !input.verified {
-            self.verifier
-                .verify(copy)
-                .map_err(|fault| self.count_fault(fault))?;
-        }
-        self.faults.add(ObjectFault::Duplicate);
-        if topic.is_some() {
-            self.fallback.remove_missed(copy);
-            self.append(now, input, &Slot::default());
-        }
-        if let Some(entry) = unforwarded {
-            self.duplicates.set_forwarded(entry, copy, subscribers);
-            self.mesh
-                .forward(input.feeds(), copy.bytes, &mut self.links);
-        }
-        let log = self.logs.get_mut(&copy.realm).filter(|_| !copy.one);
-        let is_delayed = log
-            .zip(input.origin)
-            .is_some_and(|(log, origin)| log.delay_copy(origin));
-        let subscribers = (!is_delayed).then_some(subscribers);
-        Ok(Admitted { subscribers, topic })
-    }
-
-    pub(super) fn add_dead_letter(&mut self, now: Now, input: &Submission<'_>) {
-        let is_misrouted = input.via == Via::Mesh && input.publication.one;
-        let reason = match is_misrouted {
-            true => DeadLetterReason::MisroutedAnycast,
-            false => DeadLetterReason::NoSubscriber,
-        };
-        self.counts.anycasts_unrouted += u64::from(is_misrouted);
-        self.dead_letters
-            .add_publication(now, reason, input.sender, &input.publication);
-        self.schedule_sweep(now);
     }
 
     fn dedup_full(&mut self) -> Rejection<PublishRefusal> {

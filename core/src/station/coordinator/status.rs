@@ -106,7 +106,7 @@ impl Station {
             subscriptions,
             bytes,
         );
-        let bytes = rings.memory() + self.backpressure.memory() + self.rotation.memory();
+        let bytes = rings.memory() + self.flow.memory() + self.rotation.memory();
         report.add("topics", rings.len(), limits.topics, bytes);
         report.add(
             "ring_bytes",
@@ -117,7 +117,7 @@ impl Station {
         let bytes = links.anycast_bytes();
         report.add("ones_bytes", bytes, limits.ones_bytes(), bytes);
         links.read_budget().report_memory(&mut report);
-        self.parked.report_memory(&mut report);
+        self.flow.parked.report_memory(&mut report);
         self.duplicates.report_memory(&mut report);
         let keys = &self.verifier;
         report.add("publishers", keys.len(), keys.capacity(), keys.memory());
@@ -125,13 +125,11 @@ impl Station {
         report.add("realms", realms.len(), limits.subscribed_realms, bytes);
         let (capacity, bytes) = (
             subscriptions.saturating_add(limits.topics),
-            realms.interest_memory() + self.fallback.memory() + self.holds.memory(),
+            realms.interest_memory() + self.fallback.memory() + self.flow.holds.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
-        let timers = links.timers()
-            + realms.timers()
-            + self.subscriptions.len()
-            + self.backpressure.timers();
+        let timers =
+            links.timers() + realms.timers() + self.subscriptions.len() + self.flow.timers();
         report.add("timers", timers, usize::MAX, timers * 48);
         self.dead_letters.report_memory(&mut report);
         self.logs.report_memory(self.relay.memory(), &mut report);

@@ -264,7 +264,7 @@ impl Station {
                 .map(|log| log.detach(id))
                 .unwrap_or_default()
             {
-                self.release_publishers(Queue::Topic(topic));
+                self.release_queue(Queue::Topic(topic));
             }
             let unwanted =
                 self.realms

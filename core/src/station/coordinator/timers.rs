@@ -2,9 +2,7 @@
 
 use super::Station;
 use crate::action::Turn;
-use crate::code::DiagnosticCode;
 use crate::link::connection::Ending;
-use crate::station::types::Queue;
 use crate::time::{Duration, Instant, Now};
 
 /// The interval at which expired publications and unused keys are dropped.
@@ -47,9 +45,7 @@ impl Station {
             (self.logs.poll_timeout(), Self::logs_timeout),
             (self.pending.poll_timeout(), Self::pending_timeout),
             (self.subscriptions.poll_timeout(), Self::progress_timeout),
-            (self.backpressure.poll_timeout(), Self::backpressure_timeout),
-            (self.anycast_waits.poll_timeout(), Self::anycast_timeout),
-            (self.parked.poll_timeout(), Self::parked_timeout),
+            (self.flow.poll_timeout(), Self::flow_timeout),
             (self.records.poll_timeout(), Self::records_timeout),
             (self.reports.poll_timeout(), Self::reports_timeout),
             (self.sweep_deadline, Self::sweep),
@@ -85,19 +81,6 @@ impl Station {
         if let Some(cursor) = self.subscriptions.handle_timeout(now.mono) {
             self.wake(cursor);
         }
-    }
-
-    fn backpressure_timeout(&mut self, now: Now) {
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let released = self.backpressure.handle_timeout(now.mono, lag);
-        if let Some(queue) = released.stalled {
-            let limit = match queue {
-                Queue::Topic(_) => "ring_items",
-                Queue::Feed(_) => "peer_ring_items",
-            };
-            self.reports.record(now, DiagnosticCode::NearLimit, limit);
-        }
-        self.resume_publishers(released);
     }
 
     fn reports_timeout(&mut self, now: Now) {

@@ -19,9 +19,7 @@ impl Station {
         self.links.poll_transmit(link, out, |state, out| {
             let reader = state.reader();
             let mut on_read = |queue| {
-                let has_waiters =
-                    self.backpressure.is_active(queue) || self.parked.waits_for(queue);
-                if has_waiters && !state.queues_read.contains(&queue) {
+                if self.flow.is_awaited(queue) && !state.queues_read.contains(&queue) {
                     state.queues_read.push(queue);
                 }
             };
@@ -86,7 +84,7 @@ impl Station {
     pub fn handle_written(&mut self, now: Now, link: LinkId, bytes: usize) {
         let now = self.advance_clock(now);
         for queue in self.links.handle_written(now, link, bytes) {
-            self.release_publishers(queue);
+            self.release_queue(queue);
         }
         if bytes > 0 {
             self.retry_anycasts();

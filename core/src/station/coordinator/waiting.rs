@@ -1,95 +1,99 @@
-//! When a publication waits for slow readers, where it waits, and how it continues.
+//! When a publication waits, where it waits, and how it continues.
 //!
 //! On a link with the capability `credit`, it is parked. On any other link it stays in the read
 //! buffer, and the link pauses.
 
 use super::Station;
 use super::submission::Submission;
-use crate::LinkId;
 use crate::action::Intake;
-use crate::station::backpressure::Released;
-use crate::station::types::{PeerLinks, Queue, SubscriberLag};
+use crate::code::DiagnosticCode;
+use crate::station::flow::{self, Released, Wait};
+use crate::station::types::{Queue, SubscriberLag};
 use crate::time::Now;
-use crate::wire;
+use crate::{LinkId, StationRef, wire};
 
-/// What a publication waits for.
+/// The place of a publication among the unanswered ones of its link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wait {
-    /// The readers of a queue.
-    Readers(Queue),
-    /// A subscription with room for an anycast.
-    Worker,
-    /// The parked publications of its link.
-    Line,
-    /// The driver, which needs no input from the link.
-    Driver,
-}
-
-impl Wait {
-    fn queue(self) -> Option<Queue> {
-        match self {
-            Self::Readers(queue) => Some(queue),
-            Self::Worker | Self::Line | Self::Driver => None,
-        }
-    }
+pub(super) enum Place {
+    /// No earlier publication of the link waits.
+    First,
+    /// Earlier publications of the link are parked.
+    Behind,
 }
 
 impl Station {
-    /// Starts or continues the wait of the first unanswered publication of a node, if it must wait.
-    pub(super) fn wait(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
-        if let Some(queue) = self.overruns_active(now, link, input) {
-            self.backpressure.end_deferral(link);
-            return Some(Wait::Readers(queue));
-        }
-        self.defer(now, link, input)
-            .or_else(|| self.defer_anycast(now, link, input))
+    /// Starts, continues or ends the wait of a link. `input` is its first publication, unless that
+    /// goes back to its publisher.
+    pub(super) fn wait(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: Option<&Submission<'_>>,
+    ) -> Option<Wait> {
+        let obstacle = input.and_then(|input| self.obstacle(now, link, input, Place::First));
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        self.flow.wait(now.mono, link, obstacle, lag)
     }
 
-    /// The queue of an active subscriber, for which a resending node waits without a time limit.
-    fn overruns_active(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> Option<Queue> {
+    /// Whether a publication joins the parked ones of its link instead of overtaking them.
+    pub(super) fn must_follow(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
+        self.obstacle(now, link, input, Place::Behind).is_some()
+            || self.flow.parked.has_topic(link, &input.publication)
+    }
+
+    /// What keeps the station from admitting a publication of a node or a peer now.
+    fn obstacle(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &Submission<'_>,
+        place: Place,
+    ) -> Option<Wait> {
+        if input.publication.one {
+            return self.anycast_obstacle(link, input);
+        }
+        if let Some(queue) = self.paced_queue(now, link, input) {
+            return Some(Wait::Paced(queue));
+        }
+        let publisher = (link, self.links.connections.has_flow_control(link));
         let length = input.publication.bytes.len();
-        let ring = self
-            .logs
-            .rings
-            .overruns_active(now.mono, input.topic?, length)?;
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let full = input.queues(input.topic).find(|&queue| match place {
+            Place::First => self
+                .flow
+                .must_defer(now.mono, publisher, queue, length, lag),
+            // Exemptions and fairness apply once the publication is first.
+            Place::Behind => lag.would_overrun(queue, length),
+        });
+        match full {
+            Some(queue) if self.may_pause(now, link) => Some(Wait::Readers(queue)),
+            _ => self.is_log_full(&input.publication).then_some(Wait::Log),
+        }
+    }
+
+    /// The queue of a paced subscriber, for which a resending node waits without a time limit.
+    fn paced_queue(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> Option<Queue> {
+        let (topic, length) = (
+            input.origin.and(input.topic)?,
+            input.publication.bytes.len(),
+        );
+        let is_reading = |read_at| flow::is_reading(now.mono, read_at);
+        let ring = self.logs.rings.overruns_paced(topic, length, is_reading)?;
         let waits = self.config.waits_for_subscribers()
             && self.links.resends(link)
             && self.links.has_credit(link);
         waits.then_some(Queue::Topic(ring))
     }
 
-    /// Starts or continues a limited wait if a publication would overrun a subscriber or a peer. It
-    /// also waits while its log is full.
-    pub(super) fn defer(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
-        let publication = &input.publication;
-        let queues = input.queues(input.topic);
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let flow_control = self.links.connections.has_flow_control(link);
-        let length = publication.bytes.len();
-        self.backpressure
-            .defer(now.mono, queues, link, flow_control, length, lag)
-            .map(Wait::Readers)
-            .or_else(|| self.wait_for_log(link, input))
+    fn may_pause(&self, now: Now, link: LinkId) -> bool {
+        let peer = self.links.station(link);
+        peer.is_none_or(|peer| flow::may_pause_feed(self.mesh.feed_lag(now.mono, peer)))
     }
 
-    /// Lets a link wait if the log of a publication must first store earlier ones.
-    pub(super) fn wait_for_log(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
-        self.is_log_full(&input.publication).then(|| {
-            self.backpressure.wait_for_log(link);
-            Wait::Driver
-        })
-    }
-
-    /// Whether a publication joins the parked ones of its link instead of overtaking them.
-    pub(super) fn must_follow(&mut self, now: Now, link: LinkId, input: &Submission<'_>) -> bool {
-        let publication = &input.publication;
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let overruns = |queue| lag.would_overrun(queue, publication.bytes.len());
-        input.queues(input.topic).any(overruns)
-            || self.parked.has_topic(link, publication)
-            || self.overruns_active(now, link, input).is_some()
-            || self.is_log_full(publication)
-            || self.anycast_obstacle(link, input).is_some()
+    /// Lets a peer's anycast that has found no room wait, if possible. Returns whether it waits.
+    pub(super) fn wait_for_worker(&mut self, now: Now, peer: StationRef) -> bool {
+        let (link, lag) = (self.mesh.link(peer), self.mesh.feed_lag(now.mono, peer));
+        link.is_some_and(|link| self.flow.wait_for_peer(now.mono, (peer, link), lag))
     }
 
     /// Parks a publication if possible. Otherwise its link pauses.
@@ -102,11 +106,10 @@ impl Station {
         wait: Wait,
     ) -> Intake {
         let publish = (frame, &input.publication);
-        if wait != Wait::Driver
+        // The driver ends these waits, and needs no input from the link for that.
+        if !matches!(wait, Wait::Log | Wait::Relay)
             && self.links.has_credit(link)
-            && self
-                .parked
-                .push(now.mono, link, publish, input.verified, wait.queue())
+            && self.flow.park(now.mono, link, publish, input.verified)
         {
             self.links.begin_publish(link);
             return Intake::Open;
@@ -117,58 +120,76 @@ impl Station {
     /// Tries the parked publications for which there may be room now.
     #[inline]
     pub(super) fn retry_parked(&mut self, now: Now) {
-        while let Some((link, waiting)) = self.parked.pop_due() {
+        while let Some((link, waiting)) = self.flow.parked.pop_due() {
             let frame = waiting.frame();
             self.links.cancel_publish(link);
             let wait = self.links.peer(link).and_then(|sender| {
                 let checked =
                     self.check_publish(now, link, sender, (&frame, None), waiting.verified);
-                self.try_publish(now, (link, frame.id), &checked, true)
+                self.try_publish(now, (link, frame.id), &checked, Place::First)
             });
-            match wait {
-                Some(wait) => {
-                    self.links.begin_publish(link);
-                    self.parked.put_back(link, waiting, wait.queue());
-                }
-                None => self.parked.finish(link, &waiting),
+            if wait.is_some() {
+                self.links.begin_publish(link);
+                self.flow.parked.put_back(link, waiting);
+            } else {
+                self.flow.parked.finish(link, &waiting);
             }
         }
     }
 
-    pub(super) fn parked_timeout(&mut self, now: Now) {
-        self.parked.handle_timeout(now.mono);
+    /// Lets the publishers of a queue continue if its readers are close enough again.
+    pub(super) fn release_queue(&mut self, queue: Queue) {
+        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let released = self.flow.release_queue(queue, lag);
+        self.resume_publishers(released);
     }
 
     /// Lets the publishers continue that wait for a queue without readers.
     pub(super) fn remove_queue(&mut self, queue: Queue) {
-        let released = self.backpressure.remove_queue(queue);
-        self.parked.wake_queue(queue);
+        let released = self.flow.remove_queue(queue);
         self.resume_publishers(released);
     }
 
-    /// Lets the publishers of a queue continue if its readers are close enough again.
-    pub(super) fn release_publishers(&mut self, queue: Queue) {
+    /// Retries the anycasts of peers and nodes, because a subscription may have room again.
+    pub(super) fn retry_anycasts(&mut self) {
+        self.release(Wait::WorkerForPeer);
+        self.release(Wait::Worker);
+    }
+
+    /// Retries the publications that wait for a worker or a log.
+    #[inline]
+    pub(super) fn release(&mut self, wait: Wait) {
+        for link in self.flow.release(wait) {
+            self.retry_publisher(link);
+        }
+    }
+
+    pub(super) fn flow_timeout(&mut self, now: Now) {
         let lag = &mut (&mut self.logs.rings, &mut self.mesh);
-        let released = self.backpressure.release(queue, lag);
-        self.parked.wake_queue(queue);
+        let released = self.flow.handle_timeout(now.mono, lag);
+        if let Some(queue) = released.stalled {
+            let limit = match queue {
+                Queue::Topic(_) => "ring_items",
+                Queue::Feed(_) => "peer_ring_items",
+            };
+            self.reports.record(now, DiagnosticCode::NearLimit, limit);
+        }
         self.resume_publishers(released);
     }
 
-    pub(super) fn resume_publishers(&mut self, released: Released) {
+    fn resume_publishers(&mut self, released: Released) {
         for link in released.links {
             self.retry_publisher(link);
         }
-        for answer in released.answers {
-            self.links
-                .answer_publish(answer.link, answer.id, Ok(answer.subscribers));
+        for ((link, id), subscribers) in released.answers {
+            self.links.answer_publish(link, id, Ok(subscribers));
         }
     }
 
-    /// Tries the waiting publication of a link again, wherever it waits.
-    pub(super) fn retry_publisher(&mut self, link: LinkId) {
-        match self.parked.has_line(link) {
-            true => self.parked.wake_link(link),
-            false => self.links.retry_input(link),
+    /// Tries the waiting publication of a link again, wherever its bytes are.
+    fn retry_publisher(&mut self, link: LinkId) {
+        if !self.flow.parked.wake(link) {
+            self.links.retry_input(link);
         }
     }
 }

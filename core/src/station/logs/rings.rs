@@ -31,6 +31,9 @@ const MAX_WARNINGS: usize = 16;
 /// The most logs examined to find one that can give way to a new topic.
 const EVICTION_SCAN: usize = 256;
 
+/// The bytes above the budget, and then the size of the largest log and that log.
+type Excess = (usize, Option<(usize, TopicId)>);
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct RingCounts {
     pub(in crate::station) evictions: Evictions,
@@ -241,25 +244,39 @@ impl Rings {
         by_size.last().copied()
     }
 
-    /// The bytes by which appending `length` would exceed the budget, and then the largest log.
+    /// What appending `length` bytes would exceed the budget by.
     #[inline]
-    fn excess(&mut self, length: usize) -> (usize, Option<(usize, TopicId)>) {
+    fn excess(&mut self, length: usize) -> Excess {
         let excess = (self.bytes + length).saturating_sub(self.max_bytes);
         (excess, (excess > 0).then(|| self.largest()).flatten())
     }
 
-    /// The ring in which appending `length` bytes to `topic` would overrun an active subscriber of
-    /// that topic.
-    pub(in crate::station) fn overruns_active(
+    /// Whether appending `length` bytes to a log would evict an entry that it has not sent.
+    #[inline]
+    fn overruns(&mut self, topic: TopicId, length: usize, (excess, largest): Excess) -> bool {
+        let Some(log) = self.logs.get_mut(topic) else {
+            return false;
+        };
+        // The byte budget evicts from the largest log only.
+        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
+        let excess = if is_largest { excess } else { 0 };
+        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+    }
+
+    /// The ring in which appending `length` bytes to `topic` would overrun a paced subscriber of
+    /// that topic. `is_reading` judges a subscriber by the time of its last sign of reading.
+    pub(in crate::station) fn overruns_paced(
         &mut self,
-        now: Instant,
         topic: TopicId,
         length: usize,
+        is_reading: impl Fn(Instant) -> bool,
     ) -> Option<TopicId> {
-        // The byte budget evicts from the largest ring, which the same subscriber may read.
         let (excess, largest) = self.excess(length);
+        let own = self
+            .overruns(topic, length, (excess, largest))
+            .then_some(topic);
+        // The byte budget evicts from the largest ring, which the same subscriber may read.
         let largest = largest.map(|(_, id)| id);
-        let own = self.would_overrun(topic, length).then_some(topic);
         own.into_iter().chain(largest).find(|ring| {
             let mut losers = self
                 .logs
@@ -268,7 +285,9 @@ impl Rings {
                 .flat_map(|log| log.overrun_readers(excess));
             losers.any(|id| {
                 let reader = self.readers.get(id);
-                reader.is_some_and(|reader| reader.is_active(now) && reader.reads(topic))
+                reader.is_some_and(|reader| {
+                    reader.read_at.is_some_and(&is_reading) && reader.reads(topic)
+                })
             })
         })
     }
@@ -337,14 +356,8 @@ impl SubscriberLag<TopicId> for Rings {
     }
 
     fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
-        let (excess, largest) = self.excess(length);
-        let Some(log) = self.logs.get_mut(topic) else {
-            return false;
-        };
-        // The byte budget evicts from the largest log only.
-        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
-        let excess = if is_largest { excess } else { 0 };
-        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+        let excess = self.excess(length);
+        self.overruns(topic, length, excess)
     }
 
     fn slowest_position(&mut self, topic: TopicId) -> u64 {

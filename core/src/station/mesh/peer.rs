@@ -194,19 +194,9 @@ impl Peer {
         }
     }
 
-    /// See [`FeedReader::may_wait`].
-    pub(in crate::station) fn may_wait(&self, now: Instant) -> bool {
-        self.reader.may_wait(now)
-    }
-
-    /// See [`FeedReader::defer_anycast`].
-    pub(in crate::station) fn defer_anycast(&mut self, now: Instant) -> bool {
-        self.reader.defer_anycast(now)
-    }
-
     /// Moves past the current event. Returns the hole to report if the event was lost.
-    pub(in crate::station) fn finish_event(&mut self, queued_anycast: bool) -> Hole {
-        self.reader.advance(queued_anycast);
+    pub(in crate::station) fn finish_event(&mut self) -> Hole {
+        self.reader.advance();
         self.hole(self.reader.horizon)
     }
 
@@ -240,7 +230,6 @@ impl Peer {
         let timers = [
             self.discard_at,
             self.reader.sync_deadline(),
-            self.reader.anycast_deadline,
             self.announcer.poll_timeout(),
         ];
         timers
@@ -266,14 +255,6 @@ impl Peer {
         }
         if let Some(link) = self.link {
             self.send_due(now, |frame| links.send(link, frame));
-            if self
-                .reader
-                .anycast_deadline
-                .take_if(|at| *at <= now.mono)
-                .is_some()
-            {
-                links.retry_input(link);
-            }
         }
     }
 

@@ -9,10 +9,6 @@ use crate::wire::{Frame, Position, ResumeOutcome, Subscribed};
 
 /// The time between an answer and the next `feed_sync`.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
-/// The age of an unanswered `feed_sync` at which the feed stops waiting for slow subscribers.
-const MAX_LAG: Duration = Duration::from_secs(10);
-/// The longest wait of an anycast for room in a subscriber's queue.
-const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -27,11 +23,6 @@ pub(super) struct FeedReader {
     pub(super) position: Option<Position>,
     /// Everything that the peer admitted before this time has arrived or has been reported.
     pub(super) horizon: Now,
-    /// When anycasts stop waiting for room. Only a queued anycast resets it, so a stalled
-    /// subscriber causes one wait.
-    anycast_patience: Option<Instant>,
-    /// The end of the current wait.
-    pub(super) anycast_deadline: Option<Instant>,
 }
 
 impl FeedReader {
@@ -40,8 +31,6 @@ impl FeedReader {
             state: State::Closed,
             position: None,
             horizon: now,
-            anycast_patience: None,
-            anycast_deadline: None,
         }
     }
 
@@ -59,7 +48,7 @@ impl FeedReader {
     }
 
     pub(super) fn close(&mut self) {
-        (self.state, self.anycast_deadline) = (State::Closed, None);
+        self.state = State::Closed;
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -74,12 +63,10 @@ impl FeedReader {
     }
 
     /// Moves past the next event.
-    pub(super) fn advance(&mut self, queued_anycast: bool) {
+    pub(super) fn advance(&mut self) {
         if let Some(position) = &mut self.position {
             position.offset += 1;
         }
-        self.anycast_deadline = None;
-        self.anycast_patience.take_if(|_| queued_anycast);
     }
 
     pub(super) fn handle_synced(&mut self, now: Instant) -> Result<(), LinkError> {
@@ -91,18 +78,12 @@ impl FeedReader {
         Ok(())
     }
 
-    /// Whether the link may be paused. A pause delays every topic in the feed.
-    pub(super) fn may_wait(&self, now: Instant) -> bool {
-        !matches!(self.state, State::SyncSent(sent) if now.saturating_since(sent.mono) >= MAX_LAG)
-    }
-
-    /// Lets an anycast wait for room if possible, and returns whether it waits.
-    pub(super) fn defer_anycast(&mut self, now: Instant) -> bool {
-        let until = *self
-            .anycast_patience
-            .get_or_insert_with(|| now.saturating_add(MAX_ANYCAST_WAIT));
-        self.anycast_deadline = (now < until && self.may_wait(now)).then_some(until);
-        self.anycast_deadline.is_some()
+    /// The age of the unanswered `feed_sync`, or zero.
+    pub(super) fn lag(&self, now: Instant) -> Duration {
+        match self.state {
+            State::SyncSent(sent) => now.saturating_since(sent.mono),
+            _ => Duration::ZERO,
+        }
     }
 
     pub(super) fn sync_deadline(&self) -> Option<Instant> {

@@ -7,10 +7,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::station::types::TopicId;
-use crate::time::{Duration, Instant};
-
-/// How long publishers wait for a paced subscriber that shows no sign of reading.
-const PATIENCE: Duration = Duration::from_secs(10);
+use crate::time::Instant;
 
 /// The next unread publication in one topic.
 #[derive(Clone, Copy, Debug)]
@@ -27,8 +24,8 @@ pub(super) struct Reader {
     pub(super) needs_single: bool,
     /// Whether the subscription is new and its answer waits for the peers. It is owed nothing yet.
     pub(super) waiting: bool,
-    /// Until when publishers wait for the subscriber. `None` unless it is always paced.
-    active_until: Option<Instant>,
+    /// The subscriber's last sign of reading. `None` unless it is always paced.
+    pub(super) read_at: Option<Instant>,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,
     /// The oldest unread publication. A cursor with one topic never uses the heap.
@@ -43,24 +40,19 @@ impl Reader {
     pub(super) fn new(now: Instant, needs_single: bool, is_always_paced: bool) -> Self {
         Self {
             needs_single,
-            active_until: is_always_paced.then(|| now.saturating_add(PATIENCE)),
+            read_at: is_always_paced.then_some(now),
             ..Self::default()
         }
     }
 
     pub(super) fn is_always_paced(&self) -> bool {
-        self.active_until.is_some()
-    }
-
-    /// Whether publishers wait for this subscriber without a time limit.
-    pub(super) fn is_active(&self, now: Instant) -> bool {
-        self.active_until > Some(now)
+        self.read_at.is_some()
     }
 
     #[inline]
     pub(super) fn mark_active(&mut self, now: Instant) {
-        if let Some(until) = &mut self.active_until {
-            *until = now.saturating_add(PATIENCE);
+        if let Some(read_at) = &mut self.read_at {
+            *read_at = now;
         }
     }
 

@@ -6,14 +6,14 @@
 
 use alloc::collections::BTreeMap;
 
-use super::types::{SequenceKey, sequence_key};
 use crate::LinkId;
 use crate::code::PublishRefusal;
+use crate::station::types::{SequenceKey, sequence_key};
 use crate::wire::Publication;
 
 /// Why the first publication of a hold went back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(in crate::station) enum Cause {
     BatchSigned,
     Refused(PublishRefusal),
 }
@@ -26,7 +26,7 @@ struct Hold {
 }
 
 #[derive(Debug)]
-pub(super) struct Holds {
+pub(in crate::station) struct Holds {
     by_link: BTreeMap<LinkId, BTreeMap<SequenceKey, Hold>>,
     max_per_link: usize,
 }
@@ -40,7 +40,12 @@ impl Holds {
     }
 
     /// Holds the sequence of a publication that goes back.
-    pub(super) fn insert(&mut self, link: LinkId, publication: &Publication<'_>, cause: Cause) {
+    pub(in crate::station) fn insert(
+        &mut self,
+        link: LinkId,
+        publication: &Publication<'_>,
+        cause: Cause,
+    ) {
         let holds = self.by_link.entry(link).or_default();
         // Only sequences that their publisher has abandoned can fill the table.
         if holds.len() >= self.max_per_link {
@@ -51,7 +56,11 @@ impl Holds {
     }
 
     /// Returns why a publication must go back. A publication that has returned ends its hold.
-    pub(super) fn check(&mut self, link: LinkId, publication: &Publication<'_>) -> Option<Cause> {
+    pub(in crate::station) fn check(
+        &mut self,
+        link: LinkId,
+        publication: &Publication<'_>,
+    ) -> Option<Cause> {
         let holds = self.by_link.get_mut(&link)?;
         let key = sequence_key(publication);
         let hold = holds.get_mut(&key)?;
@@ -71,7 +80,7 @@ impl Holds {
         self.by_link.remove(&link);
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(in crate::station) fn memory(&self) -> usize {
         self.by_link.values().map(BTreeMap::len).sum::<usize>() * 48
     }
 }

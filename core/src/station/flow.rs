@@ -1,0 +1,402 @@
+//! Flow control: which publishers wait, for what, and for how long.
+//!
+//! A queue is the ring of a topic or the feed of a peer. Its publishers slow down to the pace of its
+//! slowest live reader in two steps:
+//!
+//! 1. While a reader is more than half a ring behind, answers are *delayed*. Publishers then stop
+//!    when their windows are full.
+//! 2. The windows together can exceed the ring. A publication that would overwrite an unsent one
+//!    is therefore *deferred*.
+//!
+//! Both steps are limited. If a reader stalls, the queue is exempt for a while, and that reader
+//! receives `skipped`. [`Wait`] lists everything else that a publication can wait for. A waiting
+//! publication is parked, or it stays in the read buffer of its link.
+
+mod congestion;
+mod holds;
+mod parked;
+mod patience;
+mod waiters;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::mem::discriminant;
+
+use self::congestion::{Answer, Congestion};
+pub(super) use self::holds::Cause;
+use self::holds::Holds;
+use self::parked::Parked;
+use self::patience::{EXEMPTION, FAIRNESS_MARGIN, RETRY_INTERVAL};
+pub(super) use self::patience::{is_reading, may_pause_feed};
+pub(super) use self::waiters::Wait;
+use self::waiters::Waiters;
+use super::types::{Queue, SubscriberLag};
+use crate::deadlines::Deadlines;
+use crate::limits::StationLimits;
+use crate::time::{Duration, Instant, soonest};
+use crate::wire::{Publication, Publish};
+use crate::{LinkId, StationRef};
+
+/// The default publish window of a client.
+const CLIENT_WINDOW: usize = 256;
+
+/// The links whose publications to try again, and the answers to send now.
+#[derive(Debug, Default)]
+pub(super) struct Released {
+    pub(super) links: Vec<LinkId>,
+    pub(super) answers: Vec<Answer>,
+    /// The queue whose reader has stalled, and which may therefore overflow.
+    pub(super) stalled: Option<Queue>,
+}
+
+/// What has a deadline or an exemption. Equal deadlines are handled in the listed order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Queue(Queue),
+    /// The anycasts of a link.
+    Anycasts(LinkId),
+    /// All parked publications, and those for which there was no room.
+    Parked,
+}
+
+#[derive(Debug)]
+pub(super) struct Flow {
+    /// Whether the readers of a queue can slow its publishers down.
+    waits_for_readers: bool,
+    window_fits_ring: bool,
+    waiters: Waiters,
+    congestions: BTreeMap<Queue, Congestion>,
+    exempt_until: BTreeMap<Subject, Instant>,
+    /// Since when no anycast of a peer has found room. A stalled subscriber thus causes one wait.
+    unqueued_since: BTreeMap<StationRef, Instant>,
+    pub(super) parked: Parked,
+    pub(super) holds: Holds,
+    deadlines: Deadlines<Subject>,
+    parked_deadline: Option<Instant>,
+}
+
+impl Flow {
+    pub(super) fn new(limits: &StationLimits, waits_for_readers: bool) -> Self {
+        Self {
+            waits_for_readers,
+            window_fits_ring: limits.ring_items >= CLIENT_WINDOW,
+            waiters: Waiters::default(),
+            congestions: BTreeMap::new(),
+            exempt_until: BTreeMap::new(),
+            unqueued_since: BTreeMap::new(),
+            parked: Parked::new(limits.read_bytes),
+            holds: Holds::new(limits.publish_window),
+            deadlines: Deadlines::default(),
+            parked_deadline: None,
+        }
+    }
+
+    /// Whether a publication of `length` bytes must wait for the readers of a queue.
+    ///
+    /// A link without `flow_control` times its whole window from the moment it published, so
+    /// repeated deferrals would make it time out. Such a link is deferred only if its window fits
+    /// into the ring and other publishers compete for the ring.
+    pub(super) fn must_defer(
+        &self,
+        now: Instant,
+        (link, flow_control): (LinkId, bool),
+        queue: Queue,
+        length: usize,
+        lag: &mut impl SubscriberLag,
+    ) -> bool {
+        let congestion = self.congestions.get(&queue);
+        let competes = congestion.is_some_and(|found| found.sole_publisher != Some(link));
+        let gives_way = |oldest| {
+            let since = self.waiters.deferred_since(link).unwrap_or(now);
+            since.saturating_since(oldest) >= FAIRNESS_MARGIN
+        };
+        let oldest = congestion.and_then(|_| self.waiters.oldest(Wait::Readers(queue)));
+        (flow_control || competes && self.window_fits_ring)
+            && self.slows_down(now, queue)
+            && (oldest.is_some_and(gives_way) || lag.would_overrun(queue, length))
+    }
+
+    fn slows_down(&self, now: Instant, queue: Queue) -> bool {
+        self.waits_for_readers && !self.is_exempt(now, Subject::Queue(queue))
+    }
+
+    fn is_exempt(&self, now: Instant, subject: Subject) -> bool {
+        self.exempt_until.get(&subject) > Some(&now)
+    }
+
+    /// Starts, continues or ends the wait of a link, and returns what it now waits for.
+    #[inline]
+    pub(super) fn wait(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        obstacle: Option<Wait>,
+        lag: &mut impl SubscriberLag,
+    ) -> Option<Wait> {
+        let (before, wait) = (self.end_wait(link), obstacle?);
+        if wait == Wait::Worker && self.is_exempt(now, Subject::Anycasts(link)) {
+            return None;
+        }
+        // A link keeps its rank when it moves on to another queue.
+        let before = before.filter(|(old, _)| discriminant(old) == discriminant(&wait));
+        self.begin_wait(link, wait, before.map_or(now, |(_, since)| since));
+        if let Wait::Readers(queue) = wait {
+            self.join(queue, link, lag);
+            self.schedule(now, queue);
+        }
+        Some(wait)
+    }
+
+    /// Lets a peer's anycast wait for room if possible, and returns whether it waits.
+    pub(super) fn wait_for_peer(
+        &mut self,
+        now: Instant,
+        (peer, link): (StationRef, LinkId),
+        feed_lag: Duration,
+    ) -> bool {
+        self.end_wait(link);
+        let since = *self.unqueued_since.entry(peer).or_insert(now);
+        let waits = Wait::WorkerForPeer.deadline(since) > Some(now) && may_pause_feed(feed_lag);
+        if waits {
+            self.begin_wait(link, Wait::WorkerForPeer, since);
+        }
+        waits
+    }
+
+    /// Gives the next anycast of a peer the whole time to wait.
+    pub(super) fn reset_peer(&mut self, peer: StationRef) {
+        self.unqueued_since.remove(&peer);
+    }
+
+    fn begin_wait(&mut self, link: LinkId, wait: Wait, since: Instant) {
+        self.waiters.insert(link, wait, since);
+        if let Some(at) = wait.deadline(since) {
+            self.deadlines.insert(at, Subject::Anycasts(link));
+        }
+    }
+
+    #[inline]
+    fn end_wait(&mut self, link: LinkId) -> Option<(Wait, Instant)> {
+        let (wait, since) = self.waiters.remove(link)?;
+        self.deadlines
+            .cancel(wait.deadline(since), Subject::Anycasts(link));
+        Some((wait, since))
+    }
+
+    /// Ends the deferral of a link that is not read for another reason, so that none gives way to it.
+    pub(super) fn handle_unread(&mut self, link: LinkId) {
+        if !self.parked.has_line(link) && self.waiters.deferred_since(link).is_some() {
+            self.end_wait(link);
+        }
+    }
+
+    /// Parks a publication. Returns `false` if there is no room for it.
+    pub(super) fn park(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        publish: (&Publish<'_>, &Publication<'_>),
+        verified: bool,
+    ) -> bool {
+        // Without room, the driver tries the paused link again at this deadline.
+        self.schedule_parked(now);
+        self.parked.push(link, publish, verified)
+    }
+
+    /// Delays an answer if necessary, and returns whether it did.
+    pub(super) fn delay(
+        &mut self,
+        now: Instant,
+        queue: Queue,
+        answer @ ((link, _), _): Answer,
+        lag: &mut impl SubscriberLag,
+    ) -> bool {
+        let congestion = self.congestions.get(&queue);
+        let is_behind_others = congestion.is_some_and(|found| !found.delayed.is_empty());
+        let is_delayed =
+            self.slows_down(now, queue) && (is_behind_others || lag.is_congested(queue));
+        if is_delayed {
+            self.join(queue, link, lag).delayed.push_back((now, answer));
+            self.schedule(now, queue);
+        }
+        is_delayed
+    }
+
+    /// Records that a queue slows a link down.
+    fn join(
+        &mut self,
+        queue: Queue,
+        link: LinkId,
+        lag: &mut impl SubscriberLag,
+    ) -> &mut Congestion {
+        let congestion = self.congestions.entry(queue).or_insert_with(|| Congestion {
+            sole_publisher: Some(link),
+            slowest: lag.slowest_position(queue),
+            ..Congestion::default()
+        });
+        congestion.sole_publisher.take_if(|sole| *sole != link);
+        congestion
+    }
+
+    /// Whether reading this queue can release publishers.
+    #[inline]
+    pub(super) fn is_awaited(&self, queue: Queue) -> bool {
+        self.congestions.contains_key(&queue) || self.waiters.count(Wait::Paced(queue)) > 0
+    }
+
+    /// Releases the publishers of a queue if its readers are close enough again.
+    ///
+    /// Parked publications are tried in any case, because that needs no call from the driver.
+    pub(super) fn release_queue(&mut self, queue: Queue, lag: &mut impl SubscriberLag) -> Released {
+        self.wake_lines(queue);
+        let congestion = self.congestions.get_mut(&queue);
+        let Some(congestion) = congestion.filter(|_| !lag.is_congested(queue)) else {
+            return Released::default();
+        };
+        // A deferred link keeps its rank until it has published.
+        match self.waiters.count(Wait::Readers(queue)) {
+            0 => self.end_congestion(queue),
+            _ => Released {
+                links: self.waiters.links(Wait::Readers(queue)).collect(),
+                answers: congestion.take_all(),
+                stalled: None,
+            },
+        }
+    }
+
+    /// The links that wait for a worker or a log, to try again because there may be room.
+    #[inline]
+    pub(super) fn release(&mut self, wait: Wait) -> Vec<LinkId> {
+        let mut links: Vec<_> = self.waiters.links(wait).collect();
+        links.sort_unstable();
+        // The wait of an anycast continues, so that it keeps its deadline.
+        for link in links.iter().filter(|_| wait == Wait::Log) {
+            self.end_wait(*link);
+        }
+        links
+    }
+
+    /// Forgets a queue and releases its publishers.
+    pub(super) fn remove_queue(&mut self, queue: Queue) -> Released {
+        self.wake_lines(queue);
+        self.end_congestion(queue)
+    }
+
+    fn wake_lines(&mut self, queue: Queue) {
+        for wait in [Wait::Paced(queue), Wait::Readers(queue)] {
+            for link in self.waiters.links(wait) {
+                self.parked.wake(link);
+            }
+        }
+    }
+
+    fn end_congestion(&mut self, queue: Queue) -> Released {
+        self.exempt_until.remove(&Subject::Queue(queue));
+        let mut congestion = self.congestions.remove(&queue).unwrap_or_default();
+        self.deadlines
+            .cancel(congestion.deadline, Subject::Queue(queue));
+        let links: Vec<_> = self.waiters.links(Wait::Readers(queue)).collect();
+        for link in &links {
+            self.end_wait(*link);
+        }
+        Released {
+            links,
+            answers: congestion.take_all(),
+            stalled: None,
+        }
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.end_wait(link);
+        self.exempt_until.remove(&Subject::Anycasts(link));
+        self.parked.remove_link(link);
+        self.holds.remove_link(link);
+        for congestion in self.congestions.values_mut() {
+            congestion.delayed.retain(|(_, ((to, _), _))| *to != link);
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.deadlines.next()
+    }
+
+    /// Handles one due deadline.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Instant,
+        lag: &mut impl SubscriberLag,
+    ) -> Released {
+        let mut released = Released::default();
+        match self.deadlines.pop_due(now) {
+            Some(Subject::Queue(queue)) => return self.queue_timeout(now, queue, lag),
+            Some(subject @ Subject::Anycasts(link)) => {
+                if let Some((Wait::Worker, _)) = self.end_wait(link) {
+                    self.exempt(now, subject);
+                }
+                released.links.push(link);
+            }
+            Some(Subject::Parked) => {
+                self.parked_deadline = None;
+                if self.parked.wake_all() {
+                    self.schedule_parked(now);
+                }
+            }
+            None => {}
+        }
+        released
+    }
+
+    fn queue_timeout(
+        &mut self,
+        now: Instant,
+        queue: Queue,
+        lag: &mut impl SubscriberLag,
+    ) -> Released {
+        let (mut released, wait) = (Released::default(), Wait::Readers(queue));
+        let Some(congestion) = self.congestions.get_mut(&queue) else {
+            return released;
+        };
+        congestion.deadline = None;
+        let deferred = (self.waiters.count(wait), self.waiters.oldest(wait));
+        if congestion.is_stalled(now, lag.slowest_position(queue), deferred) {
+            released = self.end_congestion(queue);
+            released.stalled = Some(queue);
+            self.exempt(now, Subject::Queue(queue));
+        } else {
+            released.answers = congestion.take_overdue(now);
+            self.schedule(now, queue);
+        }
+        released
+    }
+
+    fn exempt(&mut self, now: Instant, subject: Subject) {
+        self.exempt_until
+            .insert(subject, now.saturating_add(EXEMPTION));
+    }
+
+    fn schedule(&mut self, now: Instant, queue: Queue) {
+        if let Some(congestion) = self.congestions.get_mut(&queue) {
+            let has_deferred = self.waiters.count(Wait::Readers(queue)) > 0;
+            let retry = has_deferred.then(|| now.saturating_add(RETRY_INTERVAL));
+            let at = soonest(congestion.answer_due(), retry);
+            self.deadlines
+                .advance(Subject::Queue(queue), &mut congestion.deadline, at);
+        }
+    }
+
+    fn schedule_parked(&mut self, now: Instant) {
+        let at = Some(now.saturating_add(RETRY_INTERVAL));
+        self.deadlines
+            .advance(Subject::Parked, &mut self.parked_deadline, at);
+    }
+
+    pub(super) fn timers(&self) -> usize {
+        self.deadlines.len()
+    }
+
+    /// The bytes that the waits allocate, without the parked publications and the holds.
+    pub(super) fn memory(&self) -> usize {
+        let congestions: usize = self.congestions.values().map(Congestion::memory).sum();
+        congestions + (self.waiters.len() + self.exempt_until.len()) * 64
+    }
+}

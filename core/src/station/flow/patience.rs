@@ -1,0 +1,33 @@
+//! How long a station lets publishers wait for a reader.
+
+use crate::time::{Duration, Instant};
+
+/// The longest delay of an answer.
+pub(super) const MAX_DELAY: Duration = Duration::from_secs(1);
+/// The longest deferral. With [`MAX_DELAY`], it stays below a publisher's timeout of 5 s.
+pub(super) const MAX_DEFERRAL: Duration = Duration::from_secs(3);
+/// A link gives way to one that has been deferred for this much longer.
+pub(super) const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
+/// How long publishers wait for a paced subscriber that shows no sign of reading.
+const MAX_SILENCE: Duration = Duration::from_secs(10);
+/// The longest wait of a node's anycast. One read can contain more publications than a subscriber's
+/// queue, so even an idle worker needs a moment.
+pub(super) const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(1);
+/// The longest wait of a peer's anycast.
+pub(super) const MAX_PEER_ANYCAST_WAIT: Duration = Duration::from_secs(3);
+/// The lag at which a peer's feed stops waiting for slow subscribers.
+const MAX_FEED_LAG: Duration = Duration::from_secs(10);
+/// How long a queue, or the anycasts of a link, cause no wait after one has run out.
+pub(super) const EXEMPTION: Duration = Duration::from_secs(30);
+/// The interval at which waiting publications are tried, because a wait can also end with time.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Whether publishers still wait for a paced subscriber whose last sign of reading was at `read_at`.
+pub(in crate::station) fn is_reading(now: Instant, read_at: Instant) -> bool {
+    now < read_at.saturating_add(MAX_SILENCE)
+}
+
+/// Whether a peer's feed with this lag may wait. A pause delays every topic in the feed.
+pub(in crate::station) fn may_pause_feed(lag: Duration) -> bool {
+    lag < MAX_FEED_LAG
+}
