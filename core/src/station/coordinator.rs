@@ -169,8 +169,8 @@ impl Station {
             entropy,
             config,
         };
-        for realm in station.logs.kept.keys() {
-            station.realms.keep(*realm, &mut station.entropy);
+        for log in &station.logs.kept {
+            station.realms.keep(log.realm(), &mut station.entropy);
         }
         for peer in core::mem::take(&mut station.config.peers) {
             station.insert_peer(now, peer);
@@ -278,7 +278,7 @@ impl Station {
         self.unsubscribe_all(now, link);
         self.flow.remove_link(link);
         self.records.remove_link(link);
-        for log in self.logs.kept.values_mut() {
+        for log in &mut self.logs.kept {
             log.remove_link(now.mono, link);
         }
         let peer = self.links.station(link);

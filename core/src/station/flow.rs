@@ -1,7 +1,7 @@
 //! Flow control: which publishers wait, for what, and for how long.
 //!
-//! A queue is the ring of a topic or the feed of a peer. Its publishers slow down to the pace of its
-//! slowest live reader in two steps:
+//! A queue is the ring of a topic or the feed of a peer. Its publishers slow down to the pace of
+//! its slowest live reader in two steps:
 //!
 //! 1. While a reader is more than half a ring behind, answers are *delayed*. Publishers then stop
 //!    when their windows are full.
@@ -183,7 +183,7 @@ impl Flow {
         Some((wait, since))
     }
 
-    /// Ends the deferral of a link that is not read for another reason, so that none gives way to it.
+    /// Ends the deferral of a link that is paused for another reason. Others need not give way.
     pub(super) fn handle_unread(&mut self, link: LinkId) {
         if !self.parked.has_line(link) && self.waiters.deferred_since(link).is_some() {
             self.end_wait(link);

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 pub(super) use self::effect::Effect;
 use self::external::ExternalLog;
 pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, INVALID_ENTRY};
-pub(super) use self::interface::{Log, NewEntry, Slot};
+pub(super) use self::interface::{DurableLog, Log};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
 use self::rings::Rings;
@@ -45,13 +45,33 @@ pub(super) struct LogChoice {
     pub(super) others_in_memory: bool,
 }
 
+/// The log of a realm, found once for each publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LogId {
+    Rings,
+    Kept(usize),
+    External(usize),
+}
+
+impl LogId {
+    /// Whether other stations append to the same log.
+    ///
+    /// Only the log can then recognise copies. It has each publication in the form that the first
+    /// station has received, and a publisher can resend at any of the stations.
+    pub(super) fn is_shared(self) -> bool {
+        matches!(self, Self::External(_))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Logs {
     /// The log of all realms that are kept in memory. They share its limits.
     pub(super) rings: Rings,
-    external: BTreeMap<RealmId, ExternalLog>,
-    pub(super) kept: BTreeMap<RealmId, KeptLog>,
-    others_in_memory: bool,
+    external: Vec<ExternalLog>,
+    pub(super) kept: Vec<KeptLog>,
+    ids: BTreeMap<RealmId, LogId>,
+    /// The log of all other realms.
+    others: Option<LogId>,
 }
 
 impl Logs {
@@ -67,75 +87,107 @@ impl Logs {
             if let Some(age) = choice.history.get(&realm) {
                 log.keep(*age);
             }
-            (realm, log)
+            log
         };
         let external = choice.external.iter().map(open).collect();
         let kept = choice.kept.iter().map(|(&realm, stored)| {
             let budget = choice.budget / choice.kept.len();
-            (realm, KeptLog::new(now, realm, stored, budget, entropy))
+            KeptLog::new(now, realm, stored, budget, entropy)
         });
+        let external_ids = choice
+            .external
+            .iter()
+            .copied()
+            .zip((0..).map(LogId::External));
+        let kept_ids = choice.kept.keys().copied().zip((0..).map(LogId::Kept));
         Self {
             rings: Rings::new(limits),
             external,
             kept: kept.collect(),
-            others_in_memory: choice.others_in_memory,
+            ids: external_ids.chain(kept_ids).collect(),
+            others: choice.others_in_memory.then_some(LogId::Rings),
         }
     }
 
     /// The log of a realm. `None` if the station does not serve the realm.
     #[inline]
+    pub(super) fn find(&self, realm: &RealmId) -> Option<LogId> {
+        self.ids.get(realm).copied().or(self.others)
+    }
+
     pub(super) fn get(&self, realm: &RealmId) -> Option<&dyn Log> {
-        if let Some(log) = self.kept.get(realm) {
-            return Some(log);
-        }
-        match self.external.get(realm) {
-            Some(log) => Some(log),
-            None => self.others_in_memory.then_some(&self.rings),
-        }
+        Some(match self.find(realm)? {
+            LogId::Rings => &self.rings,
+            LogId::Kept(index) => &self.kept[index],
+            LogId::External(index) => &self.external[index],
+        })
     }
 
     #[inline]
     pub(super) fn get_mut(&mut self, realm: &RealmId) -> Option<&mut dyn Log> {
-        if let Some(log) = self.kept.get_mut(realm) {
-            return Some(log);
-        }
-        match self.external.get_mut(realm) {
-            Some(log) => Some(log),
-            None => self.others_in_memory.then_some(&mut self.rings),
+        Some(match self.find(realm)? {
+            LogId::Rings => &mut self.rings,
+            LogId::Kept(index) => &mut self.kept[index],
+            LogId::External(index) => &mut self.external[index],
+        })
+    }
+
+    #[inline]
+    pub(super) fn durable(&self, id: Option<LogId>) -> Option<&dyn DurableLog> {
+        match id? {
+            LogId::Rings => None,
+            LogId::Kept(index) => Some(&self.kept[index]),
+            LogId::External(index) => Some(&self.external[index]),
         }
     }
 
-    /// The log to which the driver's input for a realm goes.
+    #[inline]
+    pub(super) fn durable_mut(&mut self, id: Option<LogId>) -> Option<&mut dyn DurableLog> {
+        match id? {
+            LogId::Rings => None,
+            LogId::Kept(index) => Some(&mut self.kept[index]),
+            LogId::External(index) => Some(&mut self.external[index]),
+        }
+    }
+
+    pub(super) fn kept(&mut self, realm: &RealmId) -> Option<&mut KeptLog> {
+        match self.find(realm)? {
+            LogId::Kept(index) => self.kept.get_mut(index),
+            _ => None,
+        }
+    }
+
     pub(super) fn external(&mut self, realm: &RealmId) -> Option<&mut ExternalLog> {
-        self.external.get_mut(realm)
+        match self.find(realm)? {
+            LogId::External(index) => self.external.get_mut(index),
+            _ => None,
+        }
     }
 
     pub(super) fn are_available(&self) -> bool {
-        self.external.values().all(ExternalLog::is_writable)
-            && self.kept.values().all(KeptLog::is_writable)
+        self.external.iter().all(ExternalLog::is_writable)
+            && self.kept.iter().all(KeptLog::is_writable)
     }
 
     pub(super) fn poll_request(&mut self) -> Option<Request> {
-        self.external
-            .values_mut()
-            .find_map(ExternalLog::poll_request)
+        self.external.iter_mut().find_map(ExternalLog::poll_request)
     }
 
     #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let external = self.external.values().map(ExternalLog::poll_timeout).min();
+        let external = self.external.iter().map(ExternalLog::poll_timeout).min();
         self.kept
-            .values()
+            .iter()
             .map(KeptLog::poll_timeout)
             .fold(external, soonest)
     }
 
     pub(super) fn handle_timeout(&mut self, now: Now) -> Vec<Effect> {
         let mut effects = Vec::new();
-        for log in self.external.values_mut() {
+        for log in &mut self.external {
             log.handle_timeout(now.mono, &mut effects);
         }
-        for log in self.kept.values_mut() {
+        for log in &mut self.kept {
             log.handle_timeout(now);
         }
         effects
@@ -144,7 +196,7 @@ impl Logs {
     /// The counters of the external logs, if there are any.
     pub(super) fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let total =
-            |count: fn(&ExternalLog) -> u64| self.external.values().map(count).reduce(|a, b| a + b);
+            |count: fn(&ExternalLog) -> u64| self.external.iter().map(count).reduce(|a, b| a + b);
         let counters = [
             ("backbone_invalid_entries", total(|log| log.invalid_entries)),
             ("backbone_outages", total(|log| log.outages)),
@@ -159,11 +211,11 @@ impl Logs {
     /// logs get a line too.
     pub(super) fn report_memory(&self, other_bytes: usize, report: &mut MemoryReport) {
         if let count @ 1.. = self.external.len() {
-            let bytes: usize = self.external.values().map(ExternalLog::memory).sum();
+            let bytes: usize = self.external.iter().map(ExternalLog::memory).sum();
             report.add("backbone", count, count, bytes + other_bytes);
         }
         if let count @ 1.. = self.kept.len() {
-            let bytes = self.kept.values().map(KeptLog::memory).sum();
+            let bytes = self.kept.iter().map(KeptLog::memory).sum();
             report.add("kept_realms", count, count, bytes);
         }
     }

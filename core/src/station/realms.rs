@@ -162,7 +162,7 @@ impl Realms {
         request: &Subscribe<'_>,
         cursor: CursorId,
         entropy: &mut Entropy,
-    ) -> Recording {
+    ) {
         let filter = request.filter;
         let realm = self.table.entry(request.realm);
         let realm = realm.or_insert_with(|| Realm::new(Some(node), entropy));
@@ -179,15 +179,27 @@ impl Realms {
             }
         }
         interest.subscribers.push(cursor);
-        let (floor, run, offset) = (interest.floor, realm.run, realm.offset);
-        let topics = realm.matching_topics(filter);
-        let mut topics: Vec<TopicId> = topics.into_iter().map(|(_, id)| *id).collect();
-        topics.sort_unstable();
-        Recording {
-            position: Position { run, offset },
-            floor,
-            topics,
+    }
+
+    /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
+    pub(super) fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
+        let interests = self.table.get(id)?.interests.matching(name);
+        let all = interests.iter().flat_map(|interest| &interest.subscribers);
+        (!interests.is_empty()).then(|| all.copied().collect())
+    }
+
+    pub(super) fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.topics.insert(name, topic);
         }
+    }
+
+    /// Assigns the offset of a new publication.
+    pub(super) fn next_offset(&mut self, id: &RealmId) -> u64 {
+        self.table.get_mut(id).map_or(0, |realm| {
+            realm.offset += 1;
+            realm.offset
+        })
     }
 
     /// Removes a subscription. After the last one, the interest lingers.
@@ -475,30 +487,24 @@ impl Realms {
 }
 
 impl RealmIndex for Realms {
-    fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
-        let interests = self.table.get(id)?.interests.matching(name);
-        let all = interests.iter().flat_map(|interest| &interest.subscribers);
-        (!interests.is_empty()).then(|| all.copied().collect())
+    fn recording(&self, (id, filter): &FilterKey) -> Option<Recording> {
+        let realm = self.table.get(id)?;
+        let (run, offset) = (realm.run, realm.offset);
+        let topics = realm.matching_topics(filter);
+        let mut topics: Vec<TopicId> = topics.into_iter().map(|(_, id)| *id).collect();
+        topics.sort_unstable();
+        Some(Recording {
+            position: Position { run, offset },
+            floor: realm.interests.get(filter)?.floor,
+            topics,
+        })
     }
 
     fn topic(&self, id: &RealmId, name: &str) -> Option<TopicId> {
         self.table.get(id)?.topics.get(name).copied()
     }
 
-    fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
-        if let Some(realm) = self.table.get_mut(id) {
-            realm.topics.insert(name, topic);
-        }
-    }
-
     fn offset(&self, id: &RealmId) -> u64 {
         self.table.get(id).map_or(0, |realm| realm.offset)
-    }
-
-    fn next_offset(&mut self, id: &RealmId) -> u64 {
-        self.table.get_mut(id).map_or(0, |realm| {
-            realm.offset += 1;
-            realm.offset
-        })
     }
 }

@@ -116,15 +116,12 @@ impl Attached {
 
 /// What a log needs to know about the filters and the topics of a realm.
 pub(super) trait RealmIndex {
-    /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
-    fn subscribers(&self, realm: &RealmId, name: &str) -> Option<Vec<CursorId>>;
+    /// The recording of a filter that has a subscription.
+    fn recording(&self, key: &FilterKey) -> Option<Recording>;
     /// The ring of a topic.
     fn topic(&self, realm: &RealmId, name: &str) -> Option<TopicId>;
-    fn add_topic(&mut self, realm: &RealmId, name: &str, topic: TopicId);
     /// The last offset that was assigned in a realm's rings.
     fn offset(&self, realm: &RealmId) -> u64;
-    /// Assigns the offset of a new publication.
-    fn next_offset(&mut self, realm: &RealmId) -> u64;
 }
 
 /// The operations that the mesh needs on its links.

@@ -6,7 +6,7 @@ use super::Station;
 use super::submission::{Checked, Destination, Submission};
 use crate::code::PublishRefusal;
 use crate::station::flow::Wait;
-use crate::station::types::{CursorId, Origin, PeerLinks, RealmIndex};
+use crate::station::types::{CursorId, Origin, PeerLinks};
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, StationRef, call};
@@ -62,6 +62,14 @@ impl Station {
             self.counts.anycasts_unrouted += 1;
         }
         result
+    }
+
+    pub(super) fn queue_anycast(&mut self, input: &Submission<'_>, link: LinkId, id: u64) {
+        let (object, cursor) = (input.publication.bytes, self.links.cursor(link, id));
+        if let Some(cursor) = cursor.and_then(|cursor| self.subscriptions.get_mut(cursor)) {
+            cursor.credit.spend(1, object.len());
+            self.links.queue_anycast(link, id, input.via, object);
+        }
     }
 
     fn choose_local(

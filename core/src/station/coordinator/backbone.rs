@@ -8,7 +8,7 @@ use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
-use crate::station::types::{Origin, RealmIndex};
+use crate::station::types::Origin;
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 
@@ -89,7 +89,7 @@ impl Station {
             && let Ok(publication) = Publication::parse(object, self.config.signer.0.profile())
         {
             let sender = self.links.peer(link).unwrap_or(publication.publisher);
-            self.add_dead_letter(now, &self.direct(sender, publication));
+            self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
         }
         match result {
             Some(Ok(routed)) => self.answer_if_live(link, id, routed.into()),
@@ -125,7 +125,7 @@ impl Station {
         }
         let input = Submission {
             via: Via::Mesh,
-            ..self.direct(publication.publisher, publication)
+            ..self.submission(publication.publisher, Via::Direct, publication)
         };
         let admitted = self.admit(now, &input).map_err(|refused| refused.reason)?;
         Ok(!matches!(admitted, Admitted::Stored(0, _)))

@@ -10,10 +10,10 @@ use crate::error::LinkError;
 use crate::station::flow::Wait;
 use crate::station::logs::FrameResult;
 use crate::station::mesh::FEED_ID;
-use crate::station::types::{RealmIndex, Rejection};
+use crate::station::types::Rejection;
 use crate::store::{Event, Request};
 use crate::time::Now;
-use crate::wire::{self, Frame, Proof, Refused, SubscribePaced, capability};
+use crate::wire::{self, Frame, Proof, Refused, SubscribePaced, Via, capability};
 use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
 
 impl Station {
@@ -23,7 +23,7 @@ impl Station {
     /// call can queue actions, even if it returns `None`.
     pub fn poll_store(&mut self, realm: RealmId) -> Option<Request> {
         let mut effects = Vec::new();
-        let log = self.logs.kept.get_mut(&realm)?;
+        let log = self.logs.kept(&realm)?;
         let request = log.poll_request(self.now, &mut effects);
         self.apply(self.now, effects);
         if matches!(request, Some(Request::Commit(_))) {
@@ -35,7 +35,7 @@ impl Station {
     /// Handles the answer of a [store](crate::store). One that fits no request is ignored.
     pub fn handle_store(&mut self, now: Now, realm: RealmId, event: Event) {
         let now = self.advance_clock(now);
-        if let Some(log) = self.logs.kept.get_mut(&realm) {
+        if let Some(log) = self.logs.kept(&realm) {
             let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
             let effects = log.handle_event(now, event, matching);
             self.apply(now, effects);
@@ -53,7 +53,7 @@ impl Station {
         realm: RealmId,
     ) -> Option<()> {
         let has_history = self.has_history(link);
-        let (peer, log) = (self.mesh.get(station)?.id, self.logs.kept.get_mut(&realm)?);
+        let (peer, log) = (self.mesh.get(station)?.id, self.logs.kept(&realm)?);
         if has_history {
             let state = &mut self.links.connections.get_mut(link)?.state;
             let id = state.last_log_id.max(FEED_ID) + 1;
@@ -119,7 +119,7 @@ impl Station {
         paced: &SubscribePaced<'_>,
     ) {
         let (request, support) = (&paced.subscribe, self.support(link));
-        let checked = match self.logs.kept.contains_key(&request.realm) {
+        let checked = match self.logs.kept(&request.realm).is_some() {
             _ if self.draining => Err(SubscribeRefusal::Draining.into()),
             true if support.needs_single => Err(SubscribeRefusal::NotAllowed.into()),
             true => self.links.check_subscribe(link, false),
@@ -142,15 +142,7 @@ impl Station {
             self.subscriptions
                 .insert(now.mono, link, peer.id, (request, Some(paced)), support);
         self.links.subscribe(link, request.id, id, false);
-        let found = self
-            .subscriptions
-            .get(id)
-            .zip(self.logs.kept.get_mut(&request.realm));
-        if let Some(attached) =
-            found.and_then(|(cursor, log)| log.place(now, id, cursor, request.resume))
-        {
-            self.handle_attached(now, id, attached);
-        }
+        self.attach(now, id, request.resume);
     }
 
     /// Handles a frame of a log that this station has requested from a peer.
@@ -169,10 +161,11 @@ impl Station {
         let mut logs = self.logs.kept.iter_mut();
         // A request that has ended may still have frames in transit. The next run reads what a
         // draining station ignores.
-        let found = logs.find(|(_, log)| log.has_request(peer, link, id));
-        let Some((&realm, log)) = found.filter(|_| !self.draining) else {
+        let found = logs.find(|log| log.has_request(peer, link, id));
+        let Some(log) = found.filter(|_| !self.draining) else {
             return Ok(Intake::Open);
         };
+        let realm = log.realm();
         match (log.handle_peer_frame(now, peer, frame, sent_after)?, frame) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
                 let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
@@ -183,7 +176,7 @@ impl Station {
                     self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
                 }
                 self.counts.peer_events_received += 1;
-                if let Some(log) = self.logs.kept.get_mut(&realm) {
+                if let Some(log) = self.logs.kept(&realm) {
                     log.finish_event(peer, event.offset, refusal.is_err());
                 }
             }
@@ -209,13 +202,8 @@ impl Station {
         };
         let input = Submission {
             floor: Some(floor),
-            ..self.relayed(peer, publication)
+            ..self.submission(peer, Via::Mesh, publication)
         };
-        if self.wait(now, link, Some(&input)).is_some() {
-            return None;
-        }
-        let size = self.check_size(event.publication.len());
-        let admitted = size.and_then(|()| self.admit(now, &input));
-        Some(admitted.map(drop).map_err(|rejection| rejection.reason))
+        self.admit_from_peer(now, link, &input)
     }
 }

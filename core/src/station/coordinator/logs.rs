@@ -4,10 +4,11 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
+use super::transmit::wake;
 use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
-use crate::station::logs::{Effect, Slot};
-use crate::station::types::{Queue, RealmIndex, Rejection, TopicId};
+use crate::station::logs::{Effect, LogId};
+use crate::station::types::{CursorId, Queue, Rejection, TopicId};
 use crate::time::Now;
 use crate::wire::{Frame, Publication, Via};
 use crate::{LinkId, NodeId};
@@ -18,49 +19,52 @@ const MAX_CLOSED_RINGS: usize = 64;
 const MAX_LINGER_CUTS: usize = 16;
 
 impl Station {
-    /// The open ring of a publication's topic. An anycast has none.
-    pub(super) fn ring_of(&self, publication: &Publication<'_>) -> Option<TopicId> {
-        let topic = self.realms.topic(&publication.realm, publication.topic);
-        topic.filter(|_| !publication.one)
-    }
-
     /// Whether a publication must wait until its log has stored earlier ones.
-    pub(super) fn is_log_full(&self, publication: &Publication<'_>) -> bool {
-        let log = self.logs.get(&publication.realm);
-        !publication.one && log.is_some_and(|log| log.is_full())
+    pub(super) fn is_log_full(&self, input: &Submission<'_>) -> bool {
+        self.logs
+            .durable(input.log)
+            .is_some_and(|log| log.is_full())
     }
 
     /// Finds the place of a publication in its log, and makes room there.
     pub(super) fn route(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
-        let log = self.logs.get(&input.publication.realm);
-        let Some(slot) = log.and_then(|log| log.locate(&input.entry(), &self.realms)) else {
+        let publication = &input.publication;
+        if input.log != Some(LogId::Rings) {
+            return Ok(Destination::Durable);
+        }
+        if let Some(topic) = input.topic {
+            return Ok(Destination::Ring(topic, self.logs.rings.readers(topic)));
+        }
+        let Some(readers) = self
+            .realms
+            .subscribers(&publication.realm, publication.topic)
+        else {
             return Ok(Destination::Nowhere);
         };
-        if let Some(cursors) = &slot.new_ring {
-            self.make_room_for_ring(now, &input.publication.publisher, !cursors.is_empty())?;
-        }
-        Ok(Destination::Log(slot))
+        self.make_room_for_ring(now, &publication.publisher, !readers.is_empty())?;
+        Ok(Destination::NewRing(readers))
     }
 
-    /// Appends a publication, and returns its ring if it has one.
-    pub(super) fn append(
+    pub(super) fn open_ring(
         &mut self,
         now: Now,
-        input: &Submission<'_>,
-        slot: &Slot,
-    ) -> Option<TopicId> {
+        first: &Publication<'_>,
+        readers: &[CursorId],
+    ) -> TopicId {
+        let topic = self.logs.rings.open(now, first, readers);
+        self.realms.add_topic(&first.realm, first.topic, topic);
+        let (used, limit) = (self.logs.rings.len(), self.config.limits.topics);
+        self.reports.check_usage(now, "topics", used, limit);
+        topic
+    }
+
+    pub(super) fn append_to_ring(&mut self, now: Now, input: &Submission<'_>, topic: TopicId) {
         let publication = &input.publication;
-        let wake = &mut |id| {
-            if let Some(link) = self.subscriptions.wake(id) {
-                self.links.wake(link, id);
-            }
-        };
-        let log = self.logs.get_mut(&publication.realm)?;
-        let topic = log.append(now, &input.entry(), slot, &mut self.realms, wake)?;
-        if slot.new_ring.is_some() {
-            let (used, limit) = (self.logs.rings.len(), self.config.limits.topics);
-            self.reports.check_usage(now, "topics", used, limit);
-        }
+        let offset = self.realms.next_offset(&publication.realm);
+        let wake = |id| wake(&mut self.subscriptions, &mut self.links, id);
+        self.logs
+            .rings
+            .append(now, topic, offset, (publication, input.via), wake);
         if input.via == Via::Mesh
             && publication.batch.is_some()
             && self.fallback.matches(publication)
@@ -68,7 +72,6 @@ impl Station {
         {
             self.fallback.add_missed(publication);
         }
-        Some(topic)
     }
 
     /// At the topic limit, closes empty rings first and then those of the largest users.

@@ -11,6 +11,7 @@ use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
 use crate::station::flow::Wait;
+use crate::station::logs::{KeptLog, LogId};
 use crate::station::mesh::MeshEvent;
 use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
@@ -18,7 +19,7 @@ use crate::station::types::{
 };
 use crate::time::Now;
 use crate::wire::capability::MESH;
-use crate::wire::{Frame, Proof, Publication, ResumeOutcome, Role, Via};
+use crate::wire::{Frame, Proof, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
 
 /// Checks that another station can act as a peer.
@@ -50,7 +51,7 @@ impl Station {
             .collect();
         self.links.connections.add_capability(MESH);
         let station = self.mesh.add(now, peer, &self.config.limits, &filters);
-        for log in self.logs.kept.values_mut().filter(|_| station.is_some()) {
+        for log in self.logs.kept.iter_mut().filter(|_| station.is_some()) {
             log.add_peer(now, peer);
         }
         self.update_mesh(now);
@@ -70,7 +71,7 @@ impl Station {
         }
         self.remove_queue(Queue::Feed(station));
         self.flow.reset_peer(station);
-        for log in self.logs.kept.values_mut() {
+        for log in &mut self.logs.kept {
             log.remove_peer(peer);
         }
         self.update_mesh(now);
@@ -152,7 +153,7 @@ impl Station {
             }
             if spare != Some(link) {
                 // The peer must know which realms to leave out of the feed.
-                for realm in self.logs.kept.keys().copied().collect::<Vec<_>>() {
+                for realm in Vec::from_iter(self.logs.kept.iter().map(KeptLog::realm)) {
                     self.request_log(now, station, link, realm);
                 }
                 self.mesh.open_feed(station, &mut self.links);
@@ -232,24 +233,19 @@ impl Station {
             return Some(Intake::Open);
         };
         let sender = self.mesh.get(station)?.id;
-        let kept = self
-            .logs
-            .kept
-            .get(&publication.realm)
-            .filter(|_| !publication.one);
-        let is_kept = kept.is_some();
-        if kept.is_some_and(|log| !log.uses_feed(sender)) {
+        let input = self.submission(sender, Via::Mesh, publication);
+        let kept = match input.log {
+            Some(LogId::Kept(index)) if !publication.one => Some(index),
+            _ => None,
+        };
+        if kept.is_some_and(|index| !self.logs.kept[index].uses_feed(sender)) {
             self.mesh.get_mut(station)?.finish_event();
             return Some(Intake::Open);
         }
-        let input = self.relayed(sender, publication);
-        if self.wait(now, link, Some(&input)).is_some() {
+        let Some(admitted) = self.admit_from_peer(now, link, &input) else {
             return Some(Intake::Later);
-        }
-        let admitted = self
-            .check_size(object.len())
-            .and_then(|()| self.admit(now, &input));
-        let refusal = admitted.err().map(|rejection| rejection.reason);
+        };
+        let refusal = admitted.err();
         if refusal == Some(QueueFull) && self.wait_for_worker(now, station) {
             return Some(Intake::Later);
         }
@@ -260,13 +256,8 @@ impl Station {
             None | Some(BadKeyForm | KeyIdMismatch | SignatureInvalid) => {}
             Some(reason) => {
                 self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
-                match self
-                    .logs
-                    .kept
-                    .get_mut(&publication.realm)
-                    .filter(|_| is_kept)
-                {
-                    Some(log) => log.handle_feed_hole(now, hole),
+                match kept {
+                    Some(index) => self.logs.kept[index].handle_feed_hole(now, hole),
                     None => {
                         let cursors = self
                             .realms
@@ -282,21 +273,19 @@ impl Station {
         Some(Intake::Open)
     }
 
-    pub(super) fn relayed<'a>(
-        &self,
-        sender: NodeId,
-        publication: Publication<'a>,
-    ) -> Submission<'a> {
-        Submission {
-            publication,
-            sender,
-            via: Via::Mesh,
-            claimants: Vec::new(),
-            origin: None,
-            topic: self.ring_of(&publication),
-            verified: false,
-            floor: None,
+    /// Admits or refuses a publication of a peer's feed or log. `None` if it must wait.
+    pub(super) fn admit_from_peer(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        input: &Submission<'_>,
+    ) -> Option<Result<(), PublishRefusal>> {
+        if self.wait(now, link, Some(input)).is_some() {
+            return None;
         }
+        let size = self.check_size(input.publication.bytes.len());
+        let admitted = size.and_then(|()| self.admit(now, input));
+        Some(admitted.map(drop).map_err(|rejection| rejection.reason))
     }
 
     /// Passes changed filters to the mesh, and the mesh's events to the subscriptions.
@@ -307,7 +296,7 @@ impl Station {
         }
         while let Some(event) = self.mesh.poll_event() {
             match event {
-                MeshEvent::Hole(key, hole) => match self.logs.kept.get_mut(&key.0) {
+                MeshEvent::Hole(key, hole) => match self.logs.kept(&key.0) {
                     // This claim includes the others of its realm.
                     Some(log) if &*key.1 == WHOLE_REALM => log.handle_feed_hole(now, hole),
                     Some(_) => {}
@@ -332,7 +321,7 @@ impl Station {
             }
         }
         self.logs.rings.set_horizon(self.mesh.horizon());
-        for log in self.logs.kept.values_mut() {
+        for log in &mut self.logs.kept {
             log.follow_feeds(|peer| Some(now.earliest_wall(self.mesh.horizon_of(peer)?)));
         }
     }

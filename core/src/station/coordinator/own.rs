@@ -7,10 +7,9 @@ use super::publish::Admitted;
 use crate::code::PublishRefusal;
 use crate::error::{Refusal, Refused};
 use crate::request::Publish;
-use crate::station::types::RealmIndex;
 use crate::time::Now;
 use crate::topic;
-use crate::wire::{self, Body, Draft, PayloadError, Publication};
+use crate::wire::{self, Body, Draft, PayloadError, Publication, Via};
 
 impl Station {
     /// Publishes under the station's own identity, and returns the number of subscriptions reached.
@@ -70,10 +69,10 @@ impl Station {
             .map_err(|_| Refusal::Signer)?;
         let publication =
             Publication::parse(&object, signer.profile()).or(Err(Refusal::WouldBlock))?;
-        if self.is_log_full(&publication) {
+        let input = self.submission(self.id, Via::Direct, publication);
+        if self.is_log_full(&input) {
             return Err(Refusal::WouldBlock);
         }
-        let input = self.direct(self.id, publication);
         let admitted = self.admit(now, &input);
         let admitted = admitted.map_err(|rejection| match rejection.reason {
             PublishRefusal::NotAllowed => Refusal::NoStation,

@@ -19,7 +19,7 @@ use crate::inbound::dedup::EntryRef;
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
 use crate::station::flow::{Cause, Wait};
-use crate::station::logs::Slot;
+use crate::station::logs::LogId;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
 use crate::time::Now;
 use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
@@ -39,7 +39,9 @@ impl Station {
     pub(super) fn leaves_unanswered(&self, frame: &wire::Publish<'_>) -> bool {
         let is_shared = || {
             let publication = Publication::parse(frame.publication, self.config.signer.0.profile());
-            Some(self.logs.get(&publication.ok()?.realm)?.is_shared())
+            self.logs
+                .find(&publication.ok()?.realm)
+                .map(LogId::is_shared)
         };
         self.draining && frame.route == Route::All && is_shared() == Some(true)
     }
@@ -105,7 +107,7 @@ impl Station {
             return Err(PublishRefusal::RouteMismatch.into());
         }
         self.check_access(now, sender, &publication)?;
-        let mut input = self.direct(sender, publication);
+        let mut input = self.submission(sender, Via::Direct, publication);
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         Ok(input)
     }
@@ -188,33 +190,34 @@ impl Station {
                 .map_err(|rejection| self.hold(input, rejection))?,
         };
         let subscribers = match &destination {
-            Destination::Nowhere => Some(remote),
-            Destination::Log(slot) => slot.readers.map(|local| local + remote),
-            Destination::Anycast(..) | Destination::Peer(_) => Some(1),
-            Destination::Relay(_) => None,
+            Destination::Nowhere => remote,
+            Destination::Ring(_, readers) => *readers as u64 + remote,
+            Destination::NewRing(readers) => readers.len() as u64 + remote,
+            // A durable log counts as a subscriber, and an anycast has one.
+            _ => 1,
         };
         if let Some(fingerprint) = &fingerprint {
-            let reached = subscribers.unwrap_or(1);
             let remembered =
                 self.duplicates
-                    .insert(now, publication, fingerprint, input.via, reached);
+                    .insert(now, publication, fingerprint, input.via, subscribers);
             if remembered.is_err() && input.floor.is_none() {
                 let rejection = self.dedup_full();
                 return Err(self.hold(input, rejection));
             }
         }
-        // A publication whose answer is outstanding counts when it is stored. The station that
-        // takes a relayed anycast counts that.
+        // The station that takes a relayed anycast counts it.
         let is_relayed = matches!(destination, Destination::Relay(_));
-        self.counts.admitted += u64::from(subscribers.is_some() || input.origin.is_none());
         self.counts.batch_signed += u64::from(publication.batch.is_some() && !is_relayed);
-        let topic = self.deliver(now, input, destination);
+        let admitted = self.append(now, input, destination, subscribers);
+        // A publication whose answer is outstanding counts when it is stored.
+        let is_outstanding = matches!(admitted, Admitted::Pending) && input.origin.is_some();
+        self.counts.admitted += u64::from(!is_outstanding);
         self.mesh
             .forward(input.feeds(), publication.bytes, &mut self.links);
-        if subscribers == Some(0) {
+        if subscribers == 0 {
             self.add_dead_letter(now, input);
         }
-        Ok(subscribers.map_or(Admitted::Pending, |count| Admitted::Stored(count, topic)))
+        Ok(admitted)
     }
 
     /// Recognises a copy, and checks the signature and the dates of any other publication.
@@ -222,11 +225,9 @@ impl Station {
     /// `None` means that this station does not track the copies of the publication.
     fn verify(&mut self, now: Now, input: &Submission<'_>) -> Checked<Option<Lookup>> {
         let publication = &input.publication;
-        let log = self
-            .logs
-            .get(&publication.realm)
-            .ok_or(PublishRefusal::NotAllowed)?;
-        match log.refusal(publication) {
+        let log = input.log.ok_or(PublishRefusal::NotAllowed)?;
+        let durable = self.logs.durable(input.log);
+        match durable.and_then(|log| log.refusal(publication)) {
             Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
                 return Err(rejection);
             }
@@ -279,16 +280,16 @@ impl Station {
                 .map_err(|fault| self.count_fault(fault))?;
         }
         self.faults.add(ObjectFault::Duplicate);
-        if topic.is_some() {
+        if let Some(topic) = topic {
             self.fallback.remove_missed(copy);
-            self.append(now, input, &Slot::default());
+            self.append_to_ring(now, input, topic);
         }
         if let Some(entry) = unforwarded {
             self.duplicates.set_forwarded(entry, copy, subscribers);
             self.mesh
                 .forward(input.feeds(), copy.bytes, &mut self.links);
         }
-        let log = self.logs.get_mut(&copy.realm).filter(|_| !copy.one);
+        let log = self.logs.durable_mut(input.log).filter(|_| !copy.one);
         let is_delayed = log
             .zip(input.origin)
             .is_some_and(|(log, origin)| log.delay_copy(origin));
@@ -298,25 +299,41 @@ impl Station {
         })
     }
 
-    /// Queues or appends a publication, and returns its ring if it has one.
-    fn deliver(&mut self, now: Now, input: &Submission<'_>, to: Destination) -> Option<TopicId> {
-        let publication = &input.publication;
+    /// Puts a publication where its `subscribers` will get it.
+    fn append(
+        &mut self,
+        now: Now,
+        input: &Submission<'_>,
+        to: Destination,
+        subscribers: u64,
+    ) -> Admitted {
+        let (publication, mut ring) = (&input.publication, None);
         match to {
             Destination::Nowhere => {}
-            Destination::Log(slot) => return self.append(now, input, &slot),
-            Destination::Anycast(link, id) => {
-                let cursor = self.subscriptions.get_mut(self.links.cursor(link, id)?)?;
-                cursor.credit.spend(1, publication.bytes.len());
-                self.links
-                    .queue_anycast(link, id, input.via, publication.bytes)
+            Destination::Ring(topic, _) => ring = Some(topic),
+            Destination::NewRing(readers) => {
+                ring = Some(self.open_ring(now, publication, &readers))
             }
+            Destination::Anycast(link, id) => self.queue_anycast(input, link, id),
             Destination::Peer(peer) => {
                 self.mesh
                     .forward([peer], publication.bytes, &mut self.links)
             }
-            Destination::Relay(origin) => self.relay.forward(origin, publication),
+            Destination::Durable => {
+                if let Some(log) = self.logs.durable_mut(input.log) {
+                    log.append(now, publication, input.via, input.origin);
+                }
+                return Admitted::Pending;
+            }
+            Destination::Relay(origin) => {
+                self.relay.forward(origin, publication);
+                return Admitted::Pending;
+            }
         }
-        None
+        if let Some(topic) = ring {
+            self.append_to_ring(now, input, topic);
+        }
+        Admitted::Stored(subscribers, ring)
     }
 
     /// Answers a decided `publish`, unless its log, the relay or a slow reader delays the answer.
@@ -395,23 +412,6 @@ impl Station {
         self.dead_letters
             .add_publication(now, reason, input.sender, &input.publication);
         self.schedule_sweep(now);
-    }
-
-    pub(super) fn direct<'a>(
-        &self,
-        sender: NodeId,
-        publication: Publication<'a>,
-    ) -> Submission<'a> {
-        Submission {
-            claimants: self.mesh.claimants(&publication),
-            publication,
-            sender,
-            via: Via::Direct,
-            origin: None,
-            topic: self.ring_of(&publication),
-            verified: false,
-            floor: None,
-        }
     }
 
     pub(super) fn check_size(&self, length: usize) -> Checked<()> {

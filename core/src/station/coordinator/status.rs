@@ -34,7 +34,7 @@ impl Station {
             interests: self.realms.interests(),
             topics: self.logs.rings.len(),
             subscriptions: self.subscriptions.len(),
-            kept: self.logs.kept.values().map(KeptLog::status).collect(),
+            kept: self.logs.kept.iter().map(KeptLog::status).collect(),
             warnings: self.logs.rings.warnings().cloned().collect(),
             faults: self.faults.clone(),
             counters: self.counters(),

@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
+use super::Station;
 use crate::code::PublishRefusal;
-use crate::station::logs::{NewEntry, Slot};
+use crate::station::logs::LogId;
 use crate::station::mesh::Claimant;
-use crate::station::types::{Demand, Origin, Queue, Rejection, TopicId};
+use crate::station::types::{CursorId, Demand, Origin, Queue, RealmIndex, Rejection, TopicId};
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId, StationRef, WallMs};
 
@@ -20,7 +21,9 @@ pub(super) struct Submission<'a> {
     pub(super) claimants: Vec<Claimant>,
     /// The `publish` to answer. `None` unless a node of this station has sent the publication.
     pub(super) origin: Option<Origin>,
-    /// The ring of the topic, if it is open.
+    /// `None` if the station does not serve the realm.
+    pub(super) log: Option<LogId>,
+    /// The ring of the topic, if it is open. An anycast has none.
     pub(super) topic: Option<TopicId>,
     /// Whether the signature is known to be valid.
     pub(super) verified: bool,
@@ -28,16 +31,36 @@ pub(super) struct Submission<'a> {
     pub(super) floor: Option<WallMs>,
 }
 
-impl Submission<'_> {
-    pub(super) fn entry(&self) -> NewEntry<'_> {
-        NewEntry {
-            publication: &self.publication,
-            via: self.via,
-            topic: self.topic,
-            origin: self.origin,
+impl Station {
+    /// Looks up the log, the ring and the claimants of a publication.
+    pub(super) fn submission<'a>(
+        &self,
+        sender: NodeId,
+        via: Via,
+        publication: Publication<'a>,
+    ) -> Submission<'a> {
+        let log = self.logs.find(&publication.realm);
+        let ring = || self.realms.topic(&publication.realm, publication.topic);
+        Submission {
+            claimants: match via {
+                Via::Direct => self.mesh.claimants(&publication),
+                _ => Vec::new(),
+            },
+            publication,
+            sender,
+            via,
+            origin: None,
+            log,
+            topic: (log == Some(LogId::Rings) && !publication.one)
+                .then(ring)
+                .flatten(),
+            verified: false,
+            floor: None,
         }
     }
+}
 
+impl Submission<'_> {
     /// The claimants that have a subscriber.
     pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
         let all = self.claimants.iter();
@@ -64,8 +87,12 @@ impl Submission<'_> {
 pub(super) enum Destination {
     /// No filter matches the topic.
     Nowhere,
-    /// The log of its realm.
-    Log(Slot),
+    /// The ring of its topic, which has this many readers.
+    Ring(TopicId, usize),
+    /// A new ring with these readers.
+    NewRing(Vec<CursorId>),
+    /// The log of its realm, which the driver stores.
+    Durable,
     /// One subscription, named by its link and its id.
     Anycast(LinkId, u64),
     /// The feed of the peer that gets an anycast.

@@ -1,12 +1,15 @@
 //! How a subscription starts, resumes and ends.
 
+use alloc::vec::Vec;
+
 use super::Station;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::station::cursor::{CatchUp, Support};
-use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, Queue, Rejection};
+use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, RealmIndex, Rejection};
 use crate::time::Now;
 use crate::wire::{
-    Credit, Frame, Refused, ResumeOutcome, Subscribe, SubscribePaced, Subscribed, capability,
+    Credit, Frame, Position, Refused, ResumeOutcome, Subscribe, SubscribePaced, Subscribed,
+    capability,
 };
 use crate::{LinkId, NodeId, RealmId, call, topic};
 
@@ -69,21 +72,22 @@ impl Station {
             return Err(BadFilter.into());
         }
         let support = self.support(link);
-        let log = self.logs.get(&request.realm).ok_or(NotAllowed)?;
+        let log = self.logs.find(&request.realm).ok_or(NotAllowed)?;
+        let durable = self.logs.durable(Some(log));
         // This station cannot ask the publishers at other stations for single signatures.
         if support.needs_single && log.is_shared() {
             return Err(NotAllowed.into());
         }
-        if !log.is_available() {
+        if durable.is_some_and(|log| !log.is_available()) {
             return Err(Draining.into());
         }
         self.records
             .check_subscribe(now, node, (request.realm, request.filter))?;
         if paced.is_some_and(|paced| paced.history.is_some()) {
-            if !support.history || !log.has_history() {
+            if !support.history || !durable.is_some_and(|log| log.has_history()) {
                 return Err(NotKept.into());
             }
-            // The log holds batch signatures, and their publishers can no longer be asked.
+            // The log contains batch signatures, and their publishers can no longer be asked.
             if support.needs_single {
                 return Err(NotAllowed.into());
             }
@@ -121,11 +125,7 @@ impl Station {
         let id = self
             .subscriptions
             .insert(now.mono, link, node, (request, paced), support);
-        let Some((cursor, log)) = self
-            .subscriptions
-            .get(id)
-            .zip(self.logs.get_mut(&request.realm))
-        else {
+        let Some(cursor) = self.subscriptions.get(id) else {
             return;
         };
         if support.needs_single && self.fallback.add_reader(&cursor.key) {
@@ -134,8 +134,15 @@ impl Station {
         self.links
             .subscribe(link, request.id, id, topic::has_wildcard(request.filter));
         self.relay.add_filter(&cursor.key);
-        let recording = self.realms.subscribe(node, request, id, &mut self.entropy);
-        if let Some(attached) = log.attach(now, id, cursor, &recording, request.resume) {
+        self.realms.subscribe(node, request, id, &mut self.entropy);
+        self.attach(now, id, request.resume);
+    }
+
+    pub(super) fn attach(&mut self, now: Now, id: CursorId, resume: Option<Position>) {
+        if let Some(cursor) = self.subscriptions.get(id)
+            && let Some(log) = self.logs.get_mut(cursor.realm())
+            && let Some(attached) = log.attach(now, id, cursor, resume, &self.realms)
+        {
             self.handle_attached(now, id, attached);
         }
     }
@@ -162,8 +169,8 @@ impl Station {
         if self.mesh.is_empty() {
             return self.answer(now, id, attached);
         }
-        if let Some(log) = self.logs.get_mut(&key.0).filter(|_| !replays) {
-            log.hold(id);
+        if !replays {
+            self.logs.rings.set_aside(id);
         }
         self.pending.insert(now.mono, id, key.clone(), attached);
         self.update_mesh(now);
@@ -172,10 +179,14 @@ impl Station {
 
     /// Sends `subscribed`, and lets the cursor read.
     fn answer(&mut self, now: Now, id: CursorId, mut attached: Attached) {
+        let has_moved = self.logs.rings.take_back(now, id);
         if let Some(cursor) = self.subscriptions.get_mut(id)
             && let Some(log) = self.logs.get_mut(cursor.realm())
         {
-            let has_output = log.start(now, id, cursor, &mut attached, &self.realms);
+            if has_moved {
+                attached.position.offset = self.realms.offset(cursor.realm());
+            }
+            let has_output = log.start(id, cursor, &attached);
             cursor.is_accepted = true;
             cursor.began = (!attached.is_resumed()).then_some(now);
             let answer = Subscribed {
@@ -245,8 +256,11 @@ impl Station {
         if let Some(id) = self.links.unsubscribe(link, id)
             && let Some(cursor) = self.subscriptions.remove(id)
         {
+            let (realm, queues) = (*cursor.realm(), Vec::from_iter(self.logs.rings.queues(id)));
+            if let Some(log) = self.logs.get_mut(&realm) {
+                log.detach(id);
+            }
             if cursor.support.is_peer {
-                self.logs.get_mut(cursor.realm()).map(|log| log.detach(id));
                 return;
             }
             self.pending.remove(id);
@@ -257,14 +271,8 @@ impl Station {
                 self.realms.repeat_demand(&ended);
             }
             // This subscription may have been the slowest one.
-            let realm = *cursor.realm();
-            for topic in self
-                .logs
-                .get_mut(&realm)
-                .map(|log| log.detach(id))
-                .unwrap_or_default()
-            {
-                self.release_queue(Queue::Topic(topic));
+            for queue in queues {
+                self.release_queue(queue);
             }
             let unwanted =
                 self.realms

@@ -6,7 +6,9 @@ use super::Station;
 use crate::LinkId;
 use crate::action::Transmit;
 use crate::code::DiagnosticCode;
+use crate::station::links::Links;
 use crate::station::logs::{INVALID_ENTRY, Output};
+use crate::station::subscriptions::Subscriptions;
 use crate::station::types::{CursorId, Queue};
 use crate::time::Now;
 
@@ -53,8 +55,8 @@ impl Station {
                     out.caught_up(cursor);
                 }
                 cursor.is_starved = written.has_more && !cursor.credit.is_left();
-                if let Some(topic) = written.ring {
-                    on_read(Queue::Topic(topic));
+                if let Some(queue) = written.queue {
+                    on_read(queue);
                 }
                 if (!written.has_more || cursor.is_starved) && !cursor.progress_due {
                     cursor.queued = false;
@@ -75,9 +77,7 @@ impl Station {
 
     /// Gives a cursor that has output a turn on its link.
     pub(super) fn wake(&mut self, id: CursorId) {
-        if let Some(link) = self.subscriptions.wake(id) {
-            self.links.wake(link, id);
-        }
+        wake(&mut self.subscriptions, &mut self.links, id);
     }
 
     /// Reports that the transport accepted `bytes`. This can release waiting publishers.
@@ -93,5 +93,13 @@ impl Station {
         if self.draining {
             self.close_if_flushed(now, link);
         }
+    }
+}
+
+/// [`Station::wake`], for a caller that has borrowed another part.
+#[inline]
+pub(super) fn wake(subscriptions: &mut Subscriptions, links: &mut Links, id: CursorId) {
+    if let Some(link) = subscriptions.wake(id) {
+        links.wake(link, id);
     }
 }

@@ -67,7 +67,7 @@ impl Station {
         });
         match full {
             Some(queue) if self.may_pause(now, link) => Some(Wait::Readers(queue)),
-            _ => self.is_log_full(&input.publication).then_some(Wait::Log),
+            _ => self.is_log_full(input).then_some(Wait::Log),
         }
     }
 

@@ -22,7 +22,7 @@ pub(super) const EXEMPTION: Duration = Duration::from_secs(30);
 /// The interval at which waiting publications are tried, because a wait can also end with time.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether publishers still wait for a paced subscriber whose last sign of reading was at `read_at`.
+/// Whether publishers wait for a paced subscriber that was last seen to read at `read_at`.
 pub(in crate::station) fn is_reading(now: Instant, read_at: Instant) -> bool {
     now < read_at.saturating_add(MAX_SILENCE)
 }

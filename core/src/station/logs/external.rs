@@ -23,7 +23,7 @@ use self::reader::{Stop, View};
 use self::readers::Readers;
 use self::search::Answered;
 use super::effect::Effect;
-use super::interface::{Log, NewEntry, Slot, Written};
+use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
@@ -32,11 +32,9 @@ use crate::code::PublishRefusal;
 use crate::rng::Entropy;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{
-    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId, new_run,
-};
+use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run};
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{NUMBER_LIMIT, Position, Publication};
+use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
 /// cluster enough time to elect a leader.
@@ -400,7 +398,7 @@ impl ExternalLog {
     }
 }
 
-impl Log for ExternalLog {
+impl DurableLog for ExternalLog {
     fn is_available(&self) -> bool {
         self.is_available
     }
@@ -426,52 +424,27 @@ impl Log for ExternalLog {
         self.is_available && self.appends.bytes() > self.budget
     }
 
-    fn is_shared(&self) -> bool {
-        true
+    /// The entry counts as stored when the station reads it back.
+    fn append(&mut self, now: Now, publication: &Publication<'_>, _: Via, origin: Option<Origin>) {
+        self.timed_appends(now.mono).push(origin, publication.bytes);
     }
+}
 
-    fn locate(&self, _: &NewEntry<'_>, _: &dyn RealmIndex) -> Option<Slot> {
-        Some(Slot::default())
-    }
-
-    /// The cursors wake, and the publisher gets its answer, when the entry is read back.
-    fn append(
-        &mut self,
-        now: Now,
-        entry: &NewEntry<'_>,
-        _: &Slot,
-        _: &mut dyn RealmIndex,
-        _: &mut dyn FnMut(CursorId),
-    ) -> Option<TopicId> {
-        self.timed_appends(now.mono)
-            .push(entry.origin, entry.publication.bytes);
-        None
-    }
-
+impl Log for ExternalLog {
     fn attach(
         &mut self,
         now: Now,
         id: CursorId,
         cursor: &Cursor,
-        _: &Recording,
         resume: Option<Position>,
+        _: &dyn RealmIndex,
     ) -> Option<Attached> {
         let sync = self.timed_appends(now.mono).begin();
         self.readers.insert(id, cursor, resume, sync);
         None
     }
 
-    /// No cursor of this log slows a publisher down.
-    fn hold(&mut self, _: CursorId) {}
-
-    fn start(
-        &mut self,
-        _: Now,
-        _: CursorId,
-        _: &mut Cursor,
-        _: &mut Attached,
-        _: &dyn RealmIndex,
-    ) -> bool {
+    fn start(&mut self, _: CursorId, _: &mut Cursor, _: &Attached) -> bool {
         true
     }
 
@@ -492,13 +465,12 @@ impl Log for ExternalLog {
         Written {
             has_more: stop == Some(Stop::OutputFull),
             is_caught_up: stop == Some(Stop::CaughtUp),
-            ring: None,
+            queue: None,
         }
     }
 
-    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+    fn detach(&mut self, id: CursorId) {
         self.readers.remove(id);
-        Vec::new()
     }
 
     fn describe(&self, _: &RealmId, _: &dyn RealmIndex, topics: &mut [TopicInfo]) {

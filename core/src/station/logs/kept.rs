@@ -134,6 +134,10 @@ impl KeptLog {
         }
     }
 
+    pub(in crate::station) fn realm(&self) -> RealmId {
+        self.status.realm
+    }
+
     pub(in crate::station) fn status(&self) -> KeptRealm {
         self.status
     }

@@ -15,7 +15,6 @@ use self::batch::BatchCache;
 use self::buffers::EntryBuffers;
 use self::reader::Reader;
 use self::topic_log::{Evictions, LogEntry, TopicLog};
-use super::interface::NewEntry;
 use crate::NodeId;
 use crate::code::SkipReason;
 use crate::collections::arena::{Arena, ArenaMap};
@@ -24,7 +23,7 @@ use crate::ring::HeapRing;
 use crate::station::shares::Shares;
 use crate::station::types::{CursorId, RingWarning, SubscriberLag, TopicId};
 use crate::time::{Instant, Now, WallMs};
-use crate::wire::Publication;
+use crate::wire::{Publication, Via};
 
 /// The number of ring warnings that the status lists.
 const MAX_WARNINGS: usize = 16;
@@ -76,7 +75,12 @@ impl Rings {
     }
 
     /// Opens an empty log for the topic of `first`, and attaches `subscribers` to it.
-    fn open(&mut self, now: Now, first: &Publication<'_>, subscribers: &[CursorId]) -> TopicId {
+    pub(in crate::station) fn open(
+        &mut self,
+        now: Now,
+        first: &Publication<'_>,
+        subscribers: &[CursorId],
+    ) -> TopicId {
         let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
         let topic = self.logs.insert(TopicLog::new(now.mono, first, ring));
         self.shares.insert(first.publisher, (now.mono, topic));
@@ -144,23 +148,16 @@ impl Rings {
     }
 
     /// Appends a publication, and calls `wake` for each cursor that had read the whole ring.
-    fn push(
+    pub(in crate::station) fn append(
         &mut self,
         now: Now,
         topic: TopicId,
         offset: u64,
-        new: &NewEntry<'_>,
-        wake: &mut dyn FnMut(CursorId),
+        (publication, via): (&Publication<'_>, Via),
+        mut wake: impl FnMut(CursorId),
     ) {
         let horizon = self.horizon.unwrap_or(now);
-        let entry = LogEntry::new(
-            new.publication,
-            new.via,
-            offset,
-            now,
-            horizon,
-            &mut self.buffers,
-        );
+        let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.buffers);
         let appended = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some((position, evicted)), Some(log)) = (appended, self.logs.get_mut(topic)) else {
             return;
@@ -297,6 +294,12 @@ impl Rings {
         if let Some(reader) = self.readers.get_mut(id) {
             reader.mark_active(now);
         }
+    }
+
+    /// The number of cursors that read a ring.
+    #[inline]
+    pub(in crate::station) fn readers(&self, topic: TopicId) -> usize {
+        self.logs.get(topic).map_or(0, |log| log.readers.len())
     }
 
     /// Whether a reader that needs single signatures is owed the next entry of a topic.

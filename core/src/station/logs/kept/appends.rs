@@ -10,9 +10,9 @@ use bytes::Bytes;
 
 use super::format;
 use super::tail::weight;
-use crate::station::logs::interface::NewEntry;
 use crate::station::types::Origin;
 use crate::store::{Entry, Rank};
+use crate::wire::{Publication, Via};
 use crate::{NodeId, WallMs};
 
 /// The entries of one commit.
@@ -72,8 +72,13 @@ impl Appends {
         batches.chain(self.holes.values().copied()).min()
     }
 
-    pub(super) fn push(&mut self, wall: WallMs, horizon: WallMs, new: &NewEntry<'_>) {
-        let publication = new.publication;
+    pub(super) fn push(
+        &mut self,
+        wall: WallMs,
+        horizon: WallMs,
+        (publication, via): (&Publication<'_>, Via),
+        origin: Option<Origin>,
+    ) {
         let topic = match self.open.entries.last() {
             Some((last, ..)) if *last.topic == *publication.topic => Arc::clone(&last.topic),
             _ => publication.topic.into(),
@@ -81,9 +86,9 @@ impl Appends {
         let rank = Rank::of(publication);
         // The holes follow the publications of their batch.
         let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
-        let bytes = format::publication(horizon, publication, new.via);
+        let bytes = format::publication(horizon, publication, via);
         let entry = self.number(wall, horizon, topic, bytes);
-        self.open.entries.push((entry, rank, new.origin));
+        self.open.entries.push((entry, rank, origin));
     }
 
     fn number(&mut self, wall: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {

@@ -1,36 +1,18 @@
-//! A kept log as a [`Log`]: how publications and cursors enter it.
-
-use alloc::vec::Vec;
+//! A kept log as a [`DurableLog`] and a [`Log`]: how publications and cursors enter it.
 
 use super::KeptLog;
 use super::start::Start;
 use crate::RealmId;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
-use crate::station::logs::interface::{Log, NewEntry, Slot, Written};
+use crate::station::logs::interface::{DurableLog, Log, Written};
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
-use crate::station::types::{
-    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId,
-};
+use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection};
 use crate::time::Now;
-use crate::wire::{Position, Publication};
+use crate::wire::{Position, Publication, Via};
 
-impl KeptLog {
-    /// Like [`Log::attach`]. A kept log needs no recording, so a peer's cursor can use this too.
-    pub(in crate::station) fn place(
-        &mut self,
-        now: Now,
-        id: CursorId,
-        cursor: &Cursor,
-        resume: Option<Position>,
-    ) -> Option<Attached> {
-        let (readers, log) = self.readers();
-        readers.insert(now.wall, id, Start::new(cursor, resume), log)
-    }
-}
-
-impl Log for KeptLog {
+impl DurableLog for KeptLog {
     /// A store that cannot write still serves its readers.
     fn is_available(&self) -> bool {
         true
@@ -48,53 +30,37 @@ impl Log for KeptLog {
         self.appends.open_bytes() > self.max_commit
     }
 
-    fn is_shared(&self) -> bool {
-        false
-    }
-
-    fn locate(&self, _: &NewEntry<'_>, _: &dyn RealmIndex) -> Option<Slot> {
-        Some(Slot::default())
-    }
-
-    /// The cursors wake, and the publisher gets its answer, after the commit.
     fn append(
         &mut self,
         now: Now,
-        entry: &NewEntry<'_>,
-        _: &Slot,
-        _: &mut dyn RealmIndex,
-        _: &mut dyn FnMut(CursorId),
-    ) -> Option<TopicId> {
-        self.appends.push(now.wall, self.horizon(now.wall), entry);
-        None
+        publication: &Publication<'_>,
+        via: Via,
+        origin: Option<Origin>,
+    ) {
+        let horizon = self.horizon(now.wall);
+        self.appends
+            .push(now.wall, horizon, (publication, via), origin);
     }
 
     fn delay_copy(&mut self, origin: Origin) -> bool {
         self.appends.push_copy(origin)
     }
+}
 
+impl Log for KeptLog {
     fn attach(
         &mut self,
         now: Now,
         id: CursorId,
         cursor: &Cursor,
-        _: &Recording,
         resume: Option<Position>,
+        _: &dyn RealmIndex,
     ) -> Option<Attached> {
-        self.place(now, id, cursor, resume)
+        let (readers, log) = self.readers();
+        readers.insert(now.wall, id, Start::new(cursor, resume), log)
     }
 
-    /// No cursor of this log slows a publisher down.
-    fn hold(&mut self, _: CursorId) {}
-
-    fn start(
-        &mut self,
-        _: Now,
-        id: CursorId,
-        cursor: &mut Cursor,
-        _: &mut Attached,
-        _: &dyn RealmIndex,
-    ) -> bool {
+    fn start(&mut self, id: CursorId, cursor: &mut Cursor, _: &Attached) -> bool {
         if let Some(reader) = self.readers.get_mut(id) {
             reader.join(self.appends.last());
         }
@@ -115,9 +81,8 @@ impl Log for KeptLog {
         readers.write(id, cursor, log, out)
     }
 
-    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+    fn detach(&mut self, id: CursorId) {
         self.readers.remove(id);
-        Vec::new()
     }
 
     fn describe(&self, _: &RealmId, _: &dyn RealmIndex, topics: &mut [TopicInfo]) {

@@ -189,7 +189,7 @@ impl Reader {
         Written {
             has_more,
             is_caught_up,
-            ring: None,
+            queue: None,
         }
     }
 

@@ -1,64 +1,17 @@
 //! The rings as a [`Log`]: how a cursor starts in them, reads them and leaves them.
 
-use alloc::vec::Vec;
-
 use super::Rings;
 use super::reader::Reader;
 use crate::RealmId;
 use crate::station::cursor::Cursor;
-use crate::station::logs::interface::{Log, NewEntry, Slot, Written};
+use crate::station::logs::interface::{Log, Written};
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, RealmIndex, Recording, TopicId};
+use crate::station::types::{Attached, CursorId, Queue, RealmIndex};
 use crate::time::{Duration, Now};
 use crate::wire::{Pace, Position, ResumeOutcome};
 
 impl Log for Rings {
-    fn is_available(&self) -> bool {
-        true
-    }
-
-    /// A ring evicts its oldest entry instead. Back-pressure protects the readers of that entry.
-    fn is_full(&self) -> bool {
-        false
-    }
-
-    fn is_shared(&self) -> bool {
-        false
-    }
-
-    fn locate(&self, entry: &NewEntry<'_>, realms: &dyn RealmIndex) -> Option<Slot> {
-        let (readers, new_ring) = match entry.topic {
-            Some(topic) => (self.logs.get(topic)?.readers.len(), None),
-            None => {
-                let publication = entry.publication;
-                let cursors = realms.subscribers(&publication.realm, publication.topic)?;
-                (cursors.len(), Some(cursors))
-            }
-        };
-        let readers = Some(readers as u64);
-        Some(Slot { readers, new_ring })
-    }
-
-    fn append(
-        &mut self,
-        now: Now,
-        entry: &NewEntry<'_>,
-        slot: &Slot,
-        realms: &mut dyn RealmIndex,
-        wake: &mut dyn FnMut(CursorId),
-    ) -> Option<TopicId> {
-        let publication = entry.publication;
-        let topic = entry.topic.or_else(|| {
-            let topic = self.open(now, publication, slot.new_ring.as_ref()?);
-            realms.add_topic(&publication.realm, publication.topic, topic);
-            Some(topic)
-        })?;
-        let offset = realms.next_offset(&publication.realm);
-        self.push(now, topic, offset, entry, wake);
-        Some(topic)
-    }
-
     /// A complete replay needs a position of the current run that lies within the recording. No
     /// matching publication after that position may be evicted, expired or unreadable.
     fn attach(
@@ -66,9 +19,10 @@ impl Log for Rings {
         now: Now,
         id: CursorId,
         cursor: &Cursor,
-        recording: &Recording,
         from: Option<Position>,
+        realms: &dyn RealmIndex,
     ) -> Option<Attached> {
+        let recording = realms.recording(&cursor.key)?;
         let (mut position, topics) = (recording.position, &recording.topics);
         let single = cursor.support.needs_single;
         let is_always_paced = cursor.pace() == Some(Pace::Always);
@@ -97,28 +51,7 @@ impl Log for Rings {
         Some(Attached { position, resume })
     }
 
-    fn hold(&mut self, id: CursorId) {
-        if let Some(reader) = self.readers.get_mut(id) {
-            reader.waiting = true;
-            for (topic, slot) in reader.topics() {
-                if let Some(log) = self.logs.get_mut(topic) {
-                    log.reader(slot).0.live = false;
-                }
-            }
-        }
-    }
-
-    fn start(
-        &mut self,
-        now: Now,
-        id: CursorId,
-        cursor: &mut Cursor,
-        attached: &mut Attached,
-        realms: &dyn RealmIndex,
-    ) -> bool {
-        if self.end_hold(now, id) {
-            attached.position.offset = realms.offset(cursor.realm());
-        }
+    fn start(&mut self, id: CursorId, cursor: &mut Cursor, attached: &Attached) -> bool {
         let Some(reader) = self.readers.get_mut(id) else {
             return false;
         };
@@ -168,13 +101,13 @@ impl Log for Rings {
         Written {
             has_more: reader.unread().is_some(),
             is_caught_up: reader.unread().is_none(),
-            ring: unread.map(|unread| unread.topic),
+            queue: unread.map(|unread| Queue::Topic(unread.topic)),
         }
     }
 
-    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+    fn detach(&mut self, id: CursorId) {
         let Some(reader) = self.readers.remove(id) else {
-            return Vec::new();
+            return;
         };
         self.counts.readers_cut_off += u64::from(reader.unread().is_some());
         for (topic, slot) in reader.topics() {
@@ -185,7 +118,6 @@ impl Log for Rings {
                 moved.set_slot(topic, slot);
             }
         }
-        reader.topics().map(|(topic, _)| topic).collect()
     }
 
     fn describe(&self, realm: &RealmId, realms: &dyn RealmIndex, topics: &mut [TopicInfo]) {
@@ -199,9 +131,29 @@ impl Log for Rings {
 }
 
 impl Rings {
-    /// Ends the hold of a cursor. If it would begin with a loss, it moves to the end of its rings
-    /// instead. Returns whether it moved.
-    fn end_hold(&mut self, now: Now, id: CursorId) -> bool {
+    /// The rings in which a cursor can slow publishers down.
+    pub(in crate::station) fn queues(&self, id: CursorId) -> impl Iterator<Item = Queue> {
+        let topics = self.readers.get(id).into_iter().flat_map(Reader::topics);
+        topics.map(|(topic, _)| Queue::Topic(topic))
+    }
+
+    /// Keeps a new cursor from slowing publishers down while its answer waits for the peers.
+    ///
+    /// The cursor cannot read yet. It would otherwise pause the links that it waits for.
+    pub(in crate::station) fn set_aside(&mut self, id: CursorId) {
+        if let Some(reader) = self.readers.get_mut(id) {
+            reader.waiting = true;
+            for (topic, slot) in reader.topics() {
+                if let Some(log) = self.logs.get_mut(topic) {
+                    log.reader(slot).0.live = false;
+                }
+            }
+        }
+    }
+
+    /// Reverses `set_aside`. If the cursor would begin with a loss, it moves to the end of its
+    /// rings instead. Returns whether it moved.
+    pub(in crate::station) fn take_back(&mut self, now: Now, id: CursorId) -> bool {
         let Some(reader) = self.readers.get_mut(id).filter(|reader| reader.waiting) else {
             return false;
         };
