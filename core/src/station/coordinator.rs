@@ -3,15 +3,15 @@
 //! This file handles links and shutdown. `input` dispatches frames, and `timers` dispatches
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
 //! `transmit` serves a link. `waiting` decides whether a publication waits. `backbone` is the
-//! driver's side of the external logs and the relay. `kept` is that of the stores, and reads the
-//! logs of peers. `access` applies the operator's rules, and `refusals` describes what was refused.
+//! driver's side of the external logs and the relay, and `exchange` reads and serves kept logs
+//! between peers. `access` applies the operator's rules, and `refusals` describes what was refused.
 //! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
 
 mod access;
 mod anycast;
 mod backbone;
+mod exchange;
 mod input;
-mod kept;
 mod logs;
 mod mesh;
 mod own;
@@ -279,7 +279,7 @@ impl Station {
         self.flow.remove_link(link);
         self.records.remove_link(link);
         for log in &mut self.logs.kept {
-            log.remove_link(now.mono, link);
+            log.sources.remove_link(now.mono, link);
         }
         let peer = self.links.station(link);
         let Some((code, reason)) = self.links.stop(link, ending) else {

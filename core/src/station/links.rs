@@ -34,8 +34,6 @@ pub(super) struct LinkState {
     pub(super) subscriptions: BTreeMap<u64, (CursorId, bool)>,
     wildcards: usize,
     last_request_id: u64,
-    /// The id of this station's last request for a peer's log, or 0.
-    pub(super) last_log_id: u64,
     /// The longest object that fits into an event for this peer, in bytes.
     pub(super) max_object: usize,
     /// Whether both ends have the capability `runs`.

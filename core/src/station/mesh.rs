@@ -7,11 +7,14 @@
 //! | to the peer's subscribers | `claims` | `feed` |
 //! | to this station's subscribers | `announcer` | `reader` |
 //!
+//! Kept realms bypass the feeds, through the peer's `exchange`.
+//!
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 
 mod announcer;
 mod barrier;
 mod claims;
+mod exchange;
 mod feed;
 mod peer;
 mod reader;
@@ -21,6 +24,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use self::exchange::Exchange;
+pub(super) use self::exchange::log_request_id;
 use self::feed::Feed;
 use self::peer::Peer;
 use super::config::StationConfig;
@@ -36,7 +41,7 @@ use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The `id` in the frames of a feed.
-pub(super) const FEED_ID: u64 = 1;
+const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
 const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
 /// Two links within this time come from simultaneous dials. A later dial shows that the peer has
@@ -165,7 +170,7 @@ impl Mesh {
         peer.link = Some(link);
         peer.batches = links.has_batches(link);
         peer.preferred_until = preferred.then(|| now.mono.saturating_add(DIAL_RACE));
-        peer.logs_read.clear();
+        peer.exchange = Exchange::default();
         replaced
     }
 
@@ -297,7 +302,7 @@ impl Mesh {
             Some(Claimant {
                 peer: peer.station,
                 terms,
-                reads_log: peer.logs_read.contains(&publication.realm),
+                reads_log: peer.exchange.served.contains(&publication.realm),
             })
         };
         self.peers.iter().filter_map(claimant).collect()

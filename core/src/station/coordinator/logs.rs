@@ -1,4 +1,4 @@
-//! Appends publications to the log of their realm, and carries out what the logs ask for.
+//! Appends publications to their logs, serves the driver's stores, and carries out the effects.
 
 use alloc::vec::Vec;
 
@@ -7,11 +7,13 @@ use super::submission::{Checked, Destination, Submission};
 use super::transmit::wake;
 use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
+use crate::station::flow::Wait;
 use crate::station::logs::{Effect, LogId};
 use crate::station::types::{CursorId, Queue, Rejection, TopicId};
+use crate::store::{Event, Request};
 use crate::time::Now;
 use crate::wire::{Frame, Publication, Via};
-use crate::{LinkId, NodeId};
+use crate::{LinkId, NodeId, RealmId};
 
 /// The most empty rings that are closed at once.
 const MAX_CLOSED_RINGS: usize = 64;
@@ -113,6 +115,33 @@ impl Station {
                     .remove_topic(&log.realm, &log.name, log.last_offset);
             }
             self.remove_queue(Queue::Topic(topic));
+        }
+    }
+
+    /// Returns the next request to the [store](crate::store) of a kept realm.
+    ///
+    /// No action announces one, so poll after every other call, including `poll_transmit`. This
+    /// call can queue actions, even if it returns `None`.
+    pub fn poll_store(&mut self, realm: RealmId) -> Option<Request> {
+        let mut effects = Vec::new();
+        let log = self.logs.kept(&realm)?;
+        let request = log.poll_request(self.now, &mut effects);
+        self.apply(self.now, effects);
+        if matches!(request, Some(Request::Commit(_))) {
+            self.release(Wait::Log);
+        }
+        request
+    }
+
+    /// Handles the answer of a [store](crate::store). One that fits no request is ignored.
+    pub fn handle_store(&mut self, now: Now, realm: RealmId, event: Event) {
+        let now = self.advance_clock(now);
+        if let Some(log) = self.logs.kept(&realm) {
+            let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
+            let effects = log.handle_event(now, event, matching);
+            self.apply(now, effects);
+            self.release(Wait::Log);
+            self.retry_parked(now);
         }
     }
 

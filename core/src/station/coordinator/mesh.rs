@@ -52,7 +52,7 @@ impl Station {
         self.links.connections.add_capability(MESH);
         let station = self.mesh.add(now, peer, &self.config.limits, &filters);
         for log in self.logs.kept.iter_mut().filter(|_| station.is_some()) {
-            log.add_peer(now, peer);
+            log.sources.add(now, peer);
         }
         self.update_mesh(now);
         station
@@ -72,7 +72,7 @@ impl Station {
         self.remove_queue(Queue::Feed(station));
         self.flow.reset_peer(station);
         for log in &mut self.logs.kept {
-            log.remove_peer(peer);
+            log.sources.remove(peer);
         }
         self.update_mesh(now);
         true
@@ -238,7 +238,7 @@ impl Station {
             Some(LogId::Kept(index)) if !publication.one => Some(index),
             _ => None,
         };
-        if kept.is_some_and(|index| !self.logs.kept[index].uses_feed(sender)) {
+        if kept.is_some_and(|index| !self.logs.kept[index].sources.uses_feed(sender)) {
             self.mesh.get_mut(station)?.finish_event();
             return Some(Intake::Open);
         }
@@ -257,7 +257,7 @@ impl Station {
             Some(reason) => {
                 self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
                 match kept {
-                    Some(index) => self.logs.kept[index].handle_feed_hole(now, hole),
+                    Some(index) => self.logs.kept[index].sources.handle_feed_hole(now, hole),
                     None => {
                         let cursors = self
                             .realms
@@ -298,7 +298,7 @@ impl Station {
             match event {
                 MeshEvent::Hole(key, hole) => match self.logs.kept(&key.0) {
                     // This claim includes the others of its realm.
-                    Some(log) if &*key.1 == WHOLE_REALM => log.handle_feed_hole(now, hole),
+                    Some(log) if &*key.1 == WHOLE_REALM => log.sources.handle_feed_hole(now, hole),
                     Some(_) => {}
                     None => {
                         let cursors = self.realms.interrupt_filter(&key);
@@ -322,7 +322,8 @@ impl Station {
         }
         self.logs.rings.set_horizon(self.mesh.horizon());
         for log in &mut self.logs.kept {
-            log.follow_feeds(|peer| Some(now.earliest_wall(self.mesh.horizon_of(peer)?)));
+            log.sources
+                .follow_feeds(|peer| Some(now.earliest_wall(self.mesh.horizon_of(peer)?)));
         }
     }
 

@@ -7,7 +7,6 @@ mod appends;
 mod format;
 mod log;
 mod pages;
-mod peers;
 mod reader;
 mod readers;
 mod runs;
@@ -85,7 +84,7 @@ pub(in crate::station) struct KeptLog {
     appends: Appends,
     tail: Tail,
     readers: Readers,
-    sources: Sources,
+    pub(in crate::station) sources: Sources,
     outstanding: Option<Outstanding>,
     /// Commits and reads take turns.
     committed_last: bool,
@@ -148,19 +147,30 @@ impl KeptLog {
 
     /// Lends out the readers, with what they see of the log.
     fn readers(&mut self) -> (&mut Readers, View<'_>) {
-        let peers = self.sources.horizon();
+        let unread = || {
+            self.appends
+                .horizon()
+                .into_iter()
+                .chain(self.sources.holes.earliest())
+        };
         let view = View {
             extent: &self.status.extent,
             runs: &self.runs,
             tail: &self.tail,
-            horizon: peers.map(|peers| self.appends.horizon().map_or(peers, |own| own.min(peers))),
+            horizon: self
+                .sources
+                .horizon()
+                .map(|peers| unread().fold(peers, WallMs::min)),
         };
         (&mut self.readers, view)
     }
 
-    /// The horizon of an entry that is appended at `wall`.
+    /// The horizon of an entry that is appended at `wall`, ahead of the waiting holes.
     fn horizon(&self, wall: WallMs) -> WallMs {
-        self.sources.horizon().map_or(wall, |peers| peers.min(wall))
+        let peers = self.sources.horizon().into_iter();
+        peers
+            .chain(self.sources.holes.earliest())
+            .fold(wall, WallMs::min)
     }
 
     /// The stored time before which entries are too old.
@@ -206,7 +216,9 @@ impl KeptLog {
             max_bytes: self.status.retention.bytes,
         };
         if self.is_writable() {
-            commit.entries = self.appends.close(now.wall, self.horizon(now.wall));
+            let horizon = self.horizon(now.wall);
+            let holes = core::mem::take(&mut self.sources.holes.0);
+            commit.entries = self.appends.close(now.wall, horizon, holes);
             let begins_run = !self.has_run && !commit.entries.is_empty();
             let sources = self.sources.begin_commit().cloned();
             let sources = sources.or_else(|| begins_run.then(|| self.sources.committed().clone()));
@@ -320,7 +332,7 @@ impl KeptLog {
             for (entry, _, origin) in batch.entries {
                 effects.extend(origin.map(|(link, _)| Effect::Undecided(link)));
                 match Content::parse(&entry.bytes).map(|content| content.kind) {
-                    Some(Kind::Hole(peer, from)) => self.appends.add_hole(peer, from),
+                    Some(Kind::Hole(peer, from)) => self.sources.holes.add(peer, Some(from)),
                     Some(Kind::Publication(lost)) => {
                         effects.push(Effect::Forget(entry.bytes.slice_ref(lost.object)));
                     }
@@ -336,15 +348,8 @@ impl KeptLog {
         }
         let requests = self.sources.abandon(now, lost_since).into_iter();
         effects.extend(requests.map(|(link, id)| Effect::Unsubscribe(link, id)));
-        self.collect_holes();
         if core::mem::take(&mut self.status.is_writable) {
             effects.push(Effect::Report(DeliveryInterrupted, "log_not_writable"));
-        }
-    }
-
-    fn collect_holes(&mut self) {
-        while let Some((peer, from)) = self.sources.poll_hole() {
-            self.appends.add_hole(peer, from);
         }
     }
 
@@ -376,7 +381,6 @@ impl KeptLog {
 
     pub(super) fn handle_timeout(&mut self, now: Now) {
         self.sources.handle_timeout(now);
-        self.collect_holes();
         if self.check_at.take_if(|at| *at <= now.mono).is_some() {
             match !self.is_writable() || self.exceeds_retention(now.wall) {
                 true => self.is_commit_due = true,

@@ -1,10 +1,11 @@
 //! The protocol with one peer (WIRE.md section 9.6).
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 
 use super::announcer::Announcer;
 use super::barrier::Barrier;
 use super::claims::{Claims, Update};
+use super::exchange::Exchange;
 use super::feed::Feed;
 use super::reader::FeedReader;
 use super::{FEED_ID, MeshEvent, PeerLinks};
@@ -13,7 +14,7 @@ use crate::limits::StationLimits;
 use crate::station::types::{FilterKey, Hole, Terms};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
-use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
+use crate::{LinkId, NodeId, RunId, StationRef};
 
 /// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
@@ -34,8 +35,8 @@ pub(in crate::station) struct Peer {
     pub(super) announcer: Announcer,
     /// Whether the latest link has the capability `batch`.
     pub(super) batches: bool,
-    /// The kept realms whose logs the peer has requested on its latest link.
-    pub(in crate::station) logs_read: BTreeSet<RealmId>,
+    /// The exchange of kept logs on the latest link.
+    pub(in crate::station) exchange: Exchange,
     /// The digest of the access rules that the peer has sent on its current link.
     pub(in crate::station) rules: Option<[u8; 32]>,
     barrier: Barrier,
@@ -57,7 +58,7 @@ impl Peer {
             reader: FeedReader::new(now),
             announcer: Announcer::default(),
             batches: false,
-            logs_read: BTreeSet::new(),
+            exchange: Exchange::default(),
             rules: None,
             barrier: Barrier::default(),
             max_claims: limits.claims_per_peer,

@@ -31,8 +31,6 @@ pub(super) struct Batch {
 pub(super) struct Appends {
     open: Batch,
     in_flight: Batch,
-    /// The holes that are not entries yet, at most one per peer.
-    holes: BTreeMap<NodeId, WallMs>,
     /// The number and the stored time of the newest entry.
     last: (u64, WallMs),
 }
@@ -42,7 +40,6 @@ impl Appends {
         Self {
             open: Batch::default(),
             in_flight: Batch::default(),
-            holes: BTreeMap::new(),
             last: (last, last_at),
         }
     }
@@ -63,13 +60,16 @@ impl Appends {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.open.entries.is_empty() || !self.holes.is_empty()
+        !self.open.entries.is_empty()
     }
 
-    /// The earliest time from which something is known that readers cannot read yet.
+    /// The earliest horizon of the entries that readers cannot read yet.
     pub(super) fn horizon(&self) -> Option<WallMs> {
-        let batches = self.open.horizon.into_iter().chain(self.in_flight.horizon);
-        batches.chain(self.holes.values().copied()).min()
+        self.open
+            .horizon
+            .into_iter()
+            .chain(self.in_flight.horizon)
+            .min()
     }
 
     pub(super) fn push(
@@ -84,8 +84,6 @@ impl Appends {
             _ => publication.topic.into(),
         };
         let rank = Rank::of(publication);
-        // The holes follow the publications of their batch.
-        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
         let bytes = format::publication(horizon, publication, via);
         let entry = self.number(wall, horizon, topic, bytes);
         self.open.entries.push((entry, rank, origin));
@@ -104,11 +102,6 @@ impl Appends {
         entry
     }
 
-    pub(super) fn add_hole(&mut self, peer: NodeId, from: WallMs) {
-        let earliest = self.holes.entry(peer).or_insert(from);
-        *earliest = from.min(*earliest);
-    }
-
     /// Lets a copy wait for the entries that are not committed. Returns `false` if there are none.
     pub(super) fn push_copy(&mut self, origin: Origin) -> bool {
         let mut batches = [&mut self.open, &mut self.in_flight].into_iter();
@@ -116,10 +109,14 @@ impl Appends {
         latest.map(|batch| batch.copies.push(origin)).is_some()
     }
 
-    /// Starts a commit, and returns its entries.
-    pub(super) fn close(&mut self, wall: WallMs, horizon: WallMs) -> Vec<(Entry, Option<Rank>)> {
-        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
-        for (peer, from) in core::mem::take(&mut self.holes) {
+    /// Starts a commit, and returns its entries. The `holes` follow the publications.
+    pub(super) fn close(
+        &mut self,
+        wall: WallMs,
+        horizon: WallMs,
+        holes: BTreeMap<NodeId, WallMs>,
+    ) -> Vec<(Entry, Option<Rank>)> {
+        for (peer, from) in holes {
             let entry = self.number(wall, horizon, "".into(), format::hole(horizon, peer, from));
             self.open.entries.push((entry, None, None));
         }

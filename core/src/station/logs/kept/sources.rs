@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use super::format::{Source, Way};
 use crate::code::SubscribeRefusal;
 use crate::error::LinkError;
+use crate::station::types::Hole;
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{Frame, Position, ResumeOutcome};
 use crate::{LinkId, NodeId, WallMs};
@@ -36,14 +37,31 @@ struct Peer {
     request: Option<(LinkId, u64)>,
     /// Since when no link has carried the peer's log. `None` while one does.
     absent_since: Option<Instant>,
-    /// Whether the feed has carried the realm in this run, and has not been replaced by the log.
+    /// Whether the feed has carried the realm since the start, and the log has not replaced it.
     uses_feed: bool,
     /// The earliest hole in the feed while it was not known to carry the realm.
     feed_hole: Option<WallMs>,
 }
 
+/// The holes that are not entries yet: for each peer, the earliest start.
+#[derive(Debug, Default)]
+pub(super) struct Holes(pub(super) BTreeMap<NodeId, WallMs>);
+
+impl Holes {
+    pub(super) fn add(&mut self, peer: NodeId, from: Option<WallMs>) {
+        if let Some(from) = from {
+            let earliest = self.0.entry(peer).or_insert(from);
+            *earliest = from.min(*earliest);
+        }
+    }
+
+    pub(super) fn earliest(&self) -> Option<WallMs> {
+        self.0.values().copied().min()
+    }
+}
+
 #[derive(Debug)]
-pub(super) struct Sources {
+pub(in crate::station) struct Sources {
     peers: BTreeMap<NodeId, Peer>,
     /// What the store has, including former peers.
     committed: BTreeMap<NodeId, Source>,
@@ -51,8 +69,7 @@ pub(super) struct Sources {
     /// Whether a change must be stored even if no entry follows.
     is_dirty: bool,
     outage: Duration,
-    /// The holes to append, each with its peer and its start.
-    holes: Vec<(NodeId, WallMs)>,
+    pub(super) holes: Holes,
 }
 
 impl Sources {
@@ -63,11 +80,11 @@ impl Sources {
             in_flight: None,
             is_dirty: false,
             outage: retention.max(MIN_OUTAGE),
-            holes: Vec::new(),
+            holes: Holes::default(),
         }
     }
 
-    pub(super) fn add(&mut self, now: Now, id: NodeId) {
+    pub(in crate::station) fn add(&mut self, now: Now, id: NodeId) {
         let unknown = Source {
             horizon: now.wall,
             way: Way::Unknown,
@@ -82,15 +99,14 @@ impl Sources {
         self.peers.insert(id, peer);
     }
 
-    pub(super) fn remove(&mut self, id: NodeId) {
+    pub(in crate::station) fn remove(&mut self, id: NodeId) {
         self.committed.remove(&id);
         let removed = self.peers.remove(&id);
-        self.holes
-            .extend(removed.map(|peer| (id, peer.source.horizon)));
+        self.holes.add(id, removed.map(|peer| peer.source.horizon));
     }
 
     /// Records a request for a peer's log, and returns its `resume` and its `since`.
-    pub(super) fn request(
+    pub(in crate::station) fn request(
         &mut self,
         id: NodeId,
         request: (LinkId, u64),
@@ -106,13 +122,13 @@ impl Sources {
         })
     }
 
-    pub(super) fn has_request(&self, id: NodeId, request: (LinkId, u64)) -> bool {
+    pub(in crate::station) fn has_request(&self, id: NodeId, request: (LinkId, u64)) -> bool {
         self.peers
             .get(&id)
             .is_some_and(|peer| peer.request == Some(request))
     }
 
-    pub(super) fn remove_link(&mut self, now: Instant, link: LinkId) {
+    pub(in crate::station) fn remove_link(&mut self, now: Instant, link: LinkId) {
         for peer in self.peers.values_mut() {
             if peer.request.take_if(|(own, _)| *own == link).is_some() {
                 peer.absent_since.get_or_insert(now);
@@ -120,8 +136,8 @@ impl Sources {
         }
     }
 
-    /// Takes the realm from the feed of a peer. Returns whether that is new in this run.
-    pub(super) fn fall_back(&mut self, id: NodeId) -> bool {
+    /// Takes the realm from the feed of a peer. Returns whether that is new since the start.
+    pub(in crate::station) fn fall_back(&mut self, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else {
             return false;
         };
@@ -129,35 +145,37 @@ impl Sources {
         if core::mem::replace(&mut peer.uses_feed, true) {
             return false;
         }
-        // A feed does not reach back to an earlier run, or to the end of a log.
+        // A feed does not reach back past a restart, or to the end of a log.
         let earlier = (peer.source.way != Way::Unknown).then_some(peer.source.horizon);
         let hole = earlier.into_iter().chain(peer.feed_hole.take()).min();
-        self.holes.extend(hole.map(|from| (id, from)));
+        self.holes.add(id, hole);
         (peer.source.way, self.is_dirty) = (Way::Feed, true);
         true
     }
 
-    pub(super) fn uses_feed(&self, id: NodeId) -> bool {
+    pub(in crate::station) fn uses_feed(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.uses_feed)
     }
 
-    pub(super) fn handle_feed_hole(&mut self, id: NodeId, from: WallMs) {
+    /// Stores a hole in a peer's feed, if that feed carries the realm.
+    pub(in crate::station) fn handle_feed_hole(&mut self, now: Now, hole: Hole) {
+        let (id, from) = (hole.peer, now.earliest_wall(hole.from));
         match self.peers.get_mut(&id) {
-            Some(peer) if peer.uses_feed => self.holes.push((id, from)),
+            Some(peer) if peer.uses_feed => self.holes.add(id, Some(from)),
             Some(peer) => drop(peer.feed_hole.get_or_insert(from)),
             None => {}
         }
     }
 
     /// Takes over the horizons of the feeds that carry the realm.
-    pub(super) fn follow_feeds(&mut self, horizon: impl Fn(NodeId) -> Option<WallMs>) {
+    pub(in crate::station) fn follow_feeds(&mut self, horizon: impl Fn(NodeId) -> Option<WallMs>) {
         for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.uses_feed) {
             peer.source.horizon = horizon(*id).unwrap_or(peer.source.horizon);
         }
     }
 
     /// Handles a frame of a peer's log. The peer sent it no earlier than `sent_after`.
-    pub(super) fn handle_frame(
+    pub(in crate::station) fn handle_frame(
         &mut self,
         now: Now,
         id: NodeId,
@@ -182,7 +200,7 @@ impl Sources {
                     (_, Way::Log(_, floor)) => (answer.position, floor, false),
                     (_, before) => (answer.position, WallMs::new(0), before == Way::Unknown),
                 };
-                self.holes.extend((!is_complete).then_some((id, *horizon)));
+                self.holes.add(id, (!is_complete).then_some(*horizon));
                 self.is_dirty |= *way != Way::Log(position, floor);
                 *way = Way::Log(position, floor);
                 (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
@@ -205,7 +223,7 @@ impl Sources {
             // What the peer had removed before it was added here is no hole.
             (Frame::Skipped(skipped), None, Way::Log(_, floor))
                 if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
-            (Frame::Skipped(_), None, _) => self.holes.push((id, *horizon)),
+            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(*horizon)),
             (Frame::CaughtUp(_) | Frame::Replayed(_), None, _) => {}
             _ => return Err(LinkError::UnexpectedFrame),
         }
@@ -213,17 +231,13 @@ impl Sources {
     }
 
     /// Moves past an event of a peer's log. A publication that is lost leaves a hole.
-    pub(super) fn finish_event(&mut self, id: NodeId, offset: u64, is_lost: bool) {
+    pub(in crate::station) fn finish_event(&mut self, id: NodeId, offset: u64, is_lost: bool) {
         if let Some(Peer { source, .. }) = self.peers.get_mut(&id)
             && let Way::Log(position, _) = &mut source.way
         {
             (position.offset, self.is_dirty) = (offset, true);
-            self.holes.extend(is_lost.then_some((id, source.horizon)));
+            self.holes.add(id, is_lost.then_some(source.horizon));
         }
-    }
-
-    pub(super) fn poll_hole(&mut self) -> Option<(NodeId, WallMs)> {
-        self.holes.pop()
     }
 
     /// The oldest horizon of all peers.
@@ -231,8 +245,9 @@ impl Sources {
         self.peers.values().map(|peer| peer.source.horizon).min()
     }
 
+    /// Whether there is something to commit.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_dirty
+        self.is_dirty || !self.holes.0.is_empty()
     }
 
     /// Returns what the next commit stores, if that differs from what the store has.
@@ -265,7 +280,7 @@ impl Sources {
         let mut requests = Vec::new();
         for (id, peer) in &mut self.peers {
             if peer.uses_feed {
-                self.holes.extend(lost_since.map(|from| (*id, from)));
+                self.holes.add(*id, lost_since);
                 self.is_dirty = true;
                 continue;
             }
@@ -293,7 +308,7 @@ impl Sources {
                 .absent_since
                 .is_some_and(|since| now.mono.saturating_since(since) >= self.outage)
             {
-                self.holes.push((*id, peer.source.horizon));
+                self.holes.add(*id, Some(peer.source.horizon));
                 (peer.source.horizon, peer.absent_since) = (now.wall, Some(now.mono));
             }
         }

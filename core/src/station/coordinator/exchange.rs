@@ -1,49 +1,18 @@
-//! The driver's side of the stores, and the exchange of kept logs between peers.
-
-use alloc::vec::Vec;
+//! Connects the mesh's exchange of kept logs to the logs, the subscriptions and the admission.
 
 use super::Station;
 use super::submission::Submission;
 use crate::action::Intake;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::error::LinkError;
-use crate::station::flow::Wait;
 use crate::station::logs::FrameResult;
-use crate::station::mesh::FEED_ID;
+use crate::station::mesh::log_request_id;
 use crate::station::types::Rejection;
-use crate::store::{Event, Request};
 use crate::time::Now;
 use crate::wire::{self, Frame, Proof, Refused, SubscribePaced, Via, capability};
 use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
 
 impl Station {
-    /// Returns the next request to the [store](crate::store) of a kept realm.
-    ///
-    /// No action announces one, so poll after every other call, including `poll_transmit`. This
-    /// call can queue actions, even if it returns `None`.
-    pub fn poll_store(&mut self, realm: RealmId) -> Option<Request> {
-        let mut effects = Vec::new();
-        let log = self.logs.kept(&realm)?;
-        let request = log.poll_request(self.now, &mut effects);
-        self.apply(self.now, effects);
-        if matches!(request, Some(Request::Commit(_))) {
-            self.release(Wait::Log);
-        }
-        request
-    }
-
-    /// Handles the answer of a [store](crate::store). One that fits no request is ignored.
-    pub fn handle_store(&mut self, now: Now, realm: RealmId, event: Event) {
-        let now = self.advance_clock(now);
-        if let Some(log) = self.logs.kept(&realm) {
-            let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
-            let effects = log.handle_event(now, event, matching);
-            self.apply(now, effects);
-            self.release(Wait::Log);
-            self.retry_parked(now);
-        }
-    }
-
     /// Asks a peer for its log of a kept realm, or falls back to its feed.
     pub(super) fn request_log(
         &mut self,
@@ -53,14 +22,13 @@ impl Station {
         realm: RealmId,
     ) -> Option<()> {
         let has_history = self.has_history(link);
-        let (peer, log) = (self.mesh.get(station)?.id, self.logs.kept(&realm)?);
+        let (peer, log) = (self.mesh.get_mut(station)?, self.logs.kept(&realm)?);
         if has_history {
-            let state = &mut self.links.connections.get_mut(link)?.state;
-            let id = state.last_log_id.max(FEED_ID) + 1;
-            let request = log.request_log(peer, link, id)?;
-            state.last_log_id = id;
-            self.links.answer(link, &request);
-        } else if log.fall_back(peer) {
+            let sources = log.is_writable().then_some(&mut log.sources)?;
+            let place = |id| sources.request(peer.id, (link, id));
+            self.links
+                .answer(link, &peer.exchange.request(realm, place)?);
+        } else if log.sources.fall_back(peer.id) {
             self.report_fallback(now, station);
         }
         Some(())
@@ -93,19 +61,10 @@ impl Station {
         match *frame {
             Frame::SubscribePaced(ref request) => self.serve_log(now, link, station, request),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, id),
-            Frame::Subscribed(wire::Subscribed { id, .. })
-            | Frame::Refused(Refused { id, .. })
-            | Frame::Event(wire::Event { id, .. })
-            | Frame::Progress(wire::Progress { id, .. })
-            | Frame::Skipped(wire::Skipped { id, .. })
-            | Frame::Checkpoint(wire::Checkpoint { id, .. })
-            | Frame::CaughtUp(id)
-            | Frame::Replayed(id)
-                if id != FEED_ID =>
-            {
+            _ => {
+                let id = log_request_id(frame)?;
                 return Some(self.read_log(now, (link, id), station, frame, proof));
             }
-            _ => return None,
         }
         Some(Ok(Intake::Open))
     }
@@ -137,7 +96,7 @@ impl Station {
         let Some(peer) = self.mesh.get_mut(station) else {
             return;
         };
-        peer.logs_read.insert(request.realm);
+        peer.exchange.served.insert(request.realm);
         let id =
             self.subscriptions
                 .insert(now.mono, link, peer.id, (request, Some(paced)), support);
@@ -154,19 +113,23 @@ impl Station {
         frame: &Frame<'_>,
         proof: Option<&Proof>,
     ) -> Result<Intake, LinkError> {
+        let peer = self.mesh.get(station).ok_or(LinkError::UnexpectedFrame)?;
         let connection = self.links.connections.get(link);
-        let connection = connection.filter(|found| id <= found.state.last_log_id);
-        let sent_after = connection.ok_or(LinkError::UnknownId)?.sent_after();
-        let peer = self.mesh.get(station).ok_or(LinkError::UnexpectedFrame)?.id;
+        let connection = connection.filter(|_| peer.exchange.has_sent(id));
+        let sent_after = now.earliest_wall(connection.ok_or(LinkError::UnknownId)?.sent_after());
+        let peer = peer.id;
         let mut logs = self.logs.kept.iter_mut();
-        // A request that has ended may still have frames in transit. The next run reads what a
-        // draining station ignores.
-        let found = logs.find(|log| log.has_request(peer, link, id));
+        // A request that has ended may still have frames in transit. A draining station reads
+        // what it ignores here after its restart.
+        let found = logs.find(|log| log.sources.has_request(peer, (link, id)));
         let Some(log) = found.filter(|_| !self.draining) else {
             return Ok(Intake::Open);
         };
         let realm = log.realm();
-        match (log.handle_peer_frame(now, peer, frame, sent_after)?, frame) {
+        match (
+            log.sources.handle_frame(now, peer, frame, sent_after)?,
+            frame,
+        ) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
                 let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
                 let Some(refusal) = admitted else {
@@ -177,7 +140,8 @@ impl Station {
                 }
                 self.counts.peer_events_received += 1;
                 if let Some(log) = self.logs.kept(&realm) {
-                    log.finish_event(peer, event.offset, refusal.is_err());
+                    log.sources
+                        .finish_event(peer, event.offset, refusal.is_err());
                 }
             }
             (FrameResult::FellBack, _) => self.report_fallback(now, station),

@@ -1,0 +1,69 @@
+//! The exchange of kept logs on one link to a peer (WIRE.md section 9.12).
+//!
+//! The station's place in a peer's log is not here, because it is committed with the entries.
+
+use alloc::collections::BTreeSet;
+
+use super::FEED_ID;
+use crate::station::types::WHOLE_REALM;
+use crate::wire::{
+    CreditLimits, Frame, History, NUMBER_LIMIT, Pace, Position, Subscribe, SubscribePaced,
+};
+use crate::{RealmId, WallMs};
+
+#[derive(Debug, Default)]
+pub(in crate::station) struct Exchange {
+    /// The number of this station's requests. Their ids follow that of the feed.
+    requests: u64,
+    /// The realms whose logs the peer has requested.
+    pub(in crate::station) served: BTreeSet<RealmId>,
+}
+
+impl Exchange {
+    /// The request for the peer's log of a realm. `place` gets its id, and returns where it begins.
+    pub(in crate::station) fn request(
+        &mut self,
+        realm: RealmId,
+        place: impl FnOnce(u64) -> Option<(Option<Position>, WallMs)>,
+    ) -> Option<Frame<'static>> {
+        let id = FEED_ID + self.requests + 1;
+        let (resume, since) = place(id)?;
+        self.requests += 1;
+        let (filter, most) = (WHOLE_REALM, NUMBER_LIMIT - 1);
+        Some(Frame::SubscribePaced(SubscribePaced {
+            subscribe: Subscribe {
+                id,
+                realm,
+                filter,
+                resume,
+            },
+            limits: CreditLimits {
+                items: most,
+                bytes: most,
+            },
+            paced: Pace::Replay,
+            since,
+            history: Some(History::Since),
+        }))
+    }
+
+    /// Whether an id can belong to one of this station's requests.
+    pub(in crate::station) fn has_sent(&self, id: u64) -> bool {
+        id <= FEED_ID + self.requests
+    }
+}
+
+/// The id of the request that a frame answers, unless the frame belongs to the feed.
+pub(in crate::station) fn log_request_id(frame: &Frame<'_>) -> Option<u64> {
+    let id = match frame {
+        Frame::Subscribed(answer) => answer.id,
+        Frame::Refused(refused) => refused.id,
+        Frame::Event(event) => event.id,
+        Frame::Progress(progress) => progress.id,
+        Frame::Skipped(skipped) => skipped.id,
+        Frame::Checkpoint(checkpoint) => checkpoint.id,
+        Frame::CaughtUp(id) | Frame::Replayed(id) => *id,
+        _ => return None,
+    };
+    (id != FEED_ID).then_some(id)
+}
