@@ -59,7 +59,7 @@ enum Subject {
     Parked,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Flow {
     /// Whether the readers of a queue can slow its publishers down.
     waits_for_readers: bool,
@@ -80,14 +80,9 @@ impl Flow {
         Self {
             waits_for_readers,
             window_fits_ring: limits.ring_items >= CLIENT_WINDOW,
-            waiters: Waiters::default(),
-            congestions: BTreeMap::new(),
-            exempt_until: BTreeMap::new(),
-            unqueued_since: BTreeMap::new(),
             parked: Parked::new(limits.read_bytes),
             holds: Holds::new(limits.publish_window),
-            deadlines: Deadlines::default(),
-            parked_deadline: None,
+            ..Self::default()
         }
     }
 

@@ -24,7 +24,7 @@ use crate::link::connection::{
 };
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, Published, Role, Via, capability, event_head, max_object};
+use crate::wire::{Frame, Published, Refused, Role, Via, capability, event_head, max_object};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station's state for one link.
@@ -340,6 +340,13 @@ impl Links {
             Rejection::check(state.wildcards, limit, TooManyFilters)?;
         }
         Ok(())
+    }
+
+    /// Refuses or withdraws a subscription, with a code that the other end knows.
+    pub(super) fn refuse(&mut self, link: LinkId, id: u64, why: Rejection<SubscribeRefusal>) {
+        let reason = why.reason.for_peer(self.connections.capabilities(link));
+        let limit = why.limit;
+        self.answer(link, &Frame::Refused(Refused { id, reason, limit }));
     }
 
     pub(super) fn subscribe(&mut self, link: LinkId, id: u64, cursor: CursorId, wildcard: bool) {

@@ -188,6 +188,11 @@ impl Realms {
         (!interests.is_empty()).then(|| all.copied().collect())
     }
 
+    /// The subscriptions that match a topic.
+    pub(super) fn cursors(&self, id: &RealmId, name: &str) -> Vec<CursorId> {
+        self.subscribers(id, name).unwrap_or_default()
+    }
+
     pub(super) fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
         if let Some(realm) = self.table.get_mut(id) {
             realm.topics.insert(name, topic);

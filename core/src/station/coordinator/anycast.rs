@@ -36,16 +36,19 @@ impl Station {
         {
             return None;
         }
-        let mut local = self
-            .realms
-            .subscribers(&publication.realm, publication.topic)
-            .unwrap_or_default();
-        local.retain(|cursor| self.subscriptions.is_accepted(*cursor));
+        let local = self.accepted_subscribers(publication);
         let is_full = input.active_peers().next().is_none()
             && self
                 .choose_local(&local, publication)
                 .is_err_and(|refusal| refusal.reason == PublishRefusal::QueueFull);
         is_full.then_some(Wait::Worker)
+    }
+
+    /// The matching subscriptions that have received `subscribed`.
+    pub(super) fn accepted_subscribers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
+        let mut cursors = self.realms.cursors(&publication.realm, publication.topic);
+        cursors.retain(|cursor| self.subscriptions.is_accepted(*cursor));
+        cursors
     }
 
     pub(super) fn route_anycast(
@@ -125,10 +128,10 @@ impl Station {
         link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))
     }
 
-    /// The matching subscriptions that have received `subscribed`.
+    /// The subscriptions that can take an anycast. One may receive its `subscribed` for that.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
-        let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
+        let mut cursors = self.realms.cursors(realm, topic);
         if input.publication.batch.is_some() {
             cursors.retain(|cursor| !self.subscriptions.needs_single(*cursor));
         }

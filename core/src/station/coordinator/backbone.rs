@@ -52,8 +52,7 @@ impl Station {
                 self.logs.external(&realm)?.handle_transferring(now.mono)
             }
             Event::Next { realm, entry } => {
-                let matching =
-                    |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
+                let matching = |topic: &str| self.realms.cursors(&realm, topic);
                 let log = self.logs.external(&realm)?;
                 return Some(log.handle_next(
                     now.mono,
@@ -113,14 +112,7 @@ impl Station {
         if !publication.one || publication.batch.is_some() && !self.config.batch_signatures {
             return Err(self.count_fault(ObjectFault::Malformed));
         }
-        let cursors = self
-            .realms
-            .subscribers(&publication.realm, publication.topic);
-        if cursors
-            .iter()
-            .flatten()
-            .all(|cursor| !self.subscriptions.is_accepted(*cursor))
-        {
+        if self.accepted_subscribers(&publication).is_empty() {
             return Ok(false);
         }
         let input = Submission {

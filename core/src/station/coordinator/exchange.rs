@@ -7,9 +7,8 @@ use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::error::LinkError;
 use crate::station::logs::FrameResult;
 use crate::station::mesh::log_request_id;
-use crate::station::types::Rejection;
 use crate::time::Now;
-use crate::wire::{self, Frame, Proof, Refused, SubscribePaced, Via, capability};
+use crate::wire::{self, Frame, Proof, SubscribePaced, Via, capability};
 use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
 
 impl Station {
@@ -39,11 +38,8 @@ impl Station {
     }
 
     fn report_fallback(&mut self, now: Now, station: StationRef) {
-        let (code, reason) = (
-            DiagnosticCode::RegistrationRefused,
-            SubscribeRefusal::NotKept,
-        );
-        self.report_peer(now, station, code, reason.text());
+        let reason = SubscribeRefusal::NotKept.text();
+        self.report_peer(now, station, DiagnosticCode::RegistrationRefused, reason);
     }
 
     /// Handles a peer's frame if it concerns the log of a kept realm, and not the feed.
@@ -84,14 +80,11 @@ impl Station {
             true => self.links.check_subscribe(link, false),
             false => Err(SubscribeRefusal::NotKept.into()),
         };
-        if let Err(Rejection { reason, limit }) = checked {
-            if reason == SubscribeRefusal::NotKept {
+        if let Err(rejection) = checked {
+            if rejection.reason == SubscribeRefusal::NotKept {
                 self.report_fallback(now, station);
             }
-            let id = request.id;
-            return self
-                .links
-                .answer(link, &Frame::Refused(Refused { id, reason, limit }));
+            return self.links.refuse(link, request.id, rejection);
         }
         let Some(peer) = self.mesh.get_mut(station) else {
             return;
@@ -126,10 +119,8 @@ impl Station {
             return Ok(Intake::Open);
         };
         let realm = log.realm();
-        match (
-            log.sources.handle_frame(now, peer, frame, sent_after)?,
-            frame,
-        ) {
+        let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
+        match (result, frame) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
                 let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
                 let Some(refusal) = admitted else {

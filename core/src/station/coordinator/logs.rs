@@ -137,7 +137,7 @@ impl Station {
     pub fn handle_store(&mut self, now: Now, realm: RealmId, event: Event) {
         let now = self.advance_clock(now);
         if let Some(log) = self.logs.kept(&realm) {
-            let matching = |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
+            let matching = |topic: &str| self.realms.cursors(&realm, topic);
             let effects = log.handle_event(now, event, matching);
             self.apply(now, effects);
             self.release(Wait::Log);

@@ -81,10 +81,7 @@ impl Station {
         self.sequences.commit(realm, topic, false, number);
         Ok(match admitted {
             Admitted::Stored(subscribers, _) => subscribers,
-            Admitted::Pending => self
-                .realms
-                .subscribers(&realm, topic)
-                .map_or(0, |all| all.len() as u64),
+            Admitted::Pending => self.realms.cursors(&realm, topic).len() as u64,
         })
     }
 }

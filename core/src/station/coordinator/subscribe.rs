@@ -8,8 +8,7 @@ use crate::station::cursor::{CatchUp, Support};
 use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, RealmIndex, Rejection};
 use crate::time::Now;
 use crate::wire::{
-    Credit, Frame, Position, Refused, ResumeOutcome, Subscribe, SubscribePaced, Subscribed,
-    capability,
+    Credit, Frame, Position, ResumeOutcome, Subscribe, SubscribePaced, Subscribed, capability,
 };
 use crate::{LinkId, NodeId, RealmId, call, topic};
 
@@ -39,21 +38,15 @@ impl Station {
         now: Now,
         (link, id): (LinkId, u64),
         filter: &str,
-        Rejection { reason, limit }: Rejection<SubscribeRefusal>,
+        rejection: Rejection<SubscribeRefusal>,
     ) {
         // A node that only resumes asks again without history.
-        if reason != SubscribeRefusal::NotKept {
+        if rejection.reason != SubscribeRefusal::NotKept {
+            let reason = rejection.reason.text();
             self.reports.name_topic(Some(filter));
-            self.report_refusal(
-                now,
-                link,
-                DiagnosticCode::RegistrationRefused,
-                reason.text(),
-            );
+            self.report_refusal(now, link, DiagnosticCode::RegistrationRefused, reason);
         }
-        let reason = reason.for_peer(self.links.connections.capabilities(link));
-        self.links
-            .answer(link, &Frame::Refused(Refused { id, reason, limit }));
+        self.links.refuse(link, id, rejection);
     }
 
     fn check_subscribe(
@@ -301,11 +294,10 @@ impl Station {
         reason: SubscribeRefusal,
         select: impl FnMut(NodeId, RealmId) -> bool,
     ) -> usize {
-        let (selected, limit) = (self.subscriptions.select(select), None);
+        let selected = self.subscriptions.select(select);
         for &(link, id) in &selected {
             self.handle_unsubscribe(now, link, id);
-            self.links
-                .answer(link, &Frame::Refused(Refused { id, reason, limit }));
+            self.links.refuse(link, id, reason.into());
         }
         selected.len()
     }

@@ -25,7 +25,7 @@ struct Hold {
     highest: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(in crate::station) struct Holds {
     by_link: BTreeMap<LinkId, BTreeMap<SequenceKey, Hold>>,
     max_per_link: usize,
