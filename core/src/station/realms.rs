@@ -12,7 +12,7 @@ use super::shares::Shares;
 use super::status::{RealmInfo, TopicInfo};
 use super::types::{
     CursorId, Demand, FilterKey, LINGER, RealmIndex, Recording, Rejection, TopicId, WHOLE_REALM,
-    new_run,
+    new_run_id,
 };
 use crate::code::SubscribeRefusal;
 use crate::collections::name_map::NameMap;
@@ -79,7 +79,7 @@ struct Realm {
 impl Realm {
     fn new(opened_by: Option<NodeId>, entropy: &mut Entropy) -> Self {
         Self {
-            run: new_run(entropy),
+            run: new_run_id(entropy),
             offset: 0,
             topics: NameMap::default(),
             interests: FilterTrie::default(),

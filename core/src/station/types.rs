@@ -83,7 +83,7 @@ pub(super) fn sequence_key(publication: &Publication<'_>) -> SequenceKey {
     key
 }
 
-pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
+pub(super) fn new_run_id(entropy: &mut Entropy) -> RunId {
     let mut run = [0; 8];
     run.copy_from_slice(&entropy.draw()[..8]);
     RunId::new(run)

@@ -15,7 +15,7 @@ use crate::station::logs::{KeptLog, LogId};
 use crate::station::mesh::MeshEvent;
 use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
-    new_run,
+    new_run_id,
 };
 use crate::time::Now;
 use crate::wire::capability::MESH;
@@ -192,7 +192,7 @@ impl Station {
                     .mesh
                     .get_mut(station)
                     .ok_or(LinkError::UnexpectedFrame)?;
-                let answer = peer.open_feed(open.resume, new_run(&mut self.entropy))?;
+                let answer = peer.open_feed(open.resume, new_run_id(&mut self.entropy))?;
                 self.links.answer(link, &Frame::Subscribed(answer));
                 if matches!(answer.resume, ResumeOutcome::Resumed { count: 1.. }) {
                     self.links.wake_feed(link);

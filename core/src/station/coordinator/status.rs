@@ -96,7 +96,7 @@ impl Station {
         let subscriptions = limits.links.saturating_mul(limits.subscriptions_per_link);
         let mut report = MemoryReport::default();
 
-        let bytes = links.memory() + rings.batch_memory();
+        let bytes = links.memory() + rings.frame_memory();
         let capacity = limits.links + self.mesh.dialler.iter().len();
         report.add("links", links.connections.len(), capacity, bytes);
         let bytes = self.subscriptions.memory() + rings.reader_memory() + self.pending.memory();

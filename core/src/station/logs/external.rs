@@ -1,6 +1,6 @@
 //! The log of one realm that the driver stores: whether it is continuous, and whether it responds.
 //!
-//! Cursors read it through a bounded cache, so a slow subscriber never holds up a publisher.
+//! Cursors read it through a bounded cache, so a slow subscriber never slows down a publisher.
 
 mod appends;
 mod cache;
@@ -32,7 +32,7 @@ use crate::code::PublishRefusal;
 use crate::rng::Entropy;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run};
+use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
 use crate::time::{Duration, Instant, Now};
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 
@@ -100,10 +100,10 @@ impl ExternalLog {
     ) -> Self {
         Self {
             realm,
-            appends: Appends::new(new_run(entropy), max_entry),
+            appends: Appends::new(new_run_id(entropy), max_entry),
             cache: Cache::new(budget),
             recent: Recent::default(),
-            readers: Readers::new(new_run(entropy)),
+            readers: Readers::new(new_run_id(entropy)),
             last_values: None,
             follower: Follower::NotStarted,
             read: Read::Idle,
@@ -221,7 +221,7 @@ impl ExternalLog {
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
         self.announce(&parsed, origins, subscribers, &mut effects);
-        // The head may hold what a node published right after its `subscribe`.
+        // The head may contain what a node published right after its `subscribe`.
         let live = Place::new(&parsed, 0);
         self.cache.push(parsed);
         if let Some(values) = &mut self.last_values {
@@ -264,7 +264,7 @@ impl ExternalLog {
         if follower != Follower::Running || entry.sequence != head.sequence + 1 {
             // A position from before a rollback may still match, but its successors are lost.
             let floor = (entry.sequence <= head.sequence).then_some(entry.sequence + 1);
-            self.readers.restart(new_run(entropy), floor);
+            self.readers.restart(new_run_id(entropy), floor);
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
             self.recent = Recent::default();
@@ -305,10 +305,10 @@ impl ExternalLog {
         }
         let mut place = Place::new(entry, 0);
         let mut origins = origins.iter();
-        for run in entry.items.chunk_by(|a, b| a.topic == b.topic) {
-            let cursors = subscribers(&run[0].topic);
-            let until = place.offset() + run.len() as u64;
-            let count = run.iter().filter(|item| !item.is_copy).count() as u64;
+        for chunk in entry.items.chunk_by(|a, b| a.topic == b.topic) {
+            let cursors = subscribers(&chunk[0].topic);
+            let until = place.offset() + chunk.len() as u64;
+            let count = chunk.iter().filter(|item| !item.is_copy).count() as u64;
             for cursor in &cursors {
                 self.readers.wake(*cursor, effects, |reader| {
                     reader.add_unread(place, until, count)
@@ -316,12 +316,12 @@ impl ExternalLog {
             }
             // Other stations may have subscribers.
             let subscribers = cursors.len().max(1) as u64;
-            let waiting = origins.by_ref().take(run.len()).flatten();
+            let waiting = origins.by_ref().take(chunk.len()).flatten();
             effects.extend(waiting.map(|&origin| Effect::Stored {
                 origin,
                 subscribers,
             }));
-            place.index += run.len();
+            place.index += chunk.len();
         }
     }
 

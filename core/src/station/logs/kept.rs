@@ -1,7 +1,7 @@
 //! The log of one kept realm, in a store that only this station writes (WIRE.md section 9.11).
 //!
 //! This file schedules the store's work, and passes on its results. A cursor reads the tail in
-//! memory or fetches pages, so a slow subscriber never holds up a publisher.
+//! memory or fetches pages, so a slow subscriber never slows down a publisher.
 
 mod appends;
 mod format;
@@ -9,18 +9,18 @@ mod log;
 mod pages;
 mod reader;
 mod readers;
-mod runs;
+mod run_ids;
 mod sources;
 mod start;
 mod tail;
 
 use alloc::vec::Vec;
 
-use self::appends::{Appends, Batch};
+use self::appends::{Appends, Staged};
 use self::format::{Content, Kind, State};
 use self::reader::View;
 use self::readers::{Readers, Turn};
-use self::runs::Runs;
+use self::run_ids::RunIds;
 pub(in crate::station) use self::sources::FrameResult;
 use self::sources::Sources;
 use self::tail::Tail;
@@ -28,7 +28,7 @@ use super::effect::Effect;
 use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::error::ConfigError;
 use crate::rng::Entropy;
-use crate::station::types::{CursorId, new_run};
+use crate::station::types::{CursorId, new_run_id};
 use crate::store::{Commit, Contents, Event, Extent, KeptRealm, Read, Request, Retention};
 use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{NUMBER_LIMIT, Via};
@@ -80,7 +80,7 @@ enum Outstanding {
 #[derive(Debug)]
 pub(in crate::station) struct KeptLog {
     status: KeptRealm,
-    runs: Runs,
+    run_ids: RunIds,
     appends: Appends,
     tail: Tail,
     readers: Readers,
@@ -88,8 +88,8 @@ pub(in crate::station) struct KeptLog {
     outstanding: Option<Outstanding>,
     /// Commits and reads take turns.
     committed_last: bool,
-    /// Whether the store has the current run.
-    has_run: bool,
+    /// Whether the store has the current run id.
+    has_run_id: bool,
     /// Whether to commit even without entries, for the retention or to test the disk.
     is_commit_due: bool,
     /// When to check for that next.
@@ -119,14 +119,14 @@ impl KeptLog {
                 failed_commits: 0,
                 damaged_reads: 0,
             },
-            runs: Runs::new(&state.runs, *id, extent.last, new_run(entropy)),
+            run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),
             tail: Tail::new(budget),
             readers: Readers::new(budget),
             sources: Sources::new(state.sources, stored.retention.age),
             outstanding: None,
             committed_last: false,
-            has_run: false,
+            has_run_id: false,
             is_commit_due: false,
             check_at: extent.oldest_at.map(|_| now.mono),
             max_commit: (budget / 2).min(MAX_COMMIT),
@@ -155,7 +155,7 @@ impl KeptLog {
         };
         let view = View {
             extent: &self.status.extent,
-            runs: &self.runs,
+            run_ids: &self.run_ids,
             tail: &self.tail,
             horizon: self
                 .sources
@@ -219,12 +219,12 @@ impl KeptLog {
             let horizon = self.horizon(now.wall);
             let holes = core::mem::take(&mut self.sources.holes.0);
             commit.entries = self.appends.close(now.wall, horizon, holes);
-            let begins_run = !self.has_run && !commit.entries.is_empty();
+            let adds_run_id = !self.has_run_id && !commit.entries.is_empty();
             let sources = self.sources.begin_commit().cloned();
-            let sources = sources.or_else(|| begins_run.then(|| self.sources.committed().clone()));
+            let sources = sources.or_else(|| adds_run_id.then(|| self.sources.committed().clone()));
             commit.state = sources.map(|sources| {
-                let runs = self.runs.retain(self.status.extent.removed);
-                State { runs, sources }.encode()
+                let run_ids = self.run_ids.retain(self.status.extent.removed);
+                State { run_ids, sources }.encode()
             });
         }
         Request::Commit(commit)
@@ -244,8 +244,8 @@ impl KeptLog {
             (Some(Outstanding::Commit(began)), Event::Committed { is_stored, extent }) => {
                 let before = core::mem::replace(&mut self.status.extent, extent);
                 if is_stored {
-                    let batch = self.finish_commit(now.mono.saturating_since(began), &mut effects);
-                    self.announce(batch, subscribers, &mut effects);
+                    let staged = self.finish_commit(now.mono.saturating_since(began), &mut effects);
+                    self.announce(staged, subscribers, &mut effects);
                 } else {
                     self.abandon(now.mono, &mut effects);
                 }
@@ -267,11 +267,11 @@ impl KeptLog {
         effects
     }
 
-    fn finish_commit(&mut self, took: Duration, effects: &mut Vec<Effect>) -> Batch {
-        let batch = self.appends.finish();
+    fn finish_commit(&mut self, took: Duration, effects: &mut Vec<Effect>) -> Staged {
+        let staged = self.appends.finish();
         self.sources.finish_commit();
-        if !batch.entries.is_empty() {
-            self.has_run = true;
+        if !staged.entries.is_empty() {
+            self.has_run_id = true;
             self.status.commits += 1;
             self.status.commit_time += took;
         }
@@ -279,13 +279,13 @@ impl KeptLog {
             effects.push(Effect::Report(DeliveryResumed, "log_writable"));
             effects.push(Effect::Recovered(self.status.realm));
         }
-        batch
+        staged
     }
 
     /// Wakes the readers of committed entries, and answers their publishers.
     fn announce(
         &mut self,
-        batch: Batch,
+        staged: Staged,
         subscribers: impl Fn(&str) -> Vec<CursorId>,
         effects: &mut Vec<Effect>,
     ) {
@@ -293,8 +293,8 @@ impl KeptLog {
             let kind = Content::parse(bytes).map(|content| content.kind);
             matches!(kind, Some(Kind::Publication(publication)) if publication.via == Via::Direct)
         };
-        for run in batch.entries.chunk_by(|a, b| a.0.topic == b.0.topic) {
-            let (first, topic) = (run[0].0.number, &*run[0].0.topic);
+        for chunk in staged.entries.chunk_by(|a, b| a.0.topic == b.0.topic) {
+            let (first, topic) = (chunk[0].0.number, &*chunk[0].0.topic);
             let mut cursors = if topic.is_empty() {
                 self.readers.nodes()
             } else {
@@ -302,23 +302,23 @@ impl KeptLog {
             };
             // The log is a subscriber too, so the outcome is always `routed`.
             let subscribers = cursors.len().max(1) as u64;
-            let origins = run.iter().filter_map(|(.., origin)| *origin);
+            let origins = chunk.iter().filter_map(|(.., origin)| *origin);
             effects.extend(origins.map(|origin| Effect::Stored {
                 origin,
                 subscribers,
             }));
-            if run.iter().any(|(entry, ..)| is_own(&entry.bytes)) {
+            if chunk.iter().any(|(entry, ..)| is_own(&entry.bytes)) {
                 cursors.extend(self.readers.peers());
             }
             for id in cursors {
                 if let Some(reader) = self.readers.get_mut(id) {
-                    reader.add_unread(first, first + run.len() as u64 - 1);
+                    reader.add_unread(first, first + chunk.len() as u64 - 1);
                     effects.push(Effect::Wake(id));
                 }
             }
         }
-        effects.extend(batch.copies.into_iter().map(Effect::Copy));
-        for (entry, ..) in batch.entries {
+        effects.extend(staged.copies.into_iter().map(Effect::Copy));
+        for (entry, ..) in staged.entries {
             self.tail.push(entry);
         }
     }
@@ -326,10 +326,10 @@ impl KeptLog {
     /// Forgets everything that is not stored, and stops taking publications.
     fn abandon(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         self.status.failed_commits += 1;
-        let batches = self.appends.abandon(self.status.extent.last);
-        let lost_since = batches.iter().filter_map(|batch| batch.horizon).min();
-        for batch in batches {
-            for (entry, _, origin) in batch.entries {
+        let both = self.appends.abandon(self.status.extent.last);
+        let lost_since = both.iter().filter_map(|staged| staged.horizon).min();
+        for staged in both {
+            for (entry, _, origin) in staged.entries {
                 effects.extend(origin.map(|(link, _)| Effect::Undecided(link)));
                 match Content::parse(&entry.bytes).map(|content| content.kind) {
                     Some(Kind::Hole(peer, from)) => self.sources.holes.add(peer, Some(from)),
@@ -340,7 +340,7 @@ impl KeptLog {
                 }
             }
             effects.extend(
-                batch
+                staged
                     .copies
                     .into_iter()
                     .map(|(link, _)| Effect::Undecided(link)),
@@ -393,7 +393,7 @@ impl KeptLog {
         self.appends.memory()
             + self.tail.memory()
             + self.readers.memory()
-            + self.runs.memory()
+            + self.run_ids.memory()
             + self.sources.memory()
     }
 }

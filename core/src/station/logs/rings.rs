@@ -2,17 +2,17 @@
 //!
 //! This file opens, fills and evicts the rings. `cursors` reads them.
 
-mod batch;
 mod buffers;
 mod cursors;
+mod frames;
 mod reader;
 mod topic_log;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use self::batch::BatchCache;
 use self::buffers::EntryBuffers;
+use self::frames::FrameCache;
 use self::reader::Reader;
 use self::topic_log::{Evictions, LogEntry, TopicLog};
 use crate::NodeId;
@@ -56,7 +56,7 @@ pub(in crate::station) struct Rings {
     filled: usize,
     bytes: usize,
     readers: ArenaMap<CursorId, Reader>,
-    batches: BatchCache,
+    frames: FrameCache,
     warnings: VecDeque<RingWarning>,
     counts: RingCounts,
     buffers: EntryBuffers,
@@ -193,7 +193,7 @@ impl Rings {
         for topic in self.logs.handles() {
             self.update(topic, |log, evictions| log.expire(wall, evictions));
         }
-        self.batches.expire(wall);
+        self.frames.expire(wall);
     }
 
     /// The lowest offset after which no publication of `topics` is lost to a cursor. With
@@ -345,8 +345,8 @@ impl Rings {
         self.readers.values().map(Reader::memory).sum::<usize>() + self.readers.memory()
     }
 
-    pub(in crate::station) fn batch_memory(&self) -> usize {
-        self.batches.memory()
+    pub(in crate::station) fn frame_memory(&self) -> usize {
+        self.frames.memory()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The parts of one log that a station holds in memory.
+//! The parts of one log that a station keeps in memory.
 //!
 //! The *tail* has the latest entries and ends at the *head*. A *page* has earlier entries that were
 //! read on request. A reader enters a page or the tail only at an entry that it already knows, so
@@ -168,7 +168,7 @@ impl Cache {
     /// Whether the log has this place. `None` if its entry is not cached.
     pub(super) fn confirms(&self, place: &Place) -> Option<bool> {
         self.find(place.sequence)
-            .map(|(entry, _)| holds(entry, place))
+            .map(|(entry, _)| contains(entry, place))
     }
 
     /// When the entry of a place was stored. 0 if it is not cached.
@@ -183,7 +183,7 @@ impl Cache {
             let Some((entry, next)) = self.find(place.sequence) else {
                 return Step::Uncached;
             };
-            if !holds(entry, place) {
+            if !contains(entry, place) {
                 return Step::Changed;
             }
             *place = Place::new(entry, place.index);
@@ -213,6 +213,6 @@ impl Cache {
     }
 }
 
-fn holds(entry: &ParsedEntry, place: &Place) -> bool {
+fn contains(entry: &ParsedEntry, place: &Place) -> bool {
     place.index <= entry.items.len() && place.check.is_none_or(|check| check == entry.check)
 }

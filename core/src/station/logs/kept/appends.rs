@@ -17,10 +17,10 @@ use crate::{NodeId, WallMs};
 
 /// The entries of one commit.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
+pub(super) struct Staged {
     /// Each entry with its rank, and with the `publish` to answer.
     pub(super) entries: Vec<(Entry, Option<Rank>, Option<Origin>)>,
-    /// The copies that arrived while their originals may have been in this batch.
+    /// The copies that arrived while their originals may have been in this commit.
     pub(super) copies: Vec<Origin>,
     /// The earliest horizon of the entries.
     pub(super) horizon: Option<WallMs>,
@@ -29,8 +29,8 @@ pub(super) struct Batch {
 
 #[derive(Debug)]
 pub(super) struct Appends {
-    open: Batch,
-    in_flight: Batch,
+    open: Staged,
+    in_flight: Staged,
     /// The number and the stored time of the newest entry.
     last: (u64, WallMs),
 }
@@ -38,8 +38,8 @@ pub(super) struct Appends {
 impl Appends {
     pub(super) fn new(last: u64, last_at: WallMs) -> Self {
         Self {
-            open: Batch::default(),
-            in_flight: Batch::default(),
+            open: Staged::default(),
+            in_flight: Staged::default(),
             last: (last, last_at),
         }
     }
@@ -104,9 +104,9 @@ impl Appends {
 
     /// Lets a copy wait for the entries that are not committed. Returns `false` if there are none.
     pub(super) fn push_copy(&mut self, origin: Origin) -> bool {
-        let mut batches = [&mut self.open, &mut self.in_flight].into_iter();
-        let latest = batches.find(|batch| !batch.entries.is_empty());
-        latest.map(|batch| batch.copies.push(origin)).is_some()
+        let mut both = [&mut self.open, &mut self.in_flight].into_iter();
+        let latest = both.find(|staged| !staged.entries.is_empty());
+        latest.map(|staged| staged.copies.push(origin)).is_some()
     }
 
     /// Starts a commit, and returns its entries. The `holes` follow the publications.
@@ -128,12 +128,12 @@ impl Appends {
     }
 
     /// Ends a commit that has succeeded.
-    pub(super) fn finish(&mut self) -> Batch {
+    pub(super) fn finish(&mut self) -> Staged {
         core::mem::take(&mut self.in_flight)
     }
 
     /// Gives up all entries after a failed commit. `last` is the newest entry in the store.
-    pub(super) fn abandon(&mut self, last: u64) -> [Batch; 2] {
+    pub(super) fn abandon(&mut self, last: u64) -> [Staged; 2] {
         self.last.0 = last;
         [&mut self.in_flight, &mut self.open].map(core::mem::take)
     }

@@ -113,15 +113,15 @@ pub(super) enum Way {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
     /// The runs in order, each with the number of its first entry.
-    pub(super) runs: Vec<(u64, RunId)>,
+    pub(super) run_ids: Vec<(u64, RunId)>,
     pub(super) sources: BTreeMap<NodeId, Source>,
 }
 
 impl State {
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = Vec::new();
-        bytes.put_u32(self.runs.len() as u32);
-        for (first, run) in &self.runs {
+        bytes.put_u32(self.run_ids.len() as u32);
+        for (first, run) in &self.run_ids {
             bytes.put_u64(*first);
             bytes.put_slice(run.as_bytes());
         }
@@ -148,7 +148,8 @@ impl State {
         }
         // Each round takes bytes, so their length bounds the loop.
         for _ in 0..bytes.try_get_u32().ok()? {
-            state.runs.push((number(bytes)?, RunId::new(array(bytes)?)));
+            let first = number(bytes)?;
+            state.run_ids.push((first, RunId::new(array(bytes)?)));
         }
         while !bytes.is_empty() {
             let (peer, horizon) = (NodeId::new(array(bytes)?), wall(bytes)?);
@@ -162,7 +163,8 @@ impl State {
             };
             state.sources.insert(peer, Source { horizon, way });
         }
-        state.runs.is_sorted_by(|a, b| a.0 < b.0).then_some(state)
+        let is_sorted = state.run_ids.is_sorted_by(|a, b| a.0 < b.0);
+        is_sorted.then_some(state)
     }
 }
 

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::format::{Content, Kind, StoredPublication};
 use super::pages::{Fetched, Pages};
-use super::runs::Runs;
+use super::run_ids::RunIds;
 use super::tail::Tail;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
@@ -21,7 +21,7 @@ use crate::{RunId, WallMs, topic};
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
     pub(super) extent: &'a Extent,
-    pub(super) runs: &'a Runs,
+    pub(super) run_ids: &'a RunIds,
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
     pub(super) horizon: Option<WallMs>,
@@ -55,7 +55,7 @@ pub(super) struct Reader {
     pages: Pages,
     /// No unsent entry is older than this.
     since: WallMs,
-    /// The run in the subscriber's position.
+    /// The run id in the subscriber's position.
     run: RunId,
     milestones: Milestones,
     losses: Losses,
@@ -328,7 +328,7 @@ impl Reader {
                 entry.number
             };
             if offset > 0 {
-                self.write_checkpoint(to, log.runs.of(offset), offset - 1, out);
+                self.write_checkpoint(to, log.run_ids.of(offset), offset - 1, out);
             }
             self.milestones.unconfirmed += if is_history {
                 publication.object.len()
@@ -373,7 +373,7 @@ impl Reader {
             true => Duration::ZERO,
             false => elapsed(now, self.since).max(Duration::from_millis(1)),
         };
-        self.write_checkpoint(to, log.runs.of(offset), offset, out);
+        self.write_checkpoint(to, log.run_ids.of(offset), offset, out);
         out.progress(to, offset, behind);
     }
 

@@ -13,8 +13,8 @@ pub(super) struct Start {
     pub(super) wants: Wants,
     resume: Option<Position>,
     pacing: Option<Pacing>,
-    /// Whether the link understands the runs of earlier starts.
-    knows_runs: bool,
+    /// Whether the link understands the run ids of earlier starts.
+    knows_run_ids: bool,
 }
 
 /// What a request amounts to in the log as it is.
@@ -37,7 +37,7 @@ impl Start {
             },
             resume,
             pacing: cursor.pacing,
-            knows_runs: cursor.support.history,
+            knows_run_ids: cursor.support.history,
         }
     }
 
@@ -49,8 +49,8 @@ impl Start {
                 .filter(|pacing| pacing.history == Some(History::Since));
             return since.map_or(Plan::Live, |pacing| Plan::Replay(removed, pacing.since));
         };
-        let is_usable = self.knows_runs || resume.run == log.runs.current();
-        let shared = log.runs.shared_until(resume, last).filter(|_| is_usable);
+        let is_usable = self.knows_run_ids || resume.run == log.run_ids.current();
+        let shared = log.run_ids.shared_until(resume, last).filter(|_| is_usable);
         match (shared, self.pacing) {
             (Some(shared), _) if shared == resume.offset && shared >= removed => {
                 Plan::Resume(resume)
@@ -89,10 +89,10 @@ impl Start {
     ) -> (Attached, Beginning) {
         let (extent, plan) = (log.extent, self.plan(log));
         let at = |offset| Position {
-            run: if self.knows_runs {
-                log.runs.of(offset)
+            run: if self.knows_run_ids {
+                log.run_ids.of(offset)
             } else {
-                log.runs.current()
+                log.run_ids.current()
             },
             offset,
         };

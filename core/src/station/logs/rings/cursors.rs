@@ -82,7 +82,7 @@ impl Log for Rings {
             && let Some(log) = self.logs.get_mut(unread.topic)
         {
             let (place, until) = (log.reader(unread.slot), reader.next_of_other_topics());
-            let (events, next) = self.batches.write(unread.topic, place, cursor, until, out);
+            let (events, next) = self.frames.write(unread.topic, place, cursor, until, out);
             reader.mark_active(out.now.mono);
             if events > 0 {
                 reader.advance(next);

@@ -1,6 +1,6 @@
-//! Which run of the station stored which entries. A position names the run of its offset.
+//! Each start of the station stores its entries under a new run id, which their positions name.
 //!
-//! A log that loses its tail gives the same numbers to other entries, but under a new run.
+//! A log that loses its tail gives the same numbers to other entries, but under a new id.
 //! Positions in the lost part are therefore never covered again.
 
 use alloc::vec::Vec;
@@ -8,17 +8,17 @@ use alloc::vec::Vec;
 use crate::RunId;
 use crate::wire::Position;
 
-/// The most runs that are remembered. Positions of older ones give a gap.
-const MAX_RUNS: usize = 1024;
+/// The most ids that are remembered. Positions of older ones give a gap.
+const MAX_IDS: usize = 1024;
 
 #[derive(Debug)]
-pub(super) struct Runs {
-    /// The runs in order, each with its first number. The last one is the current run.
+pub(super) struct RunIds {
+    /// The ids in order, each with its first number. The last one is the current id.
     all: Vec<(u64, RunId)>,
     current: RunId,
 }
 
-impl Runs {
+impl RunIds {
     /// `id` stands for the empty log, and `current` for the entries after `last`.
     pub(super) fn new(stored: &[(u64, RunId)], id: RunId, last: u64, current: RunId) -> Self {
         let used = stored.iter().copied().filter(|(first, _)| *first <= last);
@@ -27,7 +27,7 @@ impl Runs {
             all.push((0, id));
         }
         all.push((last + 1, current));
-        all.drain(..all.len().saturating_sub(MAX_RUNS));
+        all.drain(..all.len().saturating_sub(MAX_IDS));
         Self { all, current }
     }
 
@@ -35,7 +35,7 @@ impl Runs {
         self.current
     }
 
-    /// The run that stored the entry with this number.
+    /// The id of the entry with this number.
     #[inline]
     pub(super) fn of(&self, number: u64) -> RunId {
         let later = self.all.partition_point(|(first, _)| *first <= number);
@@ -44,14 +44,14 @@ impl Runs {
     }
 
     /// The greatest offset up to which this log equals the one that `position` belongs to. `None`
-    /// if the log knows nothing of that run.
+    /// if the log knows nothing of that id.
     pub(super) fn shared_until(&self, position: Position, last: u64) -> Option<u64> {
         let index = self.all.iter().position(|(_, run)| *run == position.run)?;
         let end = self.all.get(index + 1).map_or(last, |(next, _)| next - 1);
         Some(position.offset.min(end))
     }
 
-    /// Forgets the runs that ended before the entry `removed`, and returns the others.
+    /// Forgets the ids that ended before the entry `removed`, and returns the others.
     pub(super) fn retain(&mut self, removed: u64) -> Vec<(u64, RunId)> {
         let later = self.all.partition_point(|(first, _)| *first <= removed);
         self.all.drain(..later.saturating_sub(1));

@@ -1,8 +1,8 @@
 //! Encodes consecutive publications of one topic as events, and caches the result.
 //!
-//! Subscriptions at the same position receive the same frames except for their id. Copying a batch
-//! and patching the ids costs less than half as much as encoding each event. The second
-//! subscription that reads from a position caches its frames for the following ones.
+//! A *span* is the events from one position. Subscriptions at that position receive the same frames
+//! except for their id. Copying a span and patching the ids costs less than half as much as
+//! encoding each event. The second subscription that reads a span caches it for the following ones.
 
 use core::ops::Range;
 
@@ -16,14 +16,14 @@ use crate::station::types::TopicId;
 use crate::time::{Now, WallMs};
 use crate::wire::{EventStart, Freshness};
 
-/// The fewest publications that form a batch.
-const MIN_BATCH: u64 = 4;
-/// The number of cached batches. Together they fill one write.
+/// The fewest publications that form a span.
+const MIN_SPAN: u64 = 4;
+/// The number of cached spans. Together they fill one write.
 const CACHED: usize = 4;
 
-/// A position in a topic, and the encoded length of the event prefix that holds the id.
+/// A position in a topic, and the encoded length of the event prefix that contains the id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct BatchKey {
+struct SpanKey {
     topic: TopicId,
     from: u64,
     start: usize,
@@ -32,8 +32,8 @@ struct BatchKey {
 
 /// Encoded events from one position.
 #[derive(Debug, Default)]
-struct Batch {
-    key: Option<BatchKey>,
+struct Span {
+    key: Option<SpanKey>,
     /// The event prefix used in `frames`. `frames` is empty until a second subscription reads here.
     start: EventStart,
     frames: Bytes,
@@ -48,8 +48,8 @@ struct Batch {
     earliest: WallMs,
 }
 
-impl Batch {
-    /// Whether the whole batch is valid for a subscription that reads up to the offset `until`.
+impl Span {
+    /// Whether the whole span is valid for a subscription that reads up to the offset `until`.
     fn is_valid_for(&self, ring: &HeapRing<LogEntry>, until: u64, out: &Output<'_>) -> bool {
         let credit = out.credit.left();
         !self.frames.is_empty()
@@ -95,18 +95,18 @@ impl Batch {
     }
 }
 
-/// The batches at the most recently read positions.
+/// The spans at the most recently read positions.
 #[derive(Debug, Default)]
-pub(super) struct BatchCache {
-    batches: [Batch; CACHED],
-    /// The index of the next batch to replace.
+pub(super) struct FrameCache {
+    spans: [Span; CACHED],
+    /// The index of the next span to replace.
     oldest: usize,
 }
 
-impl BatchCache {
-    /// Writes the next event or batch. Returns the number of events and the next unread offset.
+impl FrameCache {
+    /// Writes the next event or span. Returns the number of events and the next unread offset.
     ///
-    /// A batch ends before the offset `until`. No event is written if the subscription is caught up
+    /// A span ends before the offset `until`. No event is written if the subscription is caught up
     /// or a loss must be reported first.
     #[inline]
     pub(super) fn write(
@@ -130,7 +130,7 @@ impl BatchCache {
         if events > 0 {
             return (events, reader.next_offset(ring));
         }
-        if out.is_alone && ring.lag(reader.next) >= MIN_BATCH {
+        if out.is_alone && ring.lag(reader.next) >= MIN_SPAN {
             return self.write_many(id, (reader, ring), start, until, out);
         }
         let Some(entry) = reader.entry(ring, out.now.wall, out.max_object) else {
@@ -150,18 +150,18 @@ impl BatchCache {
         until: u64,
         out: &mut Output<'_>,
     ) -> (u64, Option<u64>) {
-        let key = BatchKey {
+        let key = SpanKey {
             topic: id,
             from: reader.next,
             start: start.len(),
             needs_single: reader.needs_single,
         };
-        let known = self.batches.iter().find(|one| one.key == Some(key));
-        if let Some(batch) = known.filter(|one| one.is_valid_for(ring, until, out)) {
-            batch.write(start, out);
-            out.count_events(batch.to - key.from, batch.object_bytes);
-            reader.advance_to(batch.to, batch.horizon);
-            return (batch.to - key.from, reader.next_offset(ring));
+        let known = self.spans.iter().find(|one| one.key == Some(key));
+        if let Some(span) = known.filter(|one| one.is_valid_for(ring, until, out)) {
+            span.write(start, out);
+            out.count_events(span.to - key.from, span.object_bytes);
+            reader.advance_to(span.to, span.horizon);
+            return (span.to - key.from, reader.next_offset(ring));
         }
         let (before, mut events) = (out.frames().len(), 0);
         while let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
@@ -174,7 +174,7 @@ impl BatchCache {
         if events == 0 {
             return (0, None);
         }
-        if events >= MIN_BATCH && out.shared.is_none() {
+        if events >= MIN_SPAN && out.shared.is_none() {
             let frames = out.frames().get(before..).unwrap_or_default();
             self.record(ring, key, reader.next, start, frames);
         }
@@ -185,31 +185,31 @@ impl BatchCache {
     fn record(
         &mut self,
         ring: &HeapRing<LogEntry>,
-        key: BatchKey,
+        key: SpanKey,
         to: u64,
         start: &EventStart,
         frames: &[u8],
     ) {
-        if let Some(batch) = self.batches.iter_mut().find(|one| one.key == Some(key)) {
-            if batch.frames.is_empty() {
-                batch.fill(ring, key.from..to, *start, frames);
+        if let Some(span) = self.spans.iter_mut().find(|one| one.key == Some(key)) {
+            if span.frames.is_empty() {
+                span.fill(ring, key.from..to, *start, frames);
             }
-        } else if let Some(batch) = self.batches.get_mut(self.oldest) {
-            (batch.key, batch.frames) = (Some(key), Bytes::new());
+        } else if let Some(span) = self.spans.get_mut(self.oldest) {
+            (span.key, span.frames) = (Some(key), Bytes::new());
             self.oldest = (self.oldest + 1) % CACHED;
         }
     }
 
-    /// Drops batches that contain an expired publication.
+    /// Drops spans that contain an expired publication.
     pub(super) fn expire(&mut self, wall: WallMs) {
-        for batch in &mut self.batches {
-            if Freshness::at(wall).is_expired(batch.earliest) {
-                *batch = Batch::default();
+        for span in &mut self.spans {
+            if Freshness::at(wall).is_expired(span.earliest) {
+                *span = Span::default();
             }
         }
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.batches.iter().map(|one| one.frames.len()).sum()
+        self.spans.iter().map(|one| one.frames.len()).sum()
     }
 }
