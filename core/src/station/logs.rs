@@ -20,7 +20,7 @@ pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, INVALID_ENTRY};
 pub(super) use self::interface::{DurableLog, Log};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
-use self::rings::Rings;
+pub(super) use self::rings::Rings;
 use crate::RealmId;
 use crate::backbone::Request;
 use crate::limits::{MemoryReport, StationLimits};
@@ -83,11 +83,8 @@ impl Logs {
     ) -> Self {
         let open = |&realm: &RealmId| {
             let budget = choice.budget / choice.external.len();
-            let mut log = ExternalLog::new(now.mono, realm, choice.max_entry, budget, entropy);
-            if let Some(age) = choice.history.get(&realm) {
-                log.keep(*age);
-            }
-            log
+            let history = choice.history.get(&realm).copied();
+            ExternalLog::new(now.mono, realm, history, choice.max_entry, budget, entropy)
         };
         let external = choice.external.iter().map(open).collect();
         let kept = choice.kept.iter().map(|(&realm, stored)| {

@@ -26,11 +26,11 @@ use bytes::Bytes;
 
 use self::exchange::Exchange;
 pub(super) use self::exchange::log_request_id;
-use self::feed::Feed;
+pub(super) use self::feed::Feed;
 use self::peer::Peer;
 use super::config::StationConfig;
 use super::status::PeerStatus;
-use super::types::{EventReader, FilterKey, Hole, PeerLinks, SubscriberLag, Terms};
+use super::types::{EventReader, FilterKey, Hole, PeerLinks, Terms};
 use crate::action::Action;
 use crate::error::LinkError;
 use crate::limits::{MemoryReport, StationLimits};
@@ -422,22 +422,8 @@ impl Mesh {
         });
     }
 
-    fn live_feed(&self, station: StationRef) -> Option<&Feed> {
+    /// The feed of a peer, if it can slow publishers down.
+    pub(super) fn live_feed(&self, station: StationRef) -> Option<&Feed> {
         Some(&self.get(station)?.feed).filter(|feed| feed.is_live())
-    }
-}
-
-impl SubscriberLag<StationRef> for Mesh {
-    fn is_congested(&mut self, peer: StationRef) -> bool {
-        self.live_feed(peer).is_some_and(Feed::is_congested)
-    }
-
-    fn would_overrun(&mut self, peer: StationRef, length: usize) -> bool {
-        self.live_feed(peer)
-            .is_some_and(|feed| feed.would_overrun(length))
-    }
-
-    fn slowest_position(&mut self, peer: StationRef) -> u64 {
-        self.live_feed(peer).map_or(0, Feed::sent)
     }
 }

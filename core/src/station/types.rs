@@ -141,37 +141,14 @@ pub(super) enum Queue {
     Feed(StationRef),
 }
 
-/// How far the live readers of each ring are behind. A replaying reader is not live.
-pub(super) trait SubscriberLag<K = Queue> {
+/// How far the live readers of each queue are behind. A replaying reader is not live.
+pub(super) trait SubscriberLag {
     /// Whether a reader is more than half a ring behind.
-    fn is_congested(&mut self, ring: K) -> bool;
-    /// Whether appending `length` bytes would evict an unsent publication of this ring.
-    fn would_overrun(&mut self, ring: K, length: usize) -> bool;
-    /// The position of the slowest reader in the ring.
-    fn slowest_position(&mut self, ring: K) -> u64;
-}
-
-impl<T: SubscriberLag<TopicId>, F: SubscriberLag<StationRef>> SubscriberLag for (&mut T, &mut F) {
-    fn is_congested(&mut self, ring: Queue) -> bool {
-        match ring {
-            Queue::Topic(topic) => self.0.is_congested(topic),
-            Queue::Feed(peer) => self.1.is_congested(peer),
-        }
-    }
-
-    fn would_overrun(&mut self, ring: Queue, length: usize) -> bool {
-        match ring {
-            Queue::Topic(topic) => self.0.would_overrun(topic, length),
-            Queue::Feed(peer) => self.1.would_overrun(peer, length),
-        }
-    }
-
-    fn slowest_position(&mut self, ring: Queue) -> u64 {
-        match ring {
-            Queue::Topic(topic) => self.0.slowest_position(topic),
-            Queue::Feed(peer) => self.1.slowest_position(peer),
-        }
-    }
+    fn is_congested(&mut self, queue: Queue) -> bool;
+    /// Whether appending `length` bytes would evict an unsent publication of this queue.
+    fn would_overrun(&mut self, queue: Queue, length: usize) -> bool;
+    /// The position of the slowest reader in the queue.
+    fn slowest_position(&mut self, queue: Queue) -> u64;
 }
 
 /// Why a request is refused, and the limit that it exceeded.

@@ -349,7 +349,7 @@ impl Station {
         self.links.begin_publish(link);
         match admitted {
             Ok(Admitted::Stored(subscribers, ring)) => {
-                let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+                let lag = &mut (&mut self.logs.rings, &self.mesh);
                 let delay = |queue| self.flow.delay(now.mono, queue, (origin, subscribers), lag);
                 if !input.is_some_and(|input| input.queues(ring).any(delay)) {
                     self.links.answer_publish(link, id, Ok(subscribers));

@@ -8,6 +8,8 @@ use super::submission::Submission;
 use crate::action::Intake;
 use crate::code::DiagnosticCode;
 use crate::station::flow::{self, Released, Wait};
+use crate::station::logs::Rings;
+use crate::station::mesh::{Feed, Mesh};
 use crate::station::types::{Queue, SubscriberLag};
 use crate::time::Now;
 use crate::{LinkId, StationRef, wire};
@@ -31,7 +33,7 @@ impl Station {
         input: Option<&Submission<'_>>,
     ) -> Option<Wait> {
         let obstacle = input.and_then(|input| self.obstacle(now, link, input, Place::First));
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &self.mesh);
         self.flow.wait(now.mono, link, obstacle, lag)
     }
 
@@ -57,7 +59,7 @@ impl Station {
         }
         let publisher = (link, self.links.connections.has_flow_control(link));
         let length = input.publication.bytes.len();
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &self.mesh);
         let full = input.queues(input.topic).find(|&queue| match place {
             Place::First => self
                 .flow
@@ -139,7 +141,7 @@ impl Station {
 
     /// Lets the publishers of a queue continue if its readers are close enough again.
     pub(super) fn release_queue(&mut self, queue: Queue) {
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &self.mesh);
         let released = self.flow.release_queue(queue, lag);
         self.resume_publishers(released);
     }
@@ -165,7 +167,7 @@ impl Station {
     }
 
     pub(super) fn flow_timeout(&mut self, now: Now) {
-        let lag = &mut (&mut self.logs.rings, &mut self.mesh);
+        let lag = &mut (&mut self.logs.rings, &self.mesh);
         let released = self.flow.handle_timeout(now.mono, lag);
         if let Some(queue) = released.stalled {
             let limit = match queue {
@@ -190,6 +192,30 @@ impl Station {
     fn retry_publisher(&mut self, link: LinkId) {
         if !self.flow.parked.wake(link) {
             self.links.retry_input(link);
+        }
+    }
+}
+
+impl SubscriberLag for (&mut Rings, &Mesh) {
+    fn is_congested(&mut self, queue: Queue) -> bool {
+        match queue {
+            Queue::Topic(topic) => self.0.is_congested(topic),
+            Queue::Feed(peer) => self.1.live_feed(peer).is_some_and(Feed::is_congested),
+        }
+    }
+
+    fn would_overrun(&mut self, queue: Queue, length: usize) -> bool {
+        let overruns = |feed: &Feed| feed.would_overrun(length);
+        match queue {
+            Queue::Topic(topic) => self.0.would_overrun(topic, length),
+            Queue::Feed(peer) => self.1.live_feed(peer).is_some_and(overruns),
+        }
+    }
+
+    fn slowest_position(&mut self, queue: Queue) -> u64 {
+        match queue {
+            Queue::Topic(topic) => self.0.slowest_position(topic),
+            Queue::Feed(peer) => self.1.live_feed(peer).map_or(0, Feed::sent),
         }
     }
 }

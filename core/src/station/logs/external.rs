@@ -90,10 +90,12 @@ pub(in crate::station) struct ExternalLog {
 }
 
 impl ExternalLog {
-    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes.
+    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes. `history` is
+    /// how long the log keeps its entries, if subscribers may read them.
     pub(super) fn new(
         now: Instant,
         realm: RealmId,
+        history: Option<Duration>,
         max_entry: usize,
         budget: usize,
         entropy: &mut Entropy,
@@ -104,7 +106,7 @@ impl ExternalLog {
             cache: Cache::new(budget),
             recent: Recent::default(),
             readers: Readers::new(new_run_id(entropy)),
-            last_values: None,
+            last_values: history.map(|age| LastValues::new(age, budget)),
             follower: Follower::NotStarted,
             read: Read::Idle,
             filled_last: false,
@@ -117,11 +119,6 @@ impl ExternalLog {
             outages: 0,
             resets: 0,
         }
-    }
-
-    /// Serves the history of a log that keeps its entries for `age`.
-    pub(super) fn keep(&mut self, age: Duration) {
-        self.last_values = Some(LastValues::new(age, self.budget));
     }
 
     pub(super) fn is_writable(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::collections::arena::{Arena, ArenaMap};
 use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::station::shares::Shares;
-use crate::station::types::{CursorId, RingWarning, SubscriberLag, TopicId};
+use crate::station::types::{CursorId, RingWarning, TopicId};
 use crate::time::{Instant, Now, WallMs};
 use crate::wire::{Publication, Via};
 
@@ -241,6 +241,22 @@ impl Rings {
         by_size.last().copied()
     }
 
+    pub(in crate::station) fn is_congested(&mut self, topic: TopicId) -> bool {
+        let half = self.ring_items as u64 / 2;
+        self.logs
+            .get_mut(topic)
+            .is_some_and(|log| log.lag_exceeds(half))
+    }
+
+    pub(in crate::station) fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
+        let excess = self.excess(length);
+        self.overruns(topic, length, excess)
+    }
+
+    pub(in crate::station) fn slowest_position(&mut self, topic: TopicId) -> u64 {
+        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
+    }
+
     /// What appending `length` bytes would exceed the budget by.
     #[inline]
     fn excess(&mut self, length: usize) -> Excess {
@@ -347,23 +363,5 @@ impl Rings {
 
     pub(in crate::station) fn frame_memory(&self) -> usize {
         self.frames.memory()
-    }
-}
-
-impl SubscriberLag<TopicId> for Rings {
-    fn is_congested(&mut self, topic: TopicId) -> bool {
-        let half = self.ring_items as u64 / 2;
-        self.logs
-            .get_mut(topic)
-            .is_some_and(|log| log.lag_exceeds(half))
-    }
-
-    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
-        let excess = self.excess(length);
-        self.overruns(topic, length, excess)
-    }
-
-    fn slowest_position(&mut self, topic: TopicId) -> u64 {
-        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
     }
 }

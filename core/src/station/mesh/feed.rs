@@ -34,7 +34,7 @@ struct Sending {
 }
 
 #[derive(Debug)]
-pub(super) struct Feed {
+pub(in crate::station) struct Feed {
     run: Option<RunId>,
     ring: HeapRing<Entry>,
     total_bytes: u64,
@@ -176,7 +176,7 @@ impl Feed {
         sending.is_some_and(|link| link.sync_after.is_some() || self.backlog() > 0)
     }
 
-    pub(super) fn sent(&self) -> u64 {
+    pub(in crate::station) fn sent(&self) -> u64 {
         self.sent
     }
 
@@ -194,12 +194,12 @@ impl Feed {
         self.sending.as_ref().is_some_and(|link| link.live)
     }
 
-    pub(super) fn is_congested(&self) -> bool {
+    pub(in crate::station) fn is_congested(&self) -> bool {
         self.backlog() > self.congested_above
     }
 
     /// Whether pushing `length` bytes would evict an unsent publication.
-    pub(super) fn would_overrun(&self, length: usize) -> bool {
+    pub(in crate::station) fn would_overrun(&self, length: usize) -> bool {
         self.backlog() == self.ring.capacity() as u64
             || self.backlog_bytes() as usize + length > self.ring.max_bytes()
     }

@@ -14,7 +14,7 @@ use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
 use crate::time::Duration;
-use crate::wire::{Freshness, Position, Via};
+use crate::wire::{Freshness, History, Position, Via};
 use crate::{RunId, WallMs, topic};
 
 /// The parts of a log that its readers see.
@@ -40,6 +40,7 @@ pub(super) struct Beginning {
     pub(super) loss: Option<OpenLoss>,
     /// Whether the subscription begins at the end of the log.
     pub(super) is_live: bool,
+    pub(super) history: Option<History>,
 }
 
 #[derive(Debug)]
@@ -66,19 +67,20 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(wants: &Wants, beginning: &Beginning, last: u64) -> Self {
+    pub(super) fn new(filter: Option<Arc<str>>, beginning: &Beginning, last: u64) -> Self {
         let start = beginning.position.offset;
+        let last_values = beginning.history == Some(History::Last);
         Self {
-            filter: wants.filter.clone(),
-            after: if wants.last_values { 0 } else { start },
+            filter,
+            after: if last_values { 0 } else { start },
             last_wanted: last,
-            last_values: wants.last_values.then_some(start),
+            last_values: last_values.then_some(start),
             pages: Pages::default(),
             since: beginning.since,
             run: beginning.position.run,
             milestones: Milestones {
                 counted: beginning.counted,
-                replay_end: wants.history.then_some(last),
+                replay_end: beginning.history.map(|_| last),
                 unconfirmed: 0,
             },
             losses: Losses(beginning.loss),
@@ -383,15 +385,6 @@ impl Reader {
             out.checkpoint(to, Position { run, offset });
         }
     }
-}
-
-/// What a subscription asks of the log.
-#[derive(Clone, Debug)]
-pub(super) struct Wants {
-    /// `None` for a peer.
-    pub(super) filter: Option<Arc<str>>,
-    pub(super) history: bool,
-    pub(super) last_values: bool,
 }
 
 /// The loss of the entries that the retention has removed, up to the stored time `until`.

@@ -77,7 +77,7 @@ impl Readers {
         located: Option<Located>,
     ) -> Attached {
         let (attached, beginning) = start.finish(now, log, located);
-        let reader = Reader::new(&start.wants, &beginning, log.extent.last);
+        let reader = Reader::new(start.filter.clone(), &beginning, log.extent.last);
         self.peers.extend(reader.is_peer().then_some(id));
         self.reading.insert(id, reader);
         attached

@@ -1,6 +1,8 @@
 //! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
 
-use super::reader::{Beginning, View, Wants, removed};
+use alloc::sync::Arc;
+
+use super::reader::{Beginning, View, removed};
 use crate::WallMs;
 use crate::station::cursor::{Cursor, Pacing};
 use crate::station::types::Attached;
@@ -10,7 +12,8 @@ use crate::wire::{History, Position, ResumeOutcome};
 /// A subscription that has no answer yet.
 #[derive(Clone, Debug)]
 pub(super) struct Start {
-    pub(super) wants: Wants,
+    /// `None` for a peer.
+    pub(super) filter: Option<Arc<str>>,
     resume: Option<Position>,
     pacing: Option<Pacing>,
     /// Whether the link understands the run ids of earlier starts.
@@ -28,13 +31,8 @@ enum Plan {
 
 impl Start {
     pub(super) fn new(cursor: &Cursor, resume: Option<Position>) -> Self {
-        let history = cursor.pacing.and_then(|pacing| pacing.history);
         Self {
-            wants: Wants {
-                filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
-                history: history.is_some(),
-                last_values: history == Some(History::Last),
-            },
+            filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
             resume,
             pacing: cursor.pacing,
             knows_run_ids: cursor.support.history,
@@ -65,11 +63,7 @@ impl Start {
     pub(super) fn locate(&self, log: View<'_>) -> Option<Locate> {
         let (after, since, filter) = match self.plan(log) {
             Plan::Live => return None,
-            Plan::Resume(resume) => (
-                resume.offset,
-                WallMs::new(0),
-                Some(self.wants.filter.clone()?),
-            ),
+            Plan::Resume(resume) => (resume.offset, WallMs::new(0), Some(self.filter.clone()?)),
             Plan::Replay(after, since) => (after, since, None),
         };
         let is_needed = filter.is_some() || since > WallMs::new(0);
@@ -102,6 +96,7 @@ impl Start {
             counted: None,
             loss: None,
             is_live: false,
+            history: self.pacing.and_then(|pacing| pacing.history),
         };
         let mut attached = Attached {
             position: beginning.position,
@@ -115,7 +110,9 @@ impl Start {
         match plan {
             Plan::Live => {
                 // A peer's backlog can still replace a last value.
-                let horizon = log.horizon.filter(|_| self.wants.last_values);
+                let horizon = log
+                    .horizon
+                    .filter(|_| beginning.history == Some(History::Last));
                 beginning.since = horizon.map_or(now, |horizon| horizon.min(now));
                 beginning.is_live = true;
             }
