@@ -24,7 +24,7 @@ use crate::link::connection::{
 };
 use crate::link::{Binding, LinkSettings, Peer};
 use crate::time::{Instant, Now, soonest};
-use crate::wire::{Frame, Published, Role, Via, capability, event_head, max_object};
+use crate::wire::{Frame, Published, Refused, Role, Via, capability, event_head, max_object};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station's state for one link.
@@ -34,8 +34,6 @@ pub(super) struct LinkState {
     pub(super) subscriptions: BTreeMap<u64, (CursorId, bool)>,
     wildcards: usize,
     last_request_id: u64,
-    /// The id of this station's last request for a peer's log, or 0.
-    pub(super) last_log_id: u64,
     /// The longest object that fits into an event for this peer, in bytes.
     pub(super) max_object: usize,
     /// Whether both ends have the capability `runs`.
@@ -344,6 +342,13 @@ impl Links {
         Ok(())
     }
 
+    /// Refuses or withdraws a subscription, with a code that the other end knows.
+    pub(super) fn refuse(&mut self, link: LinkId, id: u64, why: Rejection<SubscribeRefusal>) {
+        let reason = why.reason.for_peer(self.connections.capabilities(link));
+        let limit = why.limit;
+        self.answer(link, &Frame::Refused(Refused { id, reason, limit }));
+    }
+
     pub(super) fn subscribe(&mut self, link: LinkId, id: u64, cursor: CursorId, wildcard: bool) {
         if let Some(state) = self.state(link) {
             state.subscriptions.insert(id, (cursor, wildcard));
@@ -400,6 +405,14 @@ impl Links {
             if connection.needs_ready() {
                 self.actions.push_back(LinkAction::Ready(link));
             }
+        }
+    }
+
+    /// Prompts the driver to read a paused link before its retry deadline.
+    pub(super) fn retry_input(&mut self, link: LinkId) {
+        if let Some(state) = self.state(link) {
+            state.retry_input = true;
+            self.connections.mark_ready(link, &mut self.actions);
         }
     }
 
@@ -581,13 +594,6 @@ impl PeerLinks for Links {
     fn wake_feed(&mut self, link: LinkId) {
         if let Some(state) = self.state(link) {
             state.feed_ready = true;
-            self.connections.mark_ready(link, &mut self.actions);
-        }
-    }
-
-    fn retry_input(&mut self, link: LinkId) {
-        if let Some(state) = self.state(link) {
-            state.retry_input = true;
             self.connections.mark_ready(link, &mut self.actions);
         }
     }

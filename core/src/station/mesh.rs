@@ -7,11 +7,14 @@
 //! | to the peer's subscribers | `claims` | `feed` |
 //! | to this station's subscribers | `announcer` | `reader` |
 //!
+//! Kept realms bypass the feeds, through the peer's `exchange`.
+//!
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 
 mod announcer;
 mod barrier;
 mod claims;
+mod exchange;
 mod feed;
 mod peer;
 mod reader;
@@ -21,11 +24,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use self::feed::Feed;
+use self::exchange::Exchange;
+pub(super) use self::exchange::log_request_id;
+pub(super) use self::feed::Feed;
 use self::peer::Peer;
 use super::config::StationConfig;
 use super::status::PeerStatus;
-use super::types::{EventReader, FilterKey, Hole, PeerLinks, SubscriberLag, Terms};
+use super::types::{EventReader, FilterKey, Hole, PeerLinks, Terms};
 use crate::action::Action;
 use crate::error::LinkError;
 use crate::limits::{MemoryReport, StationLimits};
@@ -36,7 +41,7 @@ use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The `id` in the frames of a feed.
-pub(super) const FEED_ID: u64 = 1;
+const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
 const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
 /// Two links within this time come from simultaneous dials. A later dial shows that the peer has
@@ -167,7 +172,7 @@ impl Mesh {
         peer.link = Some(link);
         peer.batches = links.has_batches(link);
         peer.preferred_until = preferred.then(|| now.mono.saturating_add(DIAL_RACE));
-        peer.logs_read.clear();
+        peer.exchange = Exchange::default();
         replaced
     }
 
@@ -190,6 +195,12 @@ impl Mesh {
     /// The time up to which the feed of a peer has no unreported loss.
     pub(super) fn horizon_of(&self, id: NodeId) -> Option<Now> {
         Some(self.peers[self.search(id).ok()?].horizon())
+    }
+
+    /// How long the feed of a peer has left a `feed_sync` unanswered.
+    pub(super) fn feed_lag(&self, now: Instant, station: StationRef) -> Duration {
+        self.get(station)
+            .map_or(Duration::ZERO, |peer| peer.reader.lag(now))
     }
 
     /// Records the end of a link. Returns whether the peer is left without one.
@@ -293,7 +304,7 @@ impl Mesh {
             Some(Claimant {
                 peer: peer.station,
                 terms,
-                reads_log: peer.logs_read.contains(&publication.realm),
+                reads_log: peer.exchange.served.contains(&publication.realm),
             })
         };
         self.peers.iter().filter_map(claimant).collect()
@@ -337,15 +348,6 @@ impl Mesh {
                 let (events, body) = feed.write(reader, out);
                 (events, body, feed.has_output())
             })
-    }
-
-    /// Retries the anycasts that wait for a subscription's answer or for room in its queue.
-    pub(super) fn retry_anycasts(&self, links: &mut impl PeerLinks) {
-        for peer in &self.peers {
-            if let Some(link) = peer.reader.anycast_deadline.and(peer.link) {
-                links.retry_input(link);
-            }
-        }
     }
 
     pub(super) fn poll_event(&mut self) -> Option<MeshEvent> {
@@ -425,22 +427,8 @@ impl Mesh {
         });
     }
 
-    fn live_feed(&self, station: StationRef) -> Option<&Feed> {
+    /// The feed of a peer, if it can slow publishers down.
+    pub(super) fn live_feed(&self, station: StationRef) -> Option<&Feed> {
         Some(&self.get(station)?.feed).filter(|feed| feed.is_live())
-    }
-}
-
-impl SubscriberLag<StationRef> for Mesh {
-    fn is_congested(&mut self, peer: StationRef) -> bool {
-        self.live_feed(peer).is_some_and(Feed::is_congested)
-    }
-
-    fn would_overrun(&mut self, peer: StationRef, length: usize) -> bool {
-        self.live_feed(peer)
-            .is_some_and(|feed| feed.would_overrun(length))
-    }
-
-    fn slowest_position(&mut self, peer: StationRef) -> u64 {
-        self.live_feed(peer).map_or(0, Feed::sent)
     }
 }

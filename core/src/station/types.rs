@@ -16,8 +16,6 @@ use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
 /// How long a filter outlives its last subscription.
 pub(super) const LINGER: Duration = Duration::from_secs(120);
-/// The interval at which waiting publications are tried, because a wait can also end with time.
-pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The filter that a station claims in a realm that it keeps.
 pub(super) const WHOLE_REALM: &str = "**";
@@ -85,7 +83,7 @@ pub(super) fn sequence_key(publication: &Publication<'_>) -> SequenceKey {
     key
 }
 
-pub(super) fn new_run(entropy: &mut Entropy) -> RunId {
+pub(super) fn new_run_id(entropy: &mut Entropy) -> RunId {
     let mut run = [0; 8];
     run.copy_from_slice(&entropy.draw()[..8]);
     RunId::new(run)
@@ -118,15 +116,12 @@ impl Attached {
 
 /// What a log needs to know about the filters and the topics of a realm.
 pub(super) trait RealmIndex {
-    /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
-    fn subscribers(&self, realm: &RealmId, name: &str) -> Option<Vec<CursorId>>;
+    /// The recording of a filter that has a subscription.
+    fn recording(&self, key: &FilterKey) -> Option<Recording>;
     /// The ring of a topic.
     fn topic(&self, realm: &RealmId, name: &str) -> Option<TopicId>;
-    fn add_topic(&mut self, realm: &RealmId, name: &str, topic: TopicId);
     /// The last offset that was assigned in a realm's rings.
     fn offset(&self, realm: &RealmId) -> u64;
-    /// Assigns the offset of a new publication.
-    fn next_offset(&mut self, realm: &RealmId) -> u64;
 }
 
 /// The operations that the mesh needs on its links.
@@ -137,8 +132,6 @@ pub(super) trait PeerLinks {
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
     /// Announces that the link's feed has output.
     fn wake_feed(&mut self, link: LinkId);
-    /// Prompts the driver to read a paused link before its retry deadline.
-    fn retry_input(&mut self, link: LinkId);
 }
 
 /// A ring whose readers can slow publishers down.
@@ -148,37 +141,14 @@ pub(super) enum Queue {
     Feed(StationRef),
 }
 
-/// How far the live readers of each ring are behind. A replaying reader is not live.
-pub(super) trait SubscriberLag<K = Queue> {
+/// How far the live readers of each queue are behind. A replaying reader is not live.
+pub(super) trait SubscriberLag {
     /// Whether a reader is more than half a ring behind.
-    fn is_congested(&mut self, ring: K) -> bool;
-    /// Whether appending `length` bytes would evict an unsent publication of this ring.
-    fn would_overrun(&mut self, ring: K, length: usize) -> bool;
-    /// The position of the slowest reader in the ring.
-    fn slowest_position(&mut self, ring: K) -> u64;
-}
-
-impl<T: SubscriberLag<TopicId>, F: SubscriberLag<StationRef>> SubscriberLag for (&mut T, &mut F) {
-    fn is_congested(&mut self, ring: Queue) -> bool {
-        match ring {
-            Queue::Topic(topic) => self.0.is_congested(topic),
-            Queue::Feed(peer) => self.1.is_congested(peer),
-        }
-    }
-
-    fn would_overrun(&mut self, ring: Queue, length: usize) -> bool {
-        match ring {
-            Queue::Topic(topic) => self.0.would_overrun(topic, length),
-            Queue::Feed(peer) => self.1.would_overrun(peer, length),
-        }
-    }
-
-    fn slowest_position(&mut self, ring: Queue) -> u64 {
-        match ring {
-            Queue::Topic(topic) => self.0.slowest_position(topic),
-            Queue::Feed(peer) => self.1.slowest_position(peer),
-        }
-    }
+    fn is_congested(&mut self, queue: Queue) -> bool;
+    /// Whether appending `length` bytes would evict an unsent publication of this queue.
+    fn would_overrun(&mut self, queue: Queue, length: usize) -> bool;
+    /// The position of the slowest reader in the queue.
+    fn slowest_position(&mut self, queue: Queue) -> u64;
 }
 
 /// Why a request is refused, and the limit that it exceeded.

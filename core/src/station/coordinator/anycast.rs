@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
-use super::waiting::Wait;
 use crate::code::PublishRefusal;
-use crate::station::types::{CursorId, Origin, PeerLinks, RealmIndex};
+use crate::station::flow::Wait;
+use crate::station::types::{CursorId, Origin, PeerLinks};
 use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, StationRef, call};
@@ -20,42 +20,23 @@ impl Station {
             .filter(|_| publication.one && self.relay.carries(&publication.realm))
     }
 
-    /// Starts, continues or ends the wait of an anycast from a node.
-    pub(super) fn defer_anycast(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        input: &Submission<'_>,
-    ) -> Option<Wait> {
-        let obstacle = self.anycast_obstacle(link, input);
-        if !input.publication.one || obstacle == Some(Wait::Driver) {
-            return obstacle;
-        }
-        let waits = self.anycast_waits.defer(now.mono, link, obstacle.is_some());
-        obstacle.filter(|_| waits)
-    }
-
-    /// Finds out whether the relay is full, or all subscribers of an anycast lack room.
+    /// Finds out whether the relay is full, or all subscribers of a node's anycast lack room.
     ///
     /// A call never waits for a subscriber, so that one slow caller cannot delay the replies to
     /// others.
     pub(super) fn anycast_obstacle(&self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
         let publication = &input.publication;
         if self.relay_origin(input).is_some() {
-            return self.relay.is_full().then_some(Wait::Driver);
+            return self.relay.is_full().then_some(Wait::Relay);
         }
-        if !publication.one
+        if input.origin.is_none()
             || !self.config.waits_for_subscribers()
             || !self.links.has_batches(link)
             || call::is_call_topic(publication.topic)
         {
             return None;
         }
-        let mut local = self
-            .realms
-            .subscribers(&publication.realm, publication.topic)
-            .unwrap_or_default();
-        local.retain(|cursor| self.subscriptions.is_accepted(*cursor));
+        let local = self.accepted_subscribers(publication);
         let is_full = input.active_peers().next().is_none()
             && self
                 .choose_local(&local, publication)
@@ -63,18 +44,11 @@ impl Station {
         is_full.then_some(Wait::Worker)
     }
 
-    /// Retries the anycasts of nodes and peers, because a queue may have room again.
-    pub(super) fn retry_anycasts(&mut self) {
-        self.mesh.retry_anycasts(&mut self.links);
-        for link in self.anycast_waits.links().collect::<Vec<_>>() {
-            self.retry_publisher(link);
-        }
-    }
-
-    pub(super) fn anycast_timeout(&mut self, now: Now) {
-        if let Some(link) = self.anycast_waits.handle_timeout(now.mono) {
-            self.retry_publisher(link);
-        }
+    /// The matching subscriptions that have received `subscribed`.
+    pub(super) fn accepted_subscribers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
+        let mut cursors = self.realms.cursors(&publication.realm, publication.topic);
+        cursors.retain(|cursor| self.subscriptions.is_accepted(*cursor));
+        cursors
     }
 
     pub(super) fn route_anycast(
@@ -91,6 +65,14 @@ impl Station {
             self.counts.anycasts_unrouted += 1;
         }
         result
+    }
+
+    pub(super) fn queue_anycast(&mut self, input: &Submission<'_>, link: LinkId, id: u64) {
+        let (object, cursor) = (input.publication.bytes, self.links.cursor(link, id));
+        if let Some(cursor) = cursor.and_then(|cursor| self.subscriptions.get_mut(cursor)) {
+            cursor.credit.spend(1, object.len());
+            self.links.queue_anycast(link, id, input.via, object);
+        }
     }
 
     fn choose_local(
@@ -146,10 +128,10 @@ impl Station {
         link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))
     }
 
-    /// The matching subscriptions that have received `subscribed`.
+    /// The subscriptions that can take an anycast. One may receive its `subscribed` for that.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let (realm, topic) = (&input.publication.realm, input.publication.topic);
-        let mut cursors = self.realms.subscribers(realm, topic).unwrap_or_default();
+        let mut cursors = self.realms.cursors(realm, topic);
         if input.publication.batch.is_some() {
             cursors.retain(|cursor| !self.subscriptions.needs_single(*cursor));
         }
@@ -182,12 +164,7 @@ impl Station {
         let Some((cursor, key)) = worker else {
             return Ok(());
         };
-        if self.mesh.lacking(key).next().is_some()
-            && self
-                .mesh
-                .get_mut(sender)
-                .is_some_and(|peer| peer.defer_anycast(now.mono))
-        {
+        if self.mesh.lacking(key).next().is_some() && self.wait_for_worker(now, sender) {
             return Err(PublishRefusal::QueueFull.into());
         }
         self.answer_pending(now, cursor);

@@ -3,11 +3,12 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
-use crate::station::types::{Origin, RealmIndex};
+use crate::station::types::Origin;
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 
@@ -51,8 +52,7 @@ impl Station {
                 self.logs.external(&realm)?.handle_transferring(now.mono)
             }
             Event::Next { realm, entry } => {
-                let matching =
-                    |topic: &str| self.realms.subscribers(&realm, topic).unwrap_or_default();
+                let matching = |topic: &str| self.realms.cursors(&realm, topic);
                 let log = self.logs.external(&realm)?;
                 return Some(log.handle_next(
                     now.mono,
@@ -88,7 +88,7 @@ impl Station {
             && let Ok(publication) = Publication::parse(object, self.config.signer.0.profile())
         {
             let sender = self.links.peer(link).unwrap_or(publication.publisher);
-            self.add_dead_letter(now, &self.direct(sender, publication));
+            self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
         }
         match result {
             Some(Ok(routed)) => self.answer_if_live(link, id, routed.into()),
@@ -112,21 +112,14 @@ impl Station {
         if !publication.one || publication.batch.is_some() && !self.config.batch_signatures {
             return Err(self.count_fault(ObjectFault::Malformed));
         }
-        let cursors = self
-            .realms
-            .subscribers(&publication.realm, publication.topic);
-        if cursors
-            .iter()
-            .flatten()
-            .all(|cursor| !self.subscriptions.is_accepted(*cursor))
-        {
+        if self.accepted_subscribers(&publication).is_empty() {
             return Ok(false);
         }
         let input = Submission {
             via: Via::Mesh,
-            ..self.direct(publication.publisher, publication)
+            ..self.submission(publication.publisher, Via::Direct, publication)
         };
         let admitted = self.admit(now, &input).map_err(|refused| refused.reason)?;
-        Ok(admitted.subscribers != Some(0))
+        Ok(!matches!(admitted, Admitted::Stored(0, _)))
     }
 }

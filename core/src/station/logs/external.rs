@@ -1,6 +1,6 @@
 //! The log of one realm that the driver stores: whether it is continuous, and whether it responds.
 //!
-//! Cursors read it through a bounded cache, so a slow subscriber never holds up a publisher.
+//! Cursors read it through a bounded cache, so a slow subscriber never slows down a publisher.
 
 mod appends;
 mod cache;
@@ -23,7 +23,7 @@ use self::reader::{Stop, View};
 use self::readers::Readers;
 use self::search::Answered;
 use super::effect::Effect;
-use super::interface::{Log, NewEntry, Slot, Written};
+use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
@@ -32,11 +32,9 @@ use crate::code::PublishRefusal;
 use crate::rng::Entropy;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{
-    Attached, CursorId, Origin, RealmIndex, Recording, Rejection, TopicId, new_run,
-};
+use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{NUMBER_LIMIT, Position, Publication};
+use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
 /// cluster enough time to elect a leader.
@@ -92,21 +90,23 @@ pub(in crate::station) struct ExternalLog {
 }
 
 impl ExternalLog {
-    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes.
+    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes. `history` is
+    /// how long the log keeps its entries, if subscribers may read them.
     pub(super) fn new(
         now: Instant,
         realm: RealmId,
+        history: Option<Duration>,
         max_entry: usize,
         budget: usize,
         entropy: &mut Entropy,
     ) -> Self {
         Self {
             realm,
-            appends: Appends::new(new_run(entropy), max_entry),
+            appends: Appends::new(new_run_id(entropy), max_entry),
             cache: Cache::new(budget),
             recent: Recent::default(),
-            readers: Readers::new(new_run(entropy)),
-            last_values: None,
+            readers: Readers::new(new_run_id(entropy)),
+            last_values: history.map(|age| LastValues::new(age, budget)),
             follower: Follower::NotStarted,
             read: Read::Idle,
             filled_last: false,
@@ -119,11 +119,6 @@ impl ExternalLog {
             outages: 0,
             resets: 0,
         }
-    }
-
-    /// Serves the history of a log that keeps its entries for `age`.
-    pub(super) fn keep(&mut self, age: Duration) {
-        self.last_values = Some(LastValues::new(age, self.budget));
     }
 
     pub(super) fn is_writable(&self) -> bool {
@@ -223,7 +218,7 @@ impl ExternalLog {
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
         self.announce(&parsed, origins, subscribers, &mut effects);
-        // The head may hold what a node published right after its `subscribe`.
+        // The head may contain what a node published right after its `subscribe`.
         let live = Place::new(&parsed, 0);
         self.cache.push(parsed);
         if let Some(values) = &mut self.last_values {
@@ -266,7 +261,7 @@ impl ExternalLog {
         if follower != Follower::Running || entry.sequence != head.sequence + 1 {
             // A position from before a rollback may still match, but its successors are lost.
             let floor = (entry.sequence <= head.sequence).then_some(entry.sequence + 1);
-            self.readers.restart(new_run(entropy), floor);
+            self.readers.restart(new_run_id(entropy), floor);
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
             self.recent = Recent::default();
@@ -307,10 +302,10 @@ impl ExternalLog {
         }
         let mut place = Place::new(entry, 0);
         let mut origins = origins.iter();
-        for run in entry.items.chunk_by(|a, b| a.topic == b.topic) {
-            let cursors = subscribers(&run[0].topic);
-            let until = place.offset() + run.len() as u64;
-            let count = run.iter().filter(|item| !item.is_copy).count() as u64;
+        for chunk in entry.items.chunk_by(|a, b| a.topic == b.topic) {
+            let cursors = subscribers(&chunk[0].topic);
+            let until = place.offset() + chunk.len() as u64;
+            let count = chunk.iter().filter(|item| !item.is_copy).count() as u64;
             for cursor in &cursors {
                 self.readers.wake(*cursor, effects, |reader| {
                     reader.add_unread(place, until, count)
@@ -318,12 +313,12 @@ impl ExternalLog {
             }
             // Other stations may have subscribers.
             let subscribers = cursors.len().max(1) as u64;
-            let waiting = origins.by_ref().take(run.len()).flatten();
+            let waiting = origins.by_ref().take(chunk.len()).flatten();
             effects.extend(waiting.map(|&origin| Effect::Stored {
                 origin,
                 subscribers,
             }));
-            place.index += run.len();
+            place.index += chunk.len();
         }
     }
 
@@ -400,7 +395,7 @@ impl ExternalLog {
     }
 }
 
-impl Log for ExternalLog {
+impl DurableLog for ExternalLog {
     fn is_available(&self) -> bool {
         self.is_available
     }
@@ -426,52 +421,27 @@ impl Log for ExternalLog {
         self.is_available && self.appends.bytes() > self.budget
     }
 
-    fn is_shared(&self) -> bool {
-        true
+    /// The entry counts as stored when the station reads it back.
+    fn append(&mut self, now: Now, publication: &Publication<'_>, _: Via, origin: Option<Origin>) {
+        self.timed_appends(now.mono).push(origin, publication.bytes);
     }
+}
 
-    fn locate(&self, _: &NewEntry<'_>, _: &dyn RealmIndex) -> Option<Slot> {
-        Some(Slot::default())
-    }
-
-    /// The cursors wake, and the publisher gets its answer, when the entry is read back.
-    fn append(
-        &mut self,
-        now: Now,
-        entry: &NewEntry<'_>,
-        _: &Slot,
-        _: &mut dyn RealmIndex,
-        _: &mut dyn FnMut(CursorId),
-    ) -> Option<TopicId> {
-        self.timed_appends(now.mono)
-            .push(entry.origin, entry.publication.bytes);
-        None
-    }
-
+impl Log for ExternalLog {
     fn attach(
         &mut self,
         now: Now,
         id: CursorId,
         cursor: &Cursor,
-        _: &Recording,
         resume: Option<Position>,
+        _: &dyn RealmIndex,
     ) -> Option<Attached> {
         let sync = self.timed_appends(now.mono).begin();
         self.readers.insert(id, cursor, resume, sync);
         None
     }
 
-    /// No cursor of this log slows a publisher down.
-    fn hold(&mut self, _: CursorId) {}
-
-    fn start(
-        &mut self,
-        _: Now,
-        _: CursorId,
-        _: &mut Cursor,
-        _: &mut Attached,
-        _: &dyn RealmIndex,
-    ) -> bool {
+    fn start(&mut self, _: CursorId, _: &mut Cursor, _: &Attached) -> bool {
         true
     }
 
@@ -492,13 +462,12 @@ impl Log for ExternalLog {
         Written {
             has_more: stop == Some(Stop::OutputFull),
             is_caught_up: stop == Some(Stop::CaughtUp),
-            ring: None,
+            queue: None,
         }
     }
 
-    fn detach(&mut self, id: CursorId) -> Vec<TopicId> {
+    fn detach(&mut self, id: CursorId) {
         self.readers.remove(id);
-        Vec::new()
     }
 
     fn describe(&self, _: &RealmId, _: &dyn RealmIndex, topics: &mut [TopicInfo]) {

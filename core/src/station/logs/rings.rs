@@ -2,34 +2,36 @@
 //!
 //! This file opens, fills and evicts the rings. `cursors` reads them.
 
-mod batch;
 mod buffers;
 mod cursors;
+mod frames;
 mod reader;
 mod topic_log;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use self::batch::BatchCache;
 use self::buffers::EntryBuffers;
+use self::frames::FrameCache;
 use self::reader::Reader;
 use self::topic_log::{Evictions, LogEntry, TopicLog};
-use super::interface::NewEntry;
 use crate::NodeId;
 use crate::code::SkipReason;
 use crate::collections::arena::{Arena, ArenaMap};
 use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::station::shares::Shares;
-use crate::station::types::{CursorId, RingWarning, SubscriberLag, TopicId};
+use crate::station::types::{CursorId, RingWarning, TopicId};
 use crate::time::{Instant, Now, WallMs};
-use crate::wire::Publication;
+use crate::wire::{Publication, Via};
 
 /// The number of ring warnings that the status lists.
 const MAX_WARNINGS: usize = 16;
 /// The most logs examined to find one that can give way to a new topic.
 const EVICTION_SCAN: usize = 256;
+
+/// The bytes above the budget, and then the size of the largest log and that log.
+type Excess = (usize, Option<(usize, TopicId)>);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct RingCounts {
@@ -54,7 +56,7 @@ pub(in crate::station) struct Rings {
     filled: usize,
     bytes: usize,
     readers: ArenaMap<CursorId, Reader>,
-    batches: BatchCache,
+    frames: FrameCache,
     warnings: VecDeque<RingWarning>,
     counts: RingCounts,
     buffers: EntryBuffers,
@@ -73,7 +75,12 @@ impl Rings {
     }
 
     /// Opens an empty log for the topic of `first`, and attaches `subscribers` to it.
-    fn open(&mut self, now: Now, first: &Publication<'_>, subscribers: &[CursorId]) -> TopicId {
+    pub(in crate::station) fn open(
+        &mut self,
+        now: Now,
+        first: &Publication<'_>,
+        subscribers: &[CursorId],
+    ) -> TopicId {
         let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
         let topic = self.logs.insert(TopicLog::new(now.mono, first, ring));
         self.shares.insert(first.publisher, (now.mono, topic));
@@ -141,23 +148,16 @@ impl Rings {
     }
 
     /// Appends a publication, and calls `wake` for each cursor that had read the whole ring.
-    fn push(
+    pub(in crate::station) fn append(
         &mut self,
         now: Now,
         topic: TopicId,
         offset: u64,
-        new: &NewEntry<'_>,
-        wake: &mut dyn FnMut(CursorId),
+        (publication, via): (&Publication<'_>, Via),
+        mut wake: impl FnMut(CursorId),
     ) {
         let horizon = self.horizon.unwrap_or(now);
-        let entry = LogEntry::new(
-            new.publication,
-            new.via,
-            offset,
-            now,
-            horizon,
-            &mut self.buffers,
-        );
+        let entry = LogEntry::new(publication, via, offset, now, horizon, &mut self.buffers);
         let appended = self.update(topic, |log, evictions| log.append(entry, evictions));
         let (Some((position, evicted)), Some(log)) = (appended, self.logs.get_mut(topic)) else {
             return;
@@ -193,7 +193,7 @@ impl Rings {
         for topic in self.logs.handles() {
             self.update(topic, |log, evictions| log.expire(wall, evictions));
         }
-        self.batches.expire(wall);
+        self.frames.expire(wall);
     }
 
     /// The lowest offset after which no publication of `topics` is lost to a cursor. With
@@ -241,25 +241,55 @@ impl Rings {
         by_size.last().copied()
     }
 
-    /// The bytes by which appending `length` would exceed the budget, and then the largest log.
+    pub(in crate::station) fn is_congested(&mut self, topic: TopicId) -> bool {
+        let half = self.ring_items as u64 / 2;
+        self.logs
+            .get_mut(topic)
+            .is_some_and(|log| log.lag_exceeds(half))
+    }
+
+    pub(in crate::station) fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
+        let excess = self.excess(length);
+        self.overruns(topic, length, excess)
+    }
+
+    pub(in crate::station) fn slowest_position(&mut self, topic: TopicId) -> u64 {
+        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
+    }
+
+    /// What appending `length` bytes would exceed the budget by.
     #[inline]
-    fn excess(&mut self, length: usize) -> (usize, Option<(usize, TopicId)>) {
+    fn excess(&mut self, length: usize) -> Excess {
         let excess = (self.bytes + length).saturating_sub(self.max_bytes);
         (excess, (excess > 0).then(|| self.largest()).flatten())
     }
 
-    /// The ring in which appending `length` bytes to `topic` would overrun an active subscriber of
-    /// that topic.
-    pub(in crate::station) fn overruns_active(
+    /// Whether appending `length` bytes to a log would evict an entry that it has not sent.
+    #[inline]
+    fn overruns(&mut self, topic: TopicId, length: usize, (excess, largest): Excess) -> bool {
+        let Some(log) = self.logs.get_mut(topic) else {
+            return false;
+        };
+        // The byte budget evicts from the largest log only.
+        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
+        let excess = if is_largest { excess } else { 0 };
+        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+    }
+
+    /// The ring in which appending `length` bytes to `topic` would overrun a paced subscriber of
+    /// that topic. `is_reading` judges a subscriber by the time of its last sign of reading.
+    pub(in crate::station) fn overruns_paced(
         &mut self,
-        now: Instant,
         topic: TopicId,
         length: usize,
+        is_reading: impl Fn(Instant) -> bool,
     ) -> Option<TopicId> {
-        // The byte budget evicts from the largest ring, which the same subscriber may read.
         let (excess, largest) = self.excess(length);
+        let own = self
+            .overruns(topic, length, (excess, largest))
+            .then_some(topic);
+        // The byte budget evicts from the largest ring, which the same subscriber may read.
         let largest = largest.map(|(_, id)| id);
-        let own = self.would_overrun(topic, length).then_some(topic);
         own.into_iter().chain(largest).find(|ring| {
             let mut losers = self
                 .logs
@@ -268,7 +298,9 @@ impl Rings {
                 .flat_map(|log| log.overrun_readers(excess));
             losers.any(|id| {
                 let reader = self.readers.get(id);
-                reader.is_some_and(|reader| reader.is_active(now) && reader.reads(topic))
+                reader.is_some_and(|reader| {
+                    reader.read_at.is_some_and(&is_reading) && reader.reads(topic)
+                })
             })
         })
     }
@@ -278,6 +310,12 @@ impl Rings {
         if let Some(reader) = self.readers.get_mut(id) {
             reader.mark_active(now);
         }
+    }
+
+    /// The number of cursors that read a ring.
+    #[inline]
+    pub(in crate::station) fn readers(&self, topic: TopicId) -> usize {
+        self.logs.get(topic).map_or(0, |log| log.readers.len())
     }
 
     /// Whether a reader that needs single signatures is owed the next entry of a topic.
@@ -323,31 +361,7 @@ impl Rings {
         self.readers.values().map(Reader::memory).sum::<usize>() + self.readers.memory()
     }
 
-    pub(in crate::station) fn batch_memory(&self) -> usize {
-        self.batches.memory()
-    }
-}
-
-impl SubscriberLag<TopicId> for Rings {
-    fn is_congested(&mut self, topic: TopicId) -> bool {
-        let half = self.ring_items as u64 / 2;
-        self.logs
-            .get_mut(topic)
-            .is_some_and(|log| log.lag_exceeds(half))
-    }
-
-    fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
-        let (excess, largest) = self.excess(length);
-        let Some(log) = self.logs.get_mut(topic) else {
-            return false;
-        };
-        // The byte budget evicts from the largest log only.
-        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
-        let excess = if is_largest { excess } else { 0 };
-        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
-    }
-
-    fn slowest_position(&mut self, topic: TopicId) -> u64 {
-        self.logs.get_mut(topic).map_or(0, TopicLog::find_slowest)
+    pub(in crate::station) fn frame_memory(&self) -> usize {
+        self.frames.memory()
     }
 }

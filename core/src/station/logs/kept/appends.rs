@@ -10,17 +10,17 @@ use bytes::Bytes;
 
 use super::format;
 use super::tail::weight;
-use crate::station::logs::interface::NewEntry;
 use crate::station::types::Origin;
 use crate::store::{Entry, Rank};
+use crate::wire::{Publication, Via};
 use crate::{NodeId, WallMs};
 
 /// The entries of one commit.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
+pub(super) struct Staged {
     /// Each entry with its rank, and with the `publish` to answer.
     pub(super) entries: Vec<(Entry, Option<Rank>, Option<Origin>)>,
-    /// The copies that arrived while their originals may have been in this batch.
+    /// The copies that arrived while their originals may have been in this commit.
     pub(super) copies: Vec<Origin>,
     /// The earliest horizon of the entries.
     pub(super) horizon: Option<WallMs>,
@@ -29,10 +29,8 @@ pub(super) struct Batch {
 
 #[derive(Debug)]
 pub(super) struct Appends {
-    open: Batch,
-    in_flight: Batch,
-    /// The holes that are not entries yet, at most one per peer.
-    holes: BTreeMap<NodeId, WallMs>,
+    open: Staged,
+    in_flight: Staged,
     /// The number and the stored time of the newest entry.
     last: (u64, WallMs),
 }
@@ -40,9 +38,8 @@ pub(super) struct Appends {
 impl Appends {
     pub(super) fn new(last: u64, last_at: WallMs) -> Self {
         Self {
-            open: Batch::default(),
-            in_flight: Batch::default(),
-            holes: BTreeMap::new(),
+            open: Staged::default(),
+            in_flight: Staged::default(),
             last: (last, last_at),
         }
     }
@@ -63,27 +60,33 @@ impl Appends {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.open.entries.is_empty() || !self.holes.is_empty()
+        !self.open.entries.is_empty()
     }
 
-    /// The earliest time from which something is known that readers cannot read yet.
+    /// The earliest horizon of the entries that readers cannot read yet.
     pub(super) fn horizon(&self) -> Option<WallMs> {
-        let batches = self.open.horizon.into_iter().chain(self.in_flight.horizon);
-        batches.chain(self.holes.values().copied()).min()
+        self.open
+            .horizon
+            .into_iter()
+            .chain(self.in_flight.horizon)
+            .min()
     }
 
-    pub(super) fn push(&mut self, wall: WallMs, horizon: WallMs, new: &NewEntry<'_>) {
-        let publication = new.publication;
+    pub(super) fn push(
+        &mut self,
+        wall: WallMs,
+        horizon: WallMs,
+        (publication, via): (&Publication<'_>, Via),
+        origin: Option<Origin>,
+    ) {
         let topic = match self.open.entries.last() {
             Some((last, ..)) if *last.topic == *publication.topic => Arc::clone(&last.topic),
             _ => publication.topic.into(),
         };
         let rank = Rank::of(publication);
-        // The holes follow the publications of their batch.
-        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
-        let bytes = format::publication(horizon, publication, new.via);
+        let bytes = format::publication(horizon, publication, via);
         let entry = self.number(wall, horizon, topic, bytes);
-        self.open.entries.push((entry, rank, new.origin));
+        self.open.entries.push((entry, rank, origin));
     }
 
     fn number(&mut self, wall: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {
@@ -99,22 +102,21 @@ impl Appends {
         entry
     }
 
-    pub(super) fn add_hole(&mut self, peer: NodeId, from: WallMs) {
-        let earliest = self.holes.entry(peer).or_insert(from);
-        *earliest = from.min(*earliest);
-    }
-
     /// Lets a copy wait for the entries that are not committed. Returns `false` if there are none.
     pub(super) fn push_copy(&mut self, origin: Origin) -> bool {
-        let mut batches = [&mut self.open, &mut self.in_flight].into_iter();
-        let latest = batches.find(|batch| !batch.entries.is_empty());
-        latest.map(|batch| batch.copies.push(origin)).is_some()
+        let mut both = [&mut self.open, &mut self.in_flight].into_iter();
+        let latest = both.find(|staged| !staged.entries.is_empty());
+        latest.map(|staged| staged.copies.push(origin)).is_some()
     }
 
-    /// Starts a commit, and returns its entries.
-    pub(super) fn close(&mut self, wall: WallMs, horizon: WallMs) -> Vec<(Entry, Option<Rank>)> {
-        let horizon = self.holes.values().copied().fold(horizon, WallMs::min);
-        for (peer, from) in core::mem::take(&mut self.holes) {
+    /// Starts a commit, and returns its entries. The `holes` follow the publications.
+    pub(super) fn close(
+        &mut self,
+        wall: WallMs,
+        horizon: WallMs,
+        holes: BTreeMap<NodeId, WallMs>,
+    ) -> Vec<(Entry, Option<Rank>)> {
+        for (peer, from) in holes {
             let entry = self.number(wall, horizon, "".into(), format::hole(horizon, peer, from));
             self.open.entries.push((entry, None, None));
         }
@@ -126,12 +128,12 @@ impl Appends {
     }
 
     /// Ends a commit that has succeeded.
-    pub(super) fn finish(&mut self) -> Batch {
+    pub(super) fn finish(&mut self) -> Staged {
         core::mem::take(&mut self.in_flight)
     }
 
     /// Gives up all entries after a failed commit. `last` is the newest entry in the store.
-    pub(super) fn abandon(&mut self, last: u64) -> [Batch; 2] {
+    pub(super) fn abandon(&mut self, last: u64) -> [Staged; 2] {
         self.last.0 = last;
         [&mut self.in_flight, &mut self.open].map(core::mem::take)
     }

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::format::{Content, Kind, StoredPublication};
 use super::pages::{Fetched, Pages};
-use super::runs::Runs;
+use super::run_ids::RunIds;
 use super::tail::Tail;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
@@ -14,14 +14,14 @@ use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
 use crate::time::Duration;
-use crate::wire::{Freshness, Position, Via};
+use crate::wire::{Freshness, History, Position, Via};
 use crate::{RunId, WallMs, topic};
 
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
     pub(super) extent: &'a Extent,
-    pub(super) runs: &'a Runs,
+    pub(super) run_ids: &'a RunIds,
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
     pub(super) horizon: Option<WallMs>,
@@ -40,6 +40,7 @@ pub(super) struct Beginning {
     pub(super) loss: Option<OpenLoss>,
     /// Whether the subscription begins at the end of the log.
     pub(super) is_live: bool,
+    pub(super) history: Option<History>,
 }
 
 #[derive(Debug)]
@@ -55,7 +56,7 @@ pub(super) struct Reader {
     pages: Pages,
     /// No unsent entry is older than this.
     since: WallMs,
-    /// The run in the subscriber's position.
+    /// The run id in the subscriber's position.
     run: RunId,
     milestones: Milestones,
     losses: Losses,
@@ -66,19 +67,20 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(wants: &Wants, beginning: &Beginning, last: u64) -> Self {
+    pub(super) fn new(filter: Option<Arc<str>>, beginning: &Beginning, last: u64) -> Self {
         let start = beginning.position.offset;
+        let last_values = beginning.history == Some(History::Last);
         Self {
-            filter: wants.filter.clone(),
-            after: if wants.last_values { 0 } else { start },
+            filter,
+            after: if last_values { 0 } else { start },
             last_wanted: last,
-            last_values: wants.last_values.then_some(start),
+            last_values: last_values.then_some(start),
             pages: Pages::default(),
             since: beginning.since,
             run: beginning.position.run,
             milestones: Milestones {
                 counted: beginning.counted,
-                replay_end: wants.history.then_some(last),
+                replay_end: beginning.history.map(|_| last),
                 unconfirmed: 0,
             },
             losses: Losses(beginning.loss),
@@ -189,7 +191,7 @@ impl Reader {
         Written {
             has_more,
             is_caught_up,
-            ring: None,
+            queue: None,
         }
     }
 
@@ -328,7 +330,7 @@ impl Reader {
                 entry.number
             };
             if offset > 0 {
-                self.write_checkpoint(to, log.runs.of(offset), offset - 1, out);
+                self.write_checkpoint(to, log.run_ids.of(offset), offset - 1, out);
             }
             self.milestones.unconfirmed += if is_history {
                 publication.object.len()
@@ -373,7 +375,7 @@ impl Reader {
             true => Duration::ZERO,
             false => elapsed(now, self.since).max(Duration::from_millis(1)),
         };
-        self.write_checkpoint(to, log.runs.of(offset), offset, out);
+        self.write_checkpoint(to, log.run_ids.of(offset), offset, out);
         out.progress(to, offset, behind);
     }
 
@@ -383,15 +385,6 @@ impl Reader {
             out.checkpoint(to, Position { run, offset });
         }
     }
-}
-
-/// What a subscription asks of the log.
-#[derive(Clone, Debug)]
-pub(super) struct Wants {
-    /// `None` for a peer.
-    pub(super) filter: Option<Arc<str>>,
-    pub(super) history: bool,
-    pub(super) last_values: bool,
 }
 
 /// The loss of the entries that the retention has removed, up to the stored time `until`.

@@ -1,6 +1,8 @@
 //! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
 
-use super::reader::{Beginning, View, Wants, removed};
+use alloc::sync::Arc;
+
+use super::reader::{Beginning, View, removed};
 use crate::WallMs;
 use crate::station::cursor::{Cursor, Pacing};
 use crate::station::types::Attached;
@@ -10,11 +12,12 @@ use crate::wire::{History, Position, ResumeOutcome};
 /// A subscription that has no answer yet.
 #[derive(Clone, Debug)]
 pub(super) struct Start {
-    pub(super) wants: Wants,
+    /// `None` for a peer.
+    pub(super) filter: Option<Arc<str>>,
     resume: Option<Position>,
     pacing: Option<Pacing>,
-    /// Whether the link understands the runs of earlier starts.
-    knows_runs: bool,
+    /// Whether the link understands the run ids of earlier starts.
+    knows_run_ids: bool,
 }
 
 /// What a request amounts to in the log as it is.
@@ -28,16 +31,11 @@ enum Plan {
 
 impl Start {
     pub(super) fn new(cursor: &Cursor, resume: Option<Position>) -> Self {
-        let history = cursor.pacing.and_then(|pacing| pacing.history);
         Self {
-            wants: Wants {
-                filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
-                history: history.is_some(),
-                last_values: history == Some(History::Last),
-            },
+            filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
             resume,
             pacing: cursor.pacing,
-            knows_runs: cursor.support.history,
+            knows_run_ids: cursor.support.history,
         }
     }
 
@@ -49,8 +47,8 @@ impl Start {
                 .filter(|pacing| pacing.history == Some(History::Since));
             return since.map_or(Plan::Live, |pacing| Plan::Replay(removed, pacing.since));
         };
-        let is_usable = self.knows_runs || resume.run == log.runs.current();
-        let shared = log.runs.shared_until(resume, last).filter(|_| is_usable);
+        let is_usable = self.knows_run_ids || resume.run == log.run_ids.current();
+        let shared = log.run_ids.shared_until(resume, last).filter(|_| is_usable);
         match (shared, self.pacing) {
             (Some(shared), _) if shared == resume.offset && shared >= removed => {
                 Plan::Resume(resume)
@@ -65,11 +63,7 @@ impl Start {
     pub(super) fn locate(&self, log: View<'_>) -> Option<Locate> {
         let (after, since, filter) = match self.plan(log) {
             Plan::Live => return None,
-            Plan::Resume(resume) => (
-                resume.offset,
-                WallMs::new(0),
-                Some(self.wants.filter.clone()?),
-            ),
+            Plan::Resume(resume) => (resume.offset, WallMs::new(0), Some(self.filter.clone()?)),
             Plan::Replay(after, since) => (after, since, None),
         };
         let is_needed = filter.is_some() || since > WallMs::new(0);
@@ -89,10 +83,10 @@ impl Start {
     ) -> (Attached, Beginning) {
         let (extent, plan) = (log.extent, self.plan(log));
         let at = |offset| Position {
-            run: if self.knows_runs {
-                log.runs.of(offset)
+            run: if self.knows_run_ids {
+                log.run_ids.of(offset)
             } else {
-                log.runs.current()
+                log.run_ids.current()
             },
             offset,
         };
@@ -102,6 +96,7 @@ impl Start {
             counted: None,
             loss: None,
             is_live: false,
+            history: self.pacing.and_then(|pacing| pacing.history),
         };
         let mut attached = Attached {
             position: beginning.position,
@@ -115,7 +110,9 @@ impl Start {
         match plan {
             Plan::Live => {
                 // A peer's backlog can still replace a last value.
-                let horizon = log.horizon.filter(|_| self.wants.last_values);
+                let horizon = log
+                    .horizon
+                    .filter(|_| beginning.history == Some(History::Last));
                 beginning.since = horizon.map_or(now, |horizon| horizon.min(now));
                 beginning.is_live = true;
             }

@@ -1,0 +1,164 @@
+//! Connects the mesh's exchange of kept logs to the logs, the subscriptions and the admission.
+
+use super::Station;
+use super::submission::Submission;
+use crate::action::Intake;
+use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
+use crate::error::LinkError;
+use crate::station::logs::FrameResult;
+use crate::station::mesh::log_request_id;
+use crate::time::Now;
+use crate::wire::{self, Frame, Proof, SubscribePaced, Via, capability};
+use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
+
+impl Station {
+    /// Asks a peer for its log of a kept realm, or falls back to its feed.
+    pub(super) fn request_log(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        link: LinkId,
+        realm: RealmId,
+    ) -> Option<()> {
+        let has_history = self.has_history(link);
+        let (peer, log) = (self.mesh.get_mut(station)?, self.logs.kept(&realm)?);
+        if has_history {
+            let sources = log.is_writable().then_some(&mut log.sources)?;
+            let place = |id| sources.request(peer.id, (link, id));
+            self.links
+                .answer(link, &peer.exchange.request(realm, place)?);
+        } else if log.sources.fall_back(peer.id) {
+            self.report_fallback(now, station);
+        }
+        Some(())
+    }
+
+    fn has_history(&self, link: LinkId) -> bool {
+        self.links.has_credit(link) && self.links.connections.supports(link, capability::HISTORY)
+    }
+
+    fn report_fallback(&mut self, now: Now, station: StationRef) {
+        let reason = SubscribeRefusal::NotKept.text();
+        self.report_peer(now, station, DiagnosticCode::RegistrationRefused, reason);
+    }
+
+    /// Handles a peer's frame if it concerns the log of a kept realm, and not the feed.
+    pub(super) fn handle_log_frame(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        frame: &Frame<'_>,
+        proof: Option<&Proof>,
+    ) -> Option<Result<Intake, LinkError>> {
+        if self.logs.kept.is_empty() || !self.has_history(link) {
+            return None;
+        }
+        match *frame {
+            Frame::SubscribePaced(ref request) => self.serve_log(now, link, station, request),
+            Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, id),
+            _ => {
+                let id = log_request_id(frame)?;
+                return Some(self.read_log(now, (link, id), station, frame, proof));
+            }
+        }
+        Some(Ok(Intake::Open))
+    }
+
+    /// Lets a peer read the log of a kept realm. It claims nothing, so it attracts no anycast.
+    fn serve_log(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        station: StationRef,
+        paced: &SubscribePaced<'_>,
+    ) {
+        let (request, support) = (&paced.subscribe, self.support(link));
+        let checked = match self.logs.kept(&request.realm).is_some() {
+            _ if self.draining => Err(SubscribeRefusal::Draining.into()),
+            true if support.needs_single => Err(SubscribeRefusal::NotAllowed.into()),
+            true => self.links.check_subscribe(link, false),
+            false => Err(SubscribeRefusal::NotKept.into()),
+        };
+        if let Err(rejection) = checked {
+            if rejection.reason == SubscribeRefusal::NotKept {
+                self.report_fallback(now, station);
+            }
+            return self.links.refuse(link, request.id, rejection);
+        }
+        let Some(peer) = self.mesh.get_mut(station) else {
+            return;
+        };
+        peer.exchange.served.insert(request.realm);
+        let id =
+            self.subscriptions
+                .insert(now.mono, link, peer.id, (request, Some(paced)), support);
+        self.links.subscribe(link, request.id, id, false);
+        self.attach(now, id, request.resume);
+    }
+
+    /// Handles a frame of a log that this station has requested from a peer.
+    fn read_log(
+        &mut self,
+        now: Now,
+        (link, id): (LinkId, u64),
+        station: StationRef,
+        frame: &Frame<'_>,
+        proof: Option<&Proof>,
+    ) -> Result<Intake, LinkError> {
+        let peer = self.mesh.get(station).ok_or(LinkError::UnexpectedFrame)?;
+        let connection = self.links.connections.get(link);
+        let connection = connection.filter(|_| peer.exchange.has_sent(id));
+        let sent_after = now.earliest_wall(connection.ok_or(LinkError::UnknownId)?.sent_after());
+        let peer = peer.id;
+        let mut logs = self.logs.kept.iter_mut();
+        // A request that has ended may still have frames in transit. A draining station reads
+        // what it ignores here after its restart.
+        let found = logs.find(|log| log.sources.has_request(peer, (link, id)));
+        let Some(log) = found.filter(|_| !self.draining) else {
+            return Ok(Intake::Open);
+        };
+        let realm = log.realm();
+        let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
+        match (result, frame) {
+            (FrameResult::Event(floor), Frame::Event(event)) => {
+                let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
+                let Some(refusal) = admitted else {
+                    return Ok(Intake::Later);
+                };
+                if let Err(reason) = refusal {
+                    self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
+                }
+                self.counts.peer_events_received += 1;
+                if let Some(log) = self.logs.kept(&realm) {
+                    log.sources
+                        .finish_event(peer, event.offset, refusal.is_err());
+                }
+            }
+            (FrameResult::FellBack, _) => self.report_fallback(now, station),
+            _ => {}
+        }
+        Ok(Intake::Open)
+    }
+
+    /// Admits or refuses an entry of a peer's log. `None` if it must wait for a commit.
+    fn admit_entry(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        (peer, realm): (NodeId, RealmId),
+        floor: WallMs,
+        event: &wire::Event<'_>,
+        proof: Option<&Proof>,
+    ) -> Option<Result<(), PublishRefusal>> {
+        let publication = match self.parse(link, event.publication, proof) {
+            Ok(publication) if publication.realm == realm && !publication.one => publication,
+            _ => return Some(Err(PublishRefusal::Malformed)),
+        };
+        let input = Submission {
+            floor: Some(floor),
+            ..self.submission(peer, Via::Mesh, publication)
+        };
+        self.admit_from_peer(now, link, &input)
+    }
+}
