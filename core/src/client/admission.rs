@@ -3,78 +3,35 @@
 //! A list of nodes is checked directly. Membership of a realm or an organisation is looked up,
 //! and the verdict is cached. Only a verified publication can start a lookup.
 //!
-//! `deferred` stores the facts that wait. `holds` lets them outlast a lookup, for a reader that
-//! withholds credit.
+//! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
+//! them outlast a lookup, for a reader that withholds credit.
 
 mod deferred;
 mod holds;
+mod policies;
+mod rejection;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-
-use sha2::{Digest, Sha256};
 
 use self::deferred::{DeferredFacts, Wait};
 pub(super) use self::deferred::{Fate, Waiter, Waiting};
 use self::holds::{HoldKey, Holds, Standing};
+use self::policies::{Policies, SourceId, VerdictKey};
+pub(super) use self::rejection::Rejection;
+use self::rejection::{RejectionCounts, lookup_of};
 use super::status::SourceStatus;
 use super::types::{Fact, Load};
-use crate::action::{Source, SourceQuestion};
+use crate::action::SourceQuestion;
 use crate::code::{DropReason, SourceRefusal};
-use crate::collections::TableKey;
 use crate::id::Asked;
 use crate::inbound::verdicts::{
-    Decision, LinkShare, LookupId, LookupRateLimit, LookupResult, SourceAnswer, VerdictCache,
-    VerdictSlot,
+    Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
 use crate::limits::{ClientLimits, MemoryReport};
 use crate::patience::{Delay, Patience, RETRY_AFTER};
-use crate::request::{Sources, Subscribe};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::{AskId, LinkId, NodeId, RealmId, SubscriptionId};
-
-/// Half of the hash of a realm and a source. Only local subscriptions determine its input.
-type SourceId = u128;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct VerdictKey {
-    publisher: NodeId,
-    source: SourceId,
-}
-
-impl TableKey for VerdictKey {
-    fn prefix(&self) -> [u64; 2] {
-        let [low, high] = self.publisher.prefix();
-        [low, high ^ self.source as u64]
-    }
-}
-
-/// Why a subscription does not get a publication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rejection {
-    /// The source refuses the publisher. This is not a loss.
-    Refused(SourceRefusal),
-    /// No verdict was available. The reader is notified.
-    Dropped(DropReason),
-}
-
-impl Rejection {
-    pub(super) fn loss(self) -> Option<DropReason> {
-        match self {
-            Self::Refused(_) => None,
-            Self::Dropped(reason) => Some(reason),
-        }
-    }
-
-    fn of(decision: Decision) -> Option<Self> {
-        match decision {
-            Decision::Refuse(reason) => Some(Self::Refused(reason)),
-            Decision::Drop(dropped) => Some(Self::Dropped(dropped.reason())),
-            Decision::Admit(_) | Decision::Ask(_) | Decision::Wait(_) => None,
-        }
-    }
-}
+use crate::{AskId, LinkId, NodeId, SubscriptionId};
 
 /// The readers that do not get a fact at once.
 #[derive(Debug, Default)]
@@ -106,44 +63,9 @@ pub(super) struct Released {
 }
 
 #[derive(Debug)]
-struct Policy {
-    realm: RealmId,
-    sources: Sources,
-    /// `None` if the sources need no lookup.
-    source: Option<SourceId>,
-    patience: Patience,
-    /// Whether a failed lookup is repeated. A driver's resolver may mean its answer to be final.
-    retries: bool,
-    refused: u64,
-}
-
-impl Policy {
-    fn key(&self, publisher: NodeId) -> Option<VerdictKey> {
-        self.source.map(|source| VerdictKey { publisher, source })
-    }
-
-    fn question(&self, publisher: NodeId) -> SourceQuestion {
-        let source = match &self.sources {
-            Sources::Org(name) => Source::Org(name.clone()),
-            _ => Source::Members,
-        };
-        SourceQuestion {
-            realm: self.realm,
-            source,
-            publisher,
-        }
-    }
-}
-
-type RateLimit = LookupRateLimit<LinkId, Vec<LinkShare<LinkId>>>;
-
-#[derive(Debug)]
 pub(super) struct Admission {
-    /// The policy of each subscription that restricts its publishers.
-    policies: BTreeMap<SubscriptionId, Policy>,
+    pub(super) policies: Policies,
     verdicts: VerdictCache<VerdictKey, Vec<VerdictSlot<VerdictKey>>>,
-    /// One for each realm in which a subscription needs lookups.
-    rate_limits: BTreeMap<RealmId, RateLimit>,
     pub(super) deferred: DeferredFacts,
     holds: Holds,
     /// The bytes that one reader keeps for strangers whose lookups have failed.
@@ -152,51 +74,21 @@ pub(super) struct Admission {
     is_connected: bool,
     /// The decisions about the current fact. The buffer is reused.
     decisions: Vec<(SourceId, Decision)>,
-    max_links: usize,
-    refused: [u64; SourceRefusal::ALL.len()],
-    dropped: [u64; DropReason::ALL.len()],
+    counts: RejectionCounts,
 }
 
 impl Admission {
     pub(super) fn new(limits: &ClientLimits, rng: &mut Rng) -> Self {
         Self {
-            policies: BTreeMap::new(),
+            policies: Policies::new(limits.links),
             verdicts: VerdictCache::heap(limits.sources, rng),
-            rate_limits: BTreeMap::new(),
             deferred: DeferredFacts::new(limits.held_bytes / 4),
             holds: Holds::default(),
             max_undecided: limits.held_bytes / 32,
             is_connected: false,
             decisions: Vec::new(),
-            max_links: limits.links,
-            refused: [0; SourceRefusal::ALL.len()],
-            dropped: [0; DropReason::ALL.len()],
+            counts: RejectionCounts::new(),
         }
-    }
-
-    /// `has_realm_key` means that the client looks publishers up itself.
-    pub(super) fn add(&mut self, reader: SubscriptionId, request: Subscribe, has_realm_key: bool) {
-        let (realm, patience, sources) = (request.realm, request.patience(), request.sources);
-        let source = match &sources {
-            Sources::Open => return,
-            Sources::Nodes(_) => None,
-            // No organisation has an empty name.
-            Sources::Members => source_id(&realm, ""),
-            Sources::Org(name) => source_id(&realm, name),
-        };
-        if source.is_some() {
-            let new = || RateLimit::new(alloc::vec![None; self.max_links]);
-            self.rate_limits.entry(realm).or_insert_with(new);
-        }
-        let policy = Policy {
-            realm,
-            sources,
-            source,
-            patience,
-            retries: has_realm_key || patience == Patience::Unlimited,
-            refused: 0,
-        };
-        self.policies.insert(reader, policy);
     }
 
     /// Stops holding facts for a subscription. Returns those that no other reader is waiting for.
@@ -207,33 +99,13 @@ impl Admission {
 
     pub(super) fn forget(&mut self, reader: SubscriptionId) {
         self.holds.forget(reader);
-        if let Some(Policy { realm, .. }) = self.policies.remove(&reader)
-            && !self
-                .policies
-                .values()
-                .any(|p| p.realm == realm && p.source.is_some())
-        {
-            self.rate_limits.remove(&realm);
-        }
-    }
-
-    /// Whether any subscription needs lookups.
-    pub(super) fn uses_lookups(&self) -> bool {
-        !self.rate_limits.is_empty()
-    }
-
-    /// Returns false if the reader has a list of nodes that lacks the publisher.
-    pub(super) fn passes_list(&self, reader: SubscriptionId, publisher: &NodeId) -> bool {
-        match self.policies.get(&reader).map(|policy| &policy.sources) {
-            Some(Sources::Nodes(nodes)) => nodes.contains(publisher),
-            _ => true,
-        }
+        self.policies.remove(reader);
     }
 
     /// Removes the readers whose list lacks the publisher, and counts the refusals.
     pub(super) fn apply_lists(&mut self, publisher: &NodeId, readers: &mut Vec<SubscriptionId>) {
         readers.retain(|reader| {
-            let passes = self.passes_list(*reader, publisher);
+            let passes = self.policies.passes_list(*reader, publisher);
             if !passes {
                 self.count(*reader, Rejection::Refused(SourceRefusal::NotListed));
             }
@@ -243,7 +115,7 @@ impl Admission {
 
     /// Whether a cached verdict refuses the publisher.
     pub(super) fn is_refused(&self, now: Now, reader: SubscriptionId, publisher: NodeId) -> bool {
-        let key = self.policies.get(&reader).and_then(|p| p.key(publisher));
+        let key = self.policies.get(reader).and_then(|p| p.key(publisher));
         key.is_some_and(|key| matches!(self.verdicts.verdict(now, &key), Some(Err(_))))
     }
 
@@ -256,7 +128,7 @@ impl Admission {
         link: LinkId,
         out_of_date: bool,
     ) -> Option<Rejection> {
-        let policy = self.policies.get(&reader)?;
+        let policy = self.policies.get(reader)?;
         let key = policy.key(publisher)?;
         if out_of_date {
             // An out-of-date publication never starts a lookup.
@@ -272,10 +144,7 @@ impl Admission {
                 .err()
                 .map(Rejection::Refused);
         }
-        let (limits, rate) = (
-            *self.verdicts.limits(),
-            self.rate_limits.get_mut(&policy.realm)?,
-        );
+        let (limits, (_, rate)) = (*self.verdicts.limits(), self.policies.with_rate(reader)?);
         let may_look_up = |known| rate.has(now.mono, &limits, known, link);
         // A publisher with a running lookup may be about to get a lane. That lane needs verified
         // numbers, so the publisher's overflow is not rejected here.
@@ -325,19 +194,15 @@ impl Admission {
         link: LinkId,
         lookups: &mut Vec<NewLookup>,
     ) -> Option<(Decision, bool)> {
-        let policy = self.policies.get(&reader)?;
+        let (policy, rate) = self.policies.with_rate(reader)?;
         let key = policy.key(publisher)?;
         if let Some((_, decision)) = self.decisions.iter().find(|(id, _)| *id == key.source) {
             return Some((*decision, false));
         }
-        let (limits, rate) = (
-            *self.verdicts.limits(),
-            self.rate_limits.get_mut(&policy.realm),
-        );
-        let mut was_admitted = false;
+        let (limits, mut was_admitted) = (*self.verdicts.limits(), false);
         let decision = self.verdicts.judge(now, &key, |known| {
             was_admitted = known;
-            rate.is_some_and(|rate| rate.take(now.mono, &limits, known, link))
+            rate.take(now.mono, &limits, known, link)
         });
         if let Decision::Admit(Some(lookup)) | Decision::Ask(lookup) = decision {
             lookups.push(NewLookup {
@@ -358,7 +223,7 @@ impl Admission {
         decision: Decision,
         is_known: impl FnOnce() -> bool,
     ) -> Result<Wait, Rejection> {
-        let is_patient = self.policies.get(&key.0).map(|p| p.patience) != Some(Patience::None);
+        let is_patient = self.policies.get(key.0).map(|p| p.patience) != Some(Patience::None);
         let lookup = match lookup_of(decision) {
             Ok(lookup) if !is_patient => return Ok(Wait::Lookup(lookup)),
             Err(rejection) if !is_patient || rejection.loss().is_none() => return Err(rejection),
@@ -451,12 +316,9 @@ impl Admission {
     }
 
     pub(super) fn count(&mut self, reader: SubscriptionId, rejection: Rejection) {
-        match rejection {
-            Rejection::Dropped(reason) => self.dropped[reason as usize] += 1,
-            Rejection::Refused(reason) => {
-                self.refused[reason as usize] += 1;
-                self.policies.entry(reader).and_modify(|p| p.refused += 1);
-            }
+        self.counts.add(rejection);
+        if rejection.loss().is_none() {
+            self.policies.count_refusal(reader);
         }
     }
 
@@ -533,7 +395,7 @@ impl Admission {
     /// Schedules another lookup for a hold, and returns when its failures began. Returns `None` if
     /// the wait is over.
     fn postpone(&mut self, now: Now, key: HoldKey, was_asked: bool) -> Option<Instant> {
-        let policy = self.policies.get(&key.0);
+        let policy = self.policies.get(key.0);
         let policy = policy.filter(|policy| policy.retries || !was_asked)?;
         let hold = self.holds.get(key)?;
         let since = hold.since.unwrap_or(now.mono);
@@ -591,28 +453,10 @@ impl Admission {
         !self.verdicts.is_empty()
     }
 
-    pub(super) fn refused_for(&self, reader: SubscriptionId) -> u64 {
-        self.policies.get(&reader).map_or(0, |p| p.refused)
-    }
-
     pub(super) fn status(&self, now: Now) -> SourceStatus {
-        use DropReason::{
-            HoldExpired, HoldFull, LookupsFull, Unanswered, UndecidedSource, VerdictsFull,
-        };
-        let own = |(reason, _): &_| {
-            matches!(
-                reason,
-                HoldExpired | HoldFull | LookupsFull | Unanswered | UndecidedSource | VerdictsFull
-            )
-        };
-        let dropped = DropReason::ALL.iter().copied().zip(self.dropped);
         SourceStatus {
-            refused: SourceRefusal::ALL
-                .iter()
-                .copied()
-                .zip(self.refused)
-                .collect(),
-            dropped: dropped.filter(own).collect(),
+            refused: self.counts.refused(),
+            dropped: self.counts.dropped(),
             held: self.deferred.len(),
             verdicts: self.verdicts.admitted(now),
             lookups: self.verdicts.lookups(),
@@ -621,28 +465,13 @@ impl Admission {
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
         let (verdicts, deferred) = (&self.verdicts, &self.deferred);
-        let per_realm = |rate: &RateLimit| rate.memory() + 2 * size_of::<(RealmId, RateLimit)>();
-        let bytes = self.rate_limits.values().map(per_realm).sum::<usize>()
+        let bytes = self.policies.memory()
             + verdicts.memory()
             + self.decisions.capacity() * size_of::<(SourceId, Decision)>();
         report.add("sources", verdicts.len(), verdicts.capacity(), bytes);
-        let max_facts = limits.held_facts();
+        // `held_per_key` does not limit a hold.
+        let max_facts = limits.facts_per_share();
         let bytes = deferred.memory() + self.holds.memory();
         report.add("source_holds", deferred.len(), max_facts, bytes);
     }
-}
-
-/// The lookup that a decision waits for. An admission has none, and must be handled before.
-fn lookup_of(decision: Decision) -> Result<LookupId, Rejection> {
-    match decision {
-        Decision::Ask(lookup) => Ok(lookup.id),
-        Decision::Wait(id) => Ok(id),
-        other => Err(Rejection::of(other).unwrap_or(Rejection::Dropped(DropReason::Unanswered))),
-    }
-}
-
-fn source_id(realm: &RealmId, name: &str) -> Option<SourceId> {
-    let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(name);
-    let hash: [u8; 32] = hash.finalize().into();
-    hash.first_chunk().map(|half| u128::from_le_bytes(*half))
 }

@@ -170,7 +170,7 @@ impl Client {
         let id = self.subscriptions.add(now, &request, burst);
         let upstream = self.upstream.attach(now, id, &request);
         let has_realm_key = self.realm_key(request.realm).is_some();
-        self.admission.add(id, request, has_realm_key);
+        self.admission.policies.add(id, request, has_realm_key);
         for link in self.links.ids() {
             self.request_upstream(upstream, link);
         }

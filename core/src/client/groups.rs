@@ -1,21 +1,20 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod joined;
 mod outage;
 mod unsealed;
 mod watch;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::iter::repeat_with;
-use core::mem;
 
 use bytes::Bytes;
 
-use self::outage::Outage;
+use self::joined::JoinedGroup;
+pub(super) use self::joined::KeyUpdate;
 use self::unsealed::Unsealed;
-use self::watch::DistributorWatch;
 use super::status::GroupStatus;
 use super::types::{Actions, LaneRef};
 use crate::action::{Action, KeyPeriods, KeyQuestion, Question};
@@ -27,7 +26,7 @@ use crate::delivery::{Delivery, PolicyCheck};
 use crate::distributor::{Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
-use crate::keyring::{HeapKeyring, KeyLookup, KeySelector, NoKey, RequestSlot, Wanted};
+use crate::keyring::KeySelector;
 use crate::limits::{ClientLimits, MemoryReport};
 use crate::patience::Patience;
 use crate::record::{Query, Record};
@@ -38,64 +37,6 @@ use crate::topic::is_under;
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
 
 inner_handle!(/** An open request for keys. */ RequestId);
-
-#[derive(Debug)]
-struct JoinedGroup {
-    group: Group,
-    keyring: HeapKeyring,
-    timer: Option<Instant>,
-    /// The lanes whose next fact waits for a key or for the policy.
-    waiting: BTreeSet<LaneRef>,
-    /// The keyring's failure count when the lanes were last woken.
-    seen_failures: u64,
-    /// The content of the last `Action::Keys`.
-    reported: Option<Result<SealPolicy, UnopenedReason>>,
-    /// The prefixes under which this group seals nothing, from the distributor's last answer.
-    restricted: Vec<String>,
-    watch: DistributorWatch,
-    outage: Outage,
-    /// Whether this node has published through the group.
-    has_sealed: bool,
-}
-
-impl JoinedGroup {
-    fn has_new_failure(&self) -> bool {
-        self.keyring.stats().failures > self.seen_failures
-    }
-
-    /// The key period of a sealed fact. `None` if no distributor has it any more.
-    ///
-    /// Only a driver can supply keys that have ended, so only it learns the time of the fact.
-    #[inline]
-    fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
-        let id = fact.sealed_under().unwrap_or_default();
-        let published_at = fact.historic().then(|| fact.published_at());
-        match published_at.filter(|_| self.group.pulls) {
-            Some(at) if self.keyring.has_outlived_key(now.wall, at) => None,
-            Some(_) => Some(Wanted::now(id)),
-            None => Some(Wanted { id, published_at }),
-        }
-    }
-
-    /// Checks for a restart of the distributor, if that is due.
-    fn check_distributor(&mut self, now: Now) {
-        match (self.watch.handle_timeout(now.mono), self.group.distributor) {
-            (true, None) => self.watch.needs_lookup = true,
-            // Without the realm's key, a node cannot look up advertisements.
-            (true, Some(_)) if self.has_sealed => self.keyring.pull_now(now),
-            _ => {}
-        }
-    }
-
-    fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
-        self.seen_failures = self.keyring.stats().failures;
-        KeyUpdate {
-            group,
-            failure,
-            lanes: mem::take(&mut self.waiting),
-        }
-    }
-}
 
 #[derive(Debug)]
 struct KeyRequest {
@@ -124,15 +65,6 @@ impl KeyPull {
     pub(super) fn org(&self) -> &str {
         org_of(&self.prefix).unwrap_or_default()
     }
-}
-
-/// A change to a group's keys. The caller wakes the lanes and then calls [`Groups::refresh`].
-#[derive(Debug)]
-pub(super) struct KeyUpdate {
-    pub(super) group: GroupId,
-    /// Why a request failed, if one did.
-    pub(super) failure: Option<&'static str>,
-    pub(super) lanes: BTreeSet<LaneRef>,
 }
 
 #[derive(Debug)]
@@ -210,28 +142,11 @@ impl Groups {
         if self.joined.len() >= limits.groups {
             return Err(Refusal::TooManyGroups);
         }
-        let mut keyring = HeapKeyring::new(
-            empty_slots(limits.group_periods),
-            alloc::vec![RequestSlot::EMPTY; limits.group_pulls],
-            empty_slots(limits.group_publishers),
-            self.seed.fork(&alloc::format!("group {}", self.joins)),
-        );
+        let rng = self.seed.fork(&alloc::format!("group {}", self.joins));
         self.joins += 1;
-        keyring.join(now);
-        let mut watch = DistributorWatch::default();
-        watch.set_active(now.mono, group.pulls);
-        let id = self.joined.insert(JoinedGroup {
-            group: group.clone(),
-            keyring,
-            timer: None,
-            waiting: BTreeSet::new(),
-            seen_failures: 0,
-            reported: None,
-            restricted: Vec::new(),
-            watch,
-            outage: Outage::default(),
-            has_sealed: false,
-        });
+        let id = self
+            .joined
+            .insert(JoinedGroup::new(now, group, limits, rng));
         let prefixes = self.by_prefix.entry(group.realm).or_default();
         prefixes.insert(prefix.clone(), id);
         Ok(id)
@@ -310,22 +225,7 @@ impl Groups {
             Err(None) => return Ok(None),
         };
         let joined = self.named(group, realm, topic)?;
-        let restricted = joined.restricted.iter();
-        if let Some(prefix) = restricted.filter(|prefix| is_under(topic, prefix)).max() {
-            let segments = prefix.split('/').count() as u8;
-            return Err(Refusal::GroupRestricted { group, segments });
-        }
-        joined.has_sealed = true;
-        match joined.keyring.sealing(now, &node) {
-            Ok(key) => Ok(Some(key)),
-            Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
-            Err(NoKey::Failed(reason)) => {
-                if request.finds_group && reason.is_passing() {
-                    joined.outage.retry_soon(now.mono);
-                }
-                Err(Refusal::Group { group, reason })
-            }
-        }
+        joined.sealing_key(now, group, &node, request).map(Some)
     }
 
     /// Requests the key of a sealed fact if it is missing.
@@ -361,20 +261,7 @@ impl Groups {
         let wanted = joined
             .wanted(now, fact)
             .ok_or(UnopenedReason::PeriodExpired)?;
-        let result = match joined.keyring.find(now, wanted, &fact.publisher()) {
-            KeyLookup::Held { subkey, period } => {
-                fact.open(subkey, period, self.profile).map(|()| true)
-            }
-            KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
-                let cause = joined.keyring.unasked_because(wanted, &fact.publisher());
-                Err(cause.unwrap_or(reason))
-            }
-            KeyLookup::Unopened(reason) => Err(reason),
-            KeyLookup::Waiting => {
-                joined.waiting.insert(lane);
-                Ok(false)
-            }
-        };
+        let result = joined.open(now, wanted, lane, fact, self.profile);
         self.refresh(now, id, actions);
         result
     }
@@ -609,23 +496,11 @@ impl Groups {
     }
 
     pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {
-        self.joined.get(id).map(|joined| GroupStatus {
-            policy: joined.keyring.policy(),
-            failed: joined.keyring.failed(),
-            periods: joined.keyring.len(),
-            pending: joined.keyring.is_pending(),
-            under_way: joined.keyring.under_way(),
-            waiting: joined.waiting.len(),
-            stats: joined.keyring.stats(),
-        })
+        self.joined.get(id).map(JoinedGroup::status)
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport, limits: &ClientLimits) {
-        let groups = self.joined.iter().map(|(_, joined)| {
-            let restricted = joined.restricted.iter().map(|prefix| prefix.len() + 24);
-            let names = 3 * joined.group.prefix.capacity() + 64 + restricted.sum::<usize>();
-            names + 2 * joined.waiting.len() * size_of::<LaneRef>() + joined.keyring.memory()
-        });
+        let groups = self.joined.iter().map(|(_, joined)| joined.memory());
         let bytes = groups.sum::<usize>()
             + self.unsealed.memory()
             + self.joined.memory()
@@ -637,8 +512,4 @@ impl Groups {
 /// The earliest time for a timer. `poll_item` can set one, and must not make it due.
 fn soon(now: Now) -> Instant {
     now.mono.saturating_add(Duration::from_micros(1))
-}
-
-fn empty_slots<T: Default>(count: usize) -> Vec<T> {
-    repeat_with(T::default).take(count).collect()
 }

@@ -64,6 +64,8 @@ pub(super) struct SignatureChecks {
     followers: BTreeMap<SignedRoot, Vec<AskId>>,
     /// The pending publications of each subscription that reads history, in order of arrival.
     in_order: BTreeMap<UpstreamId, VecDeque<AskId>>,
+    /// The ended checks that `take_ready` returns next. The buffer is reused.
+    ready: VecDeque<AskId>,
     /// The deadlines, earliest first. Some belong to checks that have been answered.
     deadlines: VecDeque<(Instant, AskId)>,
     /// May be earlier than any deadline, so that the driver's timer rarely has to move.
@@ -88,6 +90,7 @@ impl SignatureChecks {
             buckets: alloc::vec![None; buckets],
             followers: BTreeMap::new(),
             in_order: BTreeMap::new(),
+            ready: VecDeque::new(),
             deadlines: VecDeque::new(),
             timer: None,
             bytes: 0,
@@ -251,21 +254,20 @@ impl SignatureChecks {
         ask
     }
 
-    /// Records the result of an open check, for all members of its batch. Returns the checks that
-    /// the caller must now `take`, in order.
-    pub(super) fn finish(&mut self, ask: AskId, valid: Option<bool>) -> Option<Vec<AskId>> {
+    /// Records the result of an open check, for all members of its batch. The caller then drains
+    /// `take_ready`.
+    pub(super) fn finish(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
         let root = self.pending.get(ask).filter(|p| p.result.is_none())?.root;
         if let (Some(root), Some(true)) = (root, valid) {
             self.verifier.cache_root(root);
         }
         let followers = root.and_then(|root| self.followers.remove(&root));
-        let mut ready = Vec::new();
         for ask in core::iter::once(ask).chain(followers.unwrap_or_default()) {
             let pending = self.pending.get_mut(ask)?;
             pending.result = Some(valid);
             match pending.incoming.origin {
-                Origin { floor: None, .. } => ready.push(ask),
-                Origin { upstream, .. } => self.release_in_order(upstream, &mut ready),
+                Origin { floor: None, .. } => self.ready.push_back(ask),
+                Origin { upstream, .. } => self.release_in_order(upstream),
             }
         }
         let is_open = |(_, ask): &(Instant, AskId)| {
@@ -277,23 +279,25 @@ impl SignatureChecks {
         if self.deadlines.len() > 2 * self.pending.len() + DEADLINE_SLACK {
             self.deadlines.retain(is_open);
         }
-        Some(ready)
+        Some(())
     }
 
     /// Moves the ended checks at the front of a subscription's queue to `ready`.
-    fn release_in_order(&mut self, upstream: UpstreamId, ready: &mut Vec<AskId>) {
+    fn release_in_order(&mut self, upstream: UpstreamId) {
         let Some(queue) = self.in_order.get_mut(&upstream) else {
             return;
         };
         let has_ended = |ask: &mut AskId| self.pending.get(*ask).is_none_or(|p| p.result.is_some());
-        ready.extend(core::iter::from_fn(|| queue.pop_front_if(has_ended)));
+        self.ready
+            .extend(core::iter::from_fn(|| queue.pop_front_if(has_ended)));
         if queue.is_empty() {
             self.in_order.remove(&upstream);
         }
     }
 
-    /// Removes an ended check. Returns its publication and its result.
-    pub(super) fn take(&mut self, ask: AskId) -> Option<(Incoming, Option<bool>)> {
+    /// Removes the next ended check. Returns its publication and its result.
+    pub(super) fn take_ready(&mut self) -> Option<(Incoming, Option<bool>)> {
+        let ask = self.ready.pop_front()?;
         let Pending {
             incoming,
             next,
@@ -355,7 +359,7 @@ impl SignatureChecks {
         let deadlines = self.deadlines.capacity() * size_of::<(Instant, AskId)>();
         let roots = 2 * self.followers.len() * size_of::<(SignedRoot, Vec<AskId>)>();
         let queues = self.in_order.values().map(VecDeque::capacity);
-        let roots = roots + queues.sum::<usize>() * size_of::<AskId>();
+        let roots = roots + (queues.sum::<usize>() + self.ready.capacity()) * size_of::<AskId>();
         let bytes = self.pending.memory() + roots + size_of_val(&*self.buckets) + deadlines;
         report.add("verifications", self.pending.len(), self.max_pending, bytes);
     }

@@ -132,13 +132,6 @@ impl ClientLimits {
         }
     }
 
-    /// The number of facts that may wait for lookups.
-    pub(crate) fn held_facts(&self) -> usize {
-        let lookups = self.sources.max_publishers;
-        let most = lookups.saturating_mul(self.sources.held_per_key as usize);
-        most.min(self.facts_per_share())
-    }
-
     /// The most facts in a quarter of `held_bytes`. Each is longer than its key and signature.
     pub(crate) fn facts_per_share(&self) -> usize {
         self.held_bytes / 4 / 128
@@ -205,7 +198,7 @@ impl ClientLimits {
             (self.open_publishers, 1024 + 512 + 2 * TOPIC),
             (self.counters, 2 * TOPIC + 512),
             (self.sources.slots(), 512),
-            (self.held_facts(), 512),
+            (self.facts_per_share(), 512),
             // The lookup rate limits of each realm.
             (self.subscriptions, 512),
             (self.subscriptions.saturating_mul(self.links), 32),

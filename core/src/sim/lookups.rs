@@ -17,7 +17,8 @@ use super::timing_bounds::ANSWER_TIMEOUT;
 use super::trace::{Name, Trace, since_start};
 use crate::code::SourceRefusal;
 use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
-use crate::{AskId, Duration, Instant, NodeId, Rng, Source, Sources, WallMs};
+use crate::patience::{PATIENCE, RETRY_AFTER};
+use crate::{AskId, Duration, Instant, NodeId, OnFull, Rng, Source, Sources, WallMs};
 
 /// A pending answer, with its due time and subject.
 type PendingAnswer = (Instant, AskId, SourceAnswer, LookupSubject);
@@ -225,17 +226,27 @@ impl Lookups {
         })
     }
 
+    /// How long a fact can wait for a verdict. Under `Pause`, it also waits until a lookup can
+    /// start.
+    pub(super) fn longest_wait(&self, on_full: OnFull) -> Duration {
+        let timeout = Duration::from_millis(self.limits.lookup_timeout_ms);
+        match on_full {
+            OnFull::Pause => PATIENCE + RETRY_AFTER + timeout,
+            _ => timeout,
+        }
+    }
+
     /// Whether a refusal applied to a fact on arrival or while it waited, no later than `by`. A
     /// suspended host receives its answers when it wakes.
     pub(super) fn refuses(
         &self,
         about: &LookupSubject,
-        came: Instant,
+        (came, on_full): (Instant, OnFull),
         by: Instant,
         clock: &Clock,
     ) -> bool {
         // The fact may wait for a signature check and then for a lookup.
-        let patience = ANSWER_TIMEOUT + Duration::from_millis(self.limits.lookup_timeout_ms);
+        let patience = ANSWER_TIMEOUT + self.longest_wait(on_full);
         let upto = came.saturating_add(patience + clock.slept_since(came));
         let lasts = Duration::from_millis(self.limits.refusal_ttl_ms);
         let mut said = self.answers_for(about).filter(|(_, until)| until.is_none());

@@ -21,7 +21,7 @@ use super::report::Tally;
 use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
 use crate::notice::Notice;
-use crate::{Delivery, Duration, Instant, LinkState, NodeId, PublisherId, SubscriptionId};
+use crate::{Delivery, Duration, Instant, LinkState, NodeId, OnFull, PublisherId, SubscriptionId};
 
 /// An item read from a stream.
 #[derive(Clone, Debug)]
@@ -267,9 +267,21 @@ impl Run {
         let mut arrived = None;
         while self.is_running() && arrived.replace(self.count_arrivals()) != arrived {
             self.run_until(self.net.true_time().saturating_add(second * 11));
+            if self.awaits_verdicts() {
+                let wait = self.net.lookups.longest_wait(OnFull::Pause) + second * 11;
+                self.run_until(self.net.true_time().saturating_add(wait));
+            }
         }
         self.finish();
         self.inspect(true);
+    }
+
+    /// Whether a client holds facts for a lookup. A full table of verdicts can delay one for long.
+    fn awaits_verdicts(&self) -> bool {
+        self.net.hosts.iter().any(|host| match &host.kind {
+            Some(Kind::Client(client)) => client.status().sources.held > 0,
+            _ => false,
+        })
     }
 
     fn count_arrivals(&self) -> usize {

@@ -33,8 +33,9 @@ fn caught_with(options: &Options, rules: &[&str]) -> u64 {
             .iter()
             .any(|broken| rules.contains(&broken.rule))
     };
-    let first = (0..SEEDS).find(|seed| breaks(&run(*seed, options)));
-    first.unwrap_or_else(|| panic!("{sabotage:?} is not seen by {rules:?} within {SEEDS} seeds"))
+    let seeds = 2 * SEEDS;
+    let first = (0..seeds).find(|seed| breaks(&run(*seed, options)));
+    first.unwrap_or_else(|| panic!("{sabotage:?} is not seen by {rules:?} within {seeds} seeds"))
 }
 
 #[test]

@@ -126,7 +126,7 @@ impl Client {
             }
             return Err(ObjectFault::SourceRefused);
         }
-        if self.admission.uses_lookups()
+        if self.admission.policies.uses_lookups()
             && !origin.is_last
             && self.screen(publication, dates, &fingerprint, lane, origin, readers)?
         {
@@ -209,10 +209,8 @@ impl Client {
 
     /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
     pub(super) fn finish_check(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
-        for ask in self.checks.finish(ask, valid)? {
-            let Some((incoming, valid)) = self.checks.take(ask) else {
-                continue;
-            };
+        self.checks.finish(ask, valid)?;
+        while let Some((incoming, valid)) = self.checks.take_ready() {
             let upstream = incoming.origin.upstream;
             self.upstream
                 .remove_unverified(upstream, Load::one(incoming.delivery.bytes().len()));
@@ -233,7 +231,7 @@ impl Client {
             delivery.topic(),
             &mut readers,
         );
-        readers.retain(|id| self.admission.passes_list(*id, &publisher));
+        readers.retain(|id| self.admission.policies.passes_list(*id, &publisher));
         match valid.map(|valid| self.checks.confirm(&incoming, valid)) {
             Some(Err(fault)) => self.reports.faults.add(fault),
             _ if self.duplicates.contains(&incoming.fingerprint) => {
@@ -317,7 +315,7 @@ impl Client {
 
         // 5. Remember. Only the lanes recognise a copy of an expired publication.
         let covered = |(scope, key): (Scope, &LaneKey), epoch, seq| {
-            let wants = |id| self.admission.passes_list(id, &key.publisher);
+            let wants = |id| self.admission.policies.passes_list(id, &key.publisher);
             self.subscriptions
                 .all_cover((scope, key), epoch, seq, wants)
         };
@@ -353,7 +351,7 @@ impl Client {
         readers: &mut Readers,
     ) -> (Waiting, Fate) {
         let (from, mut fate) = ((fact.key.publisher, origin.link), Fate::Refused);
-        if !self.admission.uses_lookups() {
+        if !self.admission.policies.uses_lookups() {
             return (Waiting::new(), fate);
         }
         fact.offer.copy_possible |= self.duplicates.may_be_copy(fact);

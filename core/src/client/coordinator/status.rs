@@ -72,7 +72,7 @@ impl Client {
             carriers: self.upstream.carriers(id),
             interrupted_since: continuity.and_then(|c| c.interrupted_since()),
             replaying: self.upstream.is_replaying(id),
-            source_refused: self.admission.refused_for(id),
+            source_refused: self.admission.policies.refused_for(id),
             waiting: local.waiting + self.admission.deferred.load_of(id).items,
             ..local
         })

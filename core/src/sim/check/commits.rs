@@ -83,6 +83,12 @@ impl Run {
                 continue;
             };
             let ((key, topic, _), _) = of;
+            if self
+                .ancestors(sub)
+                .any(|commit| self.stays_before(commit, of))
+            {
+                continue;
+            }
             // A commit stores the positions of two epochs for each publisher and topic.
             if index.epochs(key, topic).len() <= 2
                 && !self.oracle.publications[*number as usize].one
@@ -93,6 +99,31 @@ impl Run {
                 });
             }
         }
+    }
+
+    /// Whether a commit stays before a place, because a passing failure has cost an earlier fact of
+    /// the same sequence.
+    fn stays_before(&self, commit: Commit, (sequence, seq): (Sequence, u64)) -> bool {
+        let is_earlier = |place: (Sequence, u64)| place.0 == sequence && place.1 < seq;
+        let mut items = self.subs[commit.sub].items[..commit.place].iter();
+        let lacked_key = items.any(|(_, item)| match item {
+            StreamItem::Notice(Notice::Unopened {
+                of, seq, reason, ..
+            }) if reason.is_passing() => {
+                self.numbering(of).is_some_and(|of| is_earlier((of, *seq)))
+            }
+            _ => false,
+        });
+        let given = BTreeSet::from_iter(self.delivered_before(commit));
+        let lacked_verdict = |(number, came): (&u32, &Instant)| {
+            *came <= commit.at
+                && self.place_of(*number).is_some_and(is_earlier)
+                && !given.contains(number)
+                && !self.was_refused_by(commit.sub, *number, commit.at)
+        };
+        lacked_key
+            || self.subs[commit.sub].looked_up.is_some()
+                && self.arrivals(commit.sub).iter().any(lacked_verdict)
     }
 
     /// Whether the stream passed `seq` and then reported `Resynced`, both before `place`. The

@@ -8,7 +8,7 @@ use crate::code::DropReason;
 use crate::notice::Notice;
 use crate::sim::commit::Commit;
 use crate::sim::run::Run;
-use crate::{Duration, Instant, WallMs};
+use crate::{Duration, Instant, OnFull, WallMs};
 
 /// The time window of one `Dropped` or `Lagged` notice.
 #[derive(Clone, Copy, Debug)]
@@ -66,10 +66,11 @@ impl Run {
         let host = self.oracle.client_runs[this.client_run].host;
         let verified = self.net.hosts[host].answers_after;
         let looked_up = match this.looked_up {
-            Some(_) => Duration::from_millis(self.net.lookups.limits.lookup_timeout_ms),
+            Some(_) => self.net.lookups.longest_wait(this.wanted.on_full),
             None => Duration::ZERO,
         };
         let waits = match reason {
+            DropReason::LookupsFull if this.wanted.on_full == OnFull::Pause => verified + looked_up,
             DropReason::OutOfDate | DropReason::HoldFull | DropReason::LookupsFull => verified,
             DropReason::DedupFull
             | DropReason::HoldExpired

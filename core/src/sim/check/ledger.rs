@@ -288,7 +288,7 @@ impl Run {
         }
         if self.net.lookups.on {
             // The fact may wait for a publisher lookup.
-            margin += Duration::from_millis(self.net.lookups.limits.lookup_timeout_ms);
+            margin += self.net.lookups.longest_wait(self.subs[sub].wanted.on_full);
         }
         if plan.asks.is_some() {
             // The fact or a predecessor may wait for a signature check.

@@ -25,8 +25,11 @@ impl Run {
             return false;
         };
         let clock = &self.net.hosts[client_run.host].clock;
-        let about = self.about(sub, number);
-        about.is_some_and(|about| self.net.lookups.refuses(&about, *came, by, clock))
+        let (about, came) = (
+            self.about(sub, number),
+            (*came, self.subs[sub].wanted.on_full),
+        );
+        about.is_some_and(|about| self.net.lookups.refuses(&about, came, by, clock))
     }
 
     /// Whether the source policy ever refused a publication.

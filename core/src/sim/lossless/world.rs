@@ -20,7 +20,7 @@ use crate::sim::trace::Name;
 use crate::sim::{Fault, Options};
 use crate::store::Event;
 use crate::{
-    ClientLimits, Duration, Instant, LinkError, Publish, Sources, Start, Subscribe, soonest,
+    ClientLimits, Duration, Instant, LinkError, OnFull, Publish, Sources, Start, Subscribe, soonest,
 };
 
 /// The seconds within which publishers and readers must finish after the last fault.
@@ -483,6 +483,11 @@ impl<'a> World<'a> {
             Wants::Oldest => request.history(Start::Oldest),
             Wants::Since(since) => request.history(Start::Time(START.saturating_add(since))),
         };
+        // Half of the readers that could do so follow the rules of the drivers' `read`.
+        if plan.on_full == OnFull::Pause && plan.wants != Wants::Nothing && reader.is_multiple_of(2)
+        {
+            request = request.reading();
+        }
         let stream = &mut self.history.streams[reader];
         stream
             .entries

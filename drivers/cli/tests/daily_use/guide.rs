@@ -177,6 +177,25 @@ fn sealed_facts_wait_for_a_late_distributor() {
 }
 
 #[test]
+fn facts_that_wait_for_a_lookup_outlast_a_restart_of_up() {
+    let (team, up) = Team::new();
+    let sub = "sub demo/acme/news --from members --config alice/node.toml --resume positions";
+    let readers = [team.0.start(sub), team.run("own_loop", &team.own_loop())];
+    wait_until(|| readers[0].err().contains("carried by") && team.positions()[2].contains(STATION));
+    // The facts reach the sockets of the readers, and the station is gone before their lookups.
+    readers.iter().for_each(|it| it.running.signal("-STOP"));
+    team.publish(&numbers(0, 50));
+    up.stops("-TERM", 0);
+    readers.iter().for_each(|it| it.running.signal("-CONT"));
+    // A lookup without a station fails after 3 s.
+    sleep(Duration::from_secs(5));
+    let _up = team.up();
+    for reader in readers {
+        assert_reads(&reader, &numbers(0, 50));
+    }
+}
+
+#[test]
 fn a_reader_that_sleeps_during_five_thousand_facts_gets_them_all() {
     let (team, _up) = Team::new();
     team.start_reading();

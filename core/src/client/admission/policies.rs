@@ -1,0 +1,161 @@
+//! The sources of each subscription, and the lookups that each realm may still start.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use sha2::{Digest, Sha256};
+
+use crate::action::{Source, SourceQuestion};
+use crate::collections::TableKey;
+use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
+use crate::patience::Patience;
+use crate::request::{Sources, Subscribe};
+use crate::{LinkId, NodeId, RealmId, SubscriptionId};
+
+/// Half of the hash of a realm and a source. Only local subscriptions determine its input.
+pub(super) type SourceId = u128;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct VerdictKey {
+    publisher: NodeId,
+    pub(super) source: SourceId,
+}
+
+impl TableKey for VerdictKey {
+    fn prefix(&self) -> [u64; 2] {
+        let [low, high] = self.publisher.prefix();
+        [low, high ^ self.source as u64]
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Policy {
+    realm: RealmId,
+    sources: Sources,
+    /// `None` if the sources need no lookup.
+    source: Option<SourceId>,
+    pub(super) patience: Patience,
+    /// Whether a failed lookup is repeated. A driver's resolver may mean its answer to be final.
+    pub(super) retries: bool,
+    refused: u64,
+}
+
+impl Policy {
+    pub(super) fn key(&self, publisher: NodeId) -> Option<VerdictKey> {
+        self.source.map(|source| VerdictKey { publisher, source })
+    }
+
+    pub(super) fn question(&self, publisher: NodeId) -> SourceQuestion {
+        let source = match &self.sources {
+            Sources::Org(name) => Source::Org(name.clone()),
+            _ => Source::Members,
+        };
+        SourceQuestion {
+            realm: self.realm,
+            source,
+            publisher,
+        }
+    }
+}
+
+pub(super) type RateLimit = LookupRateLimit<LinkId, Vec<LinkShare<LinkId>>>;
+
+#[derive(Debug)]
+pub(crate) struct Policies {
+    /// The policy of each subscription that restricts its publishers.
+    policies: BTreeMap<SubscriptionId, Policy>,
+    /// One for each realm in which a subscription needs lookups.
+    rate_limits: BTreeMap<RealmId, RateLimit>,
+    max_links: usize,
+}
+
+impl Policies {
+    pub(super) fn new(max_links: usize) -> Self {
+        Self {
+            policies: BTreeMap::new(),
+            rate_limits: BTreeMap::new(),
+            max_links,
+        }
+    }
+
+    /// `has_realm_key` means that the client looks publishers up itself.
+    pub(crate) fn add(&mut self, reader: SubscriptionId, request: Subscribe, has_realm_key: bool) {
+        let (realm, patience, sources) = (request.realm, request.patience(), request.sources);
+        let source = match &sources {
+            Sources::Open => return,
+            Sources::Nodes(_) => None,
+            // No organisation has an empty name.
+            Sources::Members => source_id(&realm, ""),
+            Sources::Org(name) => source_id(&realm, name),
+        };
+        if source.is_some() {
+            let new = || RateLimit::new(alloc::vec![None; self.max_links]);
+            self.rate_limits.entry(realm).or_insert_with(new);
+        }
+        let policy = Policy {
+            realm,
+            sources,
+            source,
+            patience,
+            retries: has_realm_key || patience == Patience::Unlimited,
+            refused: 0,
+        };
+        self.policies.insert(reader, policy);
+    }
+
+    pub(super) fn remove(&mut self, reader: SubscriptionId) {
+        if let Some(Policy { realm, .. }) = self.policies.remove(&reader)
+            && !self
+                .policies
+                .values()
+                .any(|p| p.realm == realm && p.source.is_some())
+        {
+            self.rate_limits.remove(&realm);
+        }
+    }
+
+    pub(super) fn get(&self, reader: SubscriptionId) -> Option<&Policy> {
+        self.policies.get(&reader)
+    }
+
+    /// A reader's policy, and the rate limit of its realm.
+    pub(super) fn with_rate(
+        &mut self,
+        reader: SubscriptionId,
+    ) -> Option<(&Policy, &mut RateLimit)> {
+        let policy = self.policies.get(&reader)?;
+        Some((policy, self.rate_limits.get_mut(&policy.realm)?))
+    }
+
+    /// Whether any subscription needs lookups.
+    pub(crate) fn uses_lookups(&self) -> bool {
+        !self.rate_limits.is_empty()
+    }
+
+    /// Returns false if the reader has a list of nodes that lacks the publisher.
+    pub(crate) fn passes_list(&self, reader: SubscriptionId, publisher: &NodeId) -> bool {
+        match self.policies.get(&reader).map(|policy| &policy.sources) {
+            Some(Sources::Nodes(nodes)) => nodes.contains(publisher),
+            _ => true,
+        }
+    }
+
+    pub(super) fn count_refusal(&mut self, reader: SubscriptionId) {
+        self.policies.entry(reader).and_modify(|p| p.refused += 1);
+    }
+
+    pub(crate) fn refused_for(&self, reader: SubscriptionId) -> u64 {
+        self.policies.get(&reader).map_or(0, |p| p.refused)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let per_realm = |rate: &RateLimit| rate.memory() + 2 * size_of::<(RealmId, RateLimit)>();
+        self.rate_limits.values().map(per_realm).sum()
+    }
+}
+
+fn source_id(realm: &RealmId, name: &str) -> Option<SourceId> {
+    let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(name);
+    let hash: [u8; 32] = hash.finalize().into();
+    hash.first_chunk().map(|half| u128::from_le_bytes(*half))
+}

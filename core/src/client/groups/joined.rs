@@ -1,0 +1,188 @@
+//! One joined group: its keys, and the lanes that wait for them.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::iter::repeat_with;
+use core::mem;
+
+use super::outage::Outage;
+use super::watch::DistributorWatch;
+use crate::client::status::GroupStatus;
+use crate::client::types::LaneRef;
+use crate::code::{SealPolicy, UnopenedReason};
+use crate::crypto::{Profile, Subkey};
+use crate::delivery::Delivery;
+use crate::error::Refusal;
+use crate::keyring::{HeapKeyring, KeyLookup, NoKey, RequestSlot, Wanted};
+use crate::limits::ClientLimits;
+use crate::request::{Group, Publish};
+use crate::rng::Rng;
+use crate::time::{Instant, Now};
+use crate::topic::is_under;
+use crate::{GroupId, NodeId};
+
+/// A change to a group's keys. The caller wakes the lanes and then refreshes the group.
+#[derive(Debug)]
+pub(crate) struct KeyUpdate {
+    pub(crate) group: GroupId,
+    /// Why a request failed, if one did.
+    pub(crate) failure: Option<&'static str>,
+    pub(crate) lanes: BTreeSet<LaneRef>,
+}
+
+#[derive(Debug)]
+pub(super) struct JoinedGroup {
+    pub(super) group: Group,
+    pub(super) keyring: HeapKeyring,
+    pub(super) timer: Option<Instant>,
+    /// The lanes whose next fact waits for a key or for the policy.
+    pub(super) waiting: BTreeSet<LaneRef>,
+    /// The keyring's failure count when the lanes were last woken.
+    seen_failures: u64,
+    /// The content of the last `Action::Keys`.
+    pub(super) reported: Option<Result<SealPolicy, UnopenedReason>>,
+    /// The prefixes under which this group seals nothing, from the distributor's last answer.
+    pub(super) restricted: Vec<String>,
+    pub(super) watch: DistributorWatch,
+    pub(super) outage: Outage,
+    /// Whether this node has published through the group.
+    has_sealed: bool,
+}
+
+impl JoinedGroup {
+    pub(super) fn new(now: Now, group: &Group, limits: &ClientLimits, rng: Rng) -> Self {
+        let mut keyring = HeapKeyring::new(
+            empty_slots(limits.group_periods),
+            alloc::vec![RequestSlot::EMPTY; limits.group_pulls],
+            empty_slots(limits.group_publishers),
+            rng,
+        );
+        keyring.join(now);
+        let mut watch = DistributorWatch::default();
+        watch.set_active(now.mono, group.pulls);
+        Self {
+            group: group.clone(),
+            keyring,
+            timer: None,
+            waiting: BTreeSet::new(),
+            seen_failures: 0,
+            reported: None,
+            restricted: Vec::new(),
+            watch,
+            outage: Outage::default(),
+            has_sealed: false,
+        }
+    }
+
+    /// The key with which `node` seals a publication. `group` is this group's id.
+    pub(super) fn sealing_key(
+        &mut self,
+        now: Now,
+        group: GroupId,
+        node: &NodeId,
+        request: &Publish,
+    ) -> Result<([u8; 8], &Subkey), Refusal> {
+        let restricted = self.restricted.iter();
+        if let Some(prefix) = restricted
+            .filter(|prefix| is_under(&request.topic, prefix))
+            .max()
+        {
+            let segments = prefix.split('/').count() as u8;
+            return Err(Refusal::GroupRestricted { group, segments });
+        }
+        self.has_sealed = true;
+        match self.keyring.sealing(now, node) {
+            Ok(key) => Ok(key),
+            Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
+            Err(NoKey::Failed(reason)) => {
+                if request.finds_group && reason.is_passing() {
+                    self.outage.retry_soon(now.mono);
+                }
+                Err(Refusal::Group { group, reason })
+            }
+        }
+    }
+
+    /// Decrypts a sealed fact. Returns false if `lane` has to wait for the key.
+    pub(super) fn open(
+        &mut self,
+        now: Now,
+        wanted: Wanted,
+        lane: LaneRef,
+        fact: &mut Delivery,
+        profile: Profile,
+    ) -> Result<bool, UnopenedReason> {
+        match self.keyring.find(now, wanted, &fact.publisher()) {
+            KeyLookup::Held { subkey, period } => fact.open(subkey, period, profile).map(|()| true),
+            KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
+                let cause = self.keyring.unasked_because(wanted, &fact.publisher());
+                Err(cause.unwrap_or(reason))
+            }
+            KeyLookup::Unopened(reason) => Err(reason),
+            KeyLookup::Waiting => {
+                self.waiting.insert(lane);
+                Ok(false)
+            }
+        }
+    }
+
+    pub(super) fn has_new_failure(&self) -> bool {
+        self.keyring.stats().failures > self.seen_failures
+    }
+
+    /// The key period of a sealed fact. `None` if no distributor has it any more.
+    ///
+    /// Only a driver can supply keys that have ended, so only it learns the time of the fact.
+    #[inline]
+    pub(super) fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
+        let id = fact.sealed_under().unwrap_or_default();
+        let published_at = fact.historic().then(|| fact.published_at());
+        match published_at.filter(|_| self.group.pulls) {
+            Some(at) if self.keyring.has_outlived_key(now.wall, at) => None,
+            Some(_) => Some(Wanted::now(id)),
+            None => Some(Wanted { id, published_at }),
+        }
+    }
+
+    /// Checks for a restart of the distributor, if that is due.
+    pub(super) fn check_distributor(&mut self, now: Now) {
+        match (self.watch.handle_timeout(now.mono), self.group.distributor) {
+            (true, None) => self.watch.needs_lookup = true,
+            // Without the realm's key, a node cannot look up advertisements.
+            (true, Some(_)) if self.has_sealed => self.keyring.pull_now(now),
+            _ => {}
+        }
+    }
+
+    pub(super) fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
+        self.seen_failures = self.keyring.stats().failures;
+        KeyUpdate {
+            group,
+            failure,
+            lanes: mem::take(&mut self.waiting),
+        }
+    }
+
+    pub(super) fn status(&self) -> GroupStatus {
+        GroupStatus {
+            policy: self.keyring.policy(),
+            failed: self.keyring.failed(),
+            periods: self.keyring.len(),
+            pending: self.keyring.is_pending(),
+            under_way: self.keyring.under_way(),
+            waiting: self.waiting.len(),
+            stats: self.keyring.stats(),
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let restricted = self.restricted.iter().map(|prefix| prefix.len() + 24);
+        let names = 3 * self.group.prefix.capacity() + 64 + restricted.sum::<usize>();
+        names + 2 * self.waiting.len() * size_of::<LaneRef>() + self.keyring.memory()
+    }
+}
+
+fn empty_slots<T: Default>(count: usize) -> Vec<T> {
+    repeat_with(T::default).take(count).collect()
+}
