@@ -284,9 +284,10 @@ impl Run {
         })
     }
 
+    /// Counts copies too, because a second station may still be sending its backlog.
     fn count_arrivals(&self) -> usize {
-        let inboxes = self.oracle.inboxes.iter();
-        inboxes.map(|inbox| inbox.arrivals.len()).sum()
+        let holds = self.oracle.holds.iter();
+        holds.map(|hold| hold.arrived.len()).sum()
     }
 
     fn is_running(&self) -> bool {
