@@ -2,8 +2,8 @@
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
-//! the readers, and `reading` serves the drivers' `read` and `submit`. `calls`, `distribution`, `records` and `subscriptions` connect the part of the same
-//! name.
+//! the readers, and `reading` serves the drivers' `read` and `submit`. `calls`, `distribution`,
+//! `records` and `subscriptions` connect the part of the same name.
 
 mod calls;
 mod credit;

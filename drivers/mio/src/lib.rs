@@ -28,7 +28,7 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `files` (default) | the calls above, and the `tidings` command's keys, sources, positions and configuration |
+//! | `files` (default) | the calls above, and the command's keys, positions and configuration |
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `sim` | the simulator, as `tidings::sim` |

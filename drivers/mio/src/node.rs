@@ -62,8 +62,8 @@ impl Drop for Inner {
 /// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
 /// are the lower level, where the program chooses every policy and checks every outcome.
 ///
-/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last handle closes
-/// it in the background. Use [`Node::close`] to wait for that.
+/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last
+/// handle closes it in the background. Use [`Node::close`] to wait for that.
 #[derive(Clone, Debug)]
 pub struct Node(pub(crate) Arc<Inner>);
 

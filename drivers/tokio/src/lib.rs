@@ -30,7 +30,7 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `files` (default) | the calls above, and the `tidings` command's keys, sources, positions and configuration |
+//! | `files` (default) | the calls above, and the command's keys, positions and configuration |
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |

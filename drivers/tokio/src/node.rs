@@ -335,9 +335,9 @@ impl Drop for Shared {
 /// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
 /// are the lower level, where the program chooses every policy and checks every outcome.
 ///
-/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last handle closes
-/// it in the background, provided that the runtime keeps running. Use [`Node::close`] to wait for
-/// that.
+/// Readers, subscriptions and pending publications also keep the node alive. Dropping the last
+/// handle closes it in the background, provided that the runtime keeps running. Use [`Node::close`]
+/// to wait for that.
 #[derive(Clone)]
 pub struct Node {
     shared: Arc<Shared>,
