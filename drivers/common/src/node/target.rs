@@ -20,7 +20,7 @@ use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 /// | A [`NodeConfig`] | what it says, as for a file |
 /// | [`NodeSettings`] | those settings. It resends for five minutes unless they set a time. |
 ///
-/// A text is an address if it contains `://`, and otherwise a path.
+/// A text is an address if it contains `://` or ends in `:PORT`, and otherwise a path.
 #[derive(Debug)]
 pub struct Target(Kind);
 
@@ -56,7 +56,8 @@ impl Target {
 
 impl From<&str> for Target {
     fn from(text: &str) -> Self {
-        match text.contains("://") {
+        let port = text.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
+        match text.contains("://") || matches!(port, Some(Ok(_))) {
             true => Self(Kind::Address(text.to_owned())),
             false => Path::new(text).into(),
         }

@@ -65,6 +65,14 @@ async fn an_unknown_outcome_is_an_error_of_send_and_of_finish() {
 }
 
 #[tokio::test]
+async fn an_address_without_a_scheme_is_no_path() {
+    let (station, _) = open().await;
+    let port = station.address().rsplit(':').next().unwrap().to_owned();
+    let node = Node::open(format!("127.0.0.1:{port}")).await.unwrap();
+    node.send(TOPIC, &1).await.unwrap();
+}
+
+#[tokio::test]
 async fn open_names_an_absent_station_and_fails_at_once_at_a_wrong_one() {
     let settings = NodeSettings::new(key(2))
         .station(&closed_address())
