@@ -12,6 +12,7 @@ use super::types::{Fact, MAX_RESUMED_STATIONS, StationOffset};
 use crate::NodeId;
 use crate::inbound::continuity::read_by;
 use crate::inbound::epoch_guess::EpochGuess;
+use crate::inbound::lane::Offer;
 use crate::notice::{Item, Notice};
 use crate::time::{Now, WallMs};
 use crate::wire::{LanePosition, Positions, StationPosition};
@@ -80,15 +81,15 @@ impl Checkpoints {
     /// Whether the earlier run has read a fact whose epoch its lane does not know.
     #[inline]
     pub(super) fn was_read(&self, fact: &Fact) -> bool {
-        let (seq, lanes) = (
-            fact.offer.seq,
+        covers(
             self.older.get(&(fact.key.publisher, fact.offer.epoch)),
-        );
-        lanes.into_iter().flatten().any(|lane| {
-            let is_open = |(first, last): &(u64, u64)| (*first..=*last).contains(&seq);
-            let is_covered = seq <= lane.seq && !lane.untold.iter().any(is_open);
-            is_covered && *lane.topic == *fact.delivery.topic() && !fact.offer.anycast
-        })
+            fact,
+        )
+    }
+
+    /// Like `was_read`, for a fact that may have no lane yet.
+    pub(super) fn was_saved(&self, fact: &Fact) -> bool {
+        self.was_read(fact) || covers(self.saved.get(&fact.key.publisher), fact)
     }
 
     /// Adds the starting offset of a new station to the existing checkpoints.
@@ -169,6 +170,22 @@ impl Checkpoints {
             + self.recent.capacity() * size_of::<Checkpoint>()
             + size_of::<Self>()
     }
+}
+
+/// Whether one of its publisher's positions has passed a fact.
+#[inline]
+fn covers(lanes: Option<&Vec<LanePosition>>, fact: &Fact) -> bool {
+    let Offer {
+        epoch,
+        seq,
+        anycast,
+        ..
+    } = fact.offer;
+    lanes.into_iter().flatten().any(|lane| {
+        let is_open = |(first, last): &(u64, u64)| (*first..=*last).contains(&seq);
+        let is_covered = lane.epoch == epoch && seq <= lane.seq && !lane.untold.iter().any(is_open);
+        is_covered && *lane.topic == *fact.delivery.topic() && !anycast
+    })
 }
 
 fn by_publisher(lanes: &[LanePosition]) -> BTreeMap<NodeId, Vec<LanePosition>> {

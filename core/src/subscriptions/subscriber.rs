@@ -221,7 +221,16 @@ impl Subscriber {
             }
             return false;
         }
-        if self.checkpoints.is_some() && reason.is_some_and(DropReason::is_passing) {
+        // A copy of a fact that is already done must not move the position back.
+        if reason.is_some_and(DropReason::is_passing)
+            && self
+                .checkpoints
+                .as_ref()
+                .is_some_and(|c| !c.was_saved(fact))
+            && !self
+                .lanes
+                .is_reported(&fact.key, fact.offer.epoch, fact.offer.seq)
+        {
             self.withheld.insert(cx.now.wall, &fact.delivery);
         }
         let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);

@@ -5,6 +5,11 @@ use tidings::sim::{Options, drawn, run};
 
 const SEEDS: &[(u64, u64, &str)] = &[
     (
+        14420,
+        0x70e3_68a9_e44c_7970,
+        "a failed lookup drops the copy of a committed fact",
+    ),
+    (
         97107,
         0x6e99_9f45_7540_d401,
         "a node with room for two keys sleeps through more periods",
