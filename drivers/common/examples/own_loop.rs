@@ -16,7 +16,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = SocketAddr::from(([127, 0, 0, 1], port.parse()?));
     let (name, _) = topic.split_once('/').ok_or("write the topic as REALM/…")?;
     let (realm, greeting) = (RealmId::of_name(name), format!("{name}/hello"));
-    let mut node = paths.get(1).map_or(Ok(<_>::default()), NodeConfig::load)?;
+    let node = paths.get(1).map(NodeConfig::load).transpose()?;
+    let mut node = node.unwrap_or_default();
     node.stations = vec![format!("tcp://{address}")];
     let (mut client, clock) = node.client()?;
     let sources = node.group.map_or(Sources::Open, |_| Sources::Members);

@@ -116,7 +116,7 @@ impl Node {
         let flushed =
             self.until(|| flush().or_else(|| (began.elapsed() >= FINISH).then_some(Ok(()))));
         self.close();
-        flushed.and(self.flush())
+        flushed.and_then(|()| self.flush())
     }
 
     /// Repeats a step until it has a result.

@@ -124,7 +124,8 @@ impl Node {
     pub async fn finish(&self) -> Result<(), NodeError> {
         let flushed = timeout(FINISH, self.flush()).await;
         self.close().await;
-        flushed.unwrap_or(Ok(())).and(self.flush().await)
+        flushed.unwrap_or(Ok(()))?;
+        self.flush().await
     }
 
     /// Joins a group as [`open`](Self::open) does, for the command.
