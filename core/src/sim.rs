@@ -19,6 +19,7 @@ mod clock;
 mod clock_skew;
 mod commit;
 mod connection;
+mod credit_audit;
 mod decision;
 mod external_log;
 mod extra_faults;

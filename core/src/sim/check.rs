@@ -2,7 +2,6 @@
 
 mod answers;
 mod commits;
-mod credit;
 mod drops;
 mod fates;
 mod gap_windows;
@@ -18,7 +17,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub(super) use self::credit::CreditAudit;
 pub(super) use self::resources::{check_hosts_memory, check_wakeups};
 use super::findings::Findings;
 use super::oracle::Upstream;

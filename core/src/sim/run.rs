@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::Options;
-use super::check::CreditAudit;
 use super::clock_skew::ClockSkew;
 use super::commit::Commit;
+use super::credit_audit::CreditAudit;
 use super::extra_faults::ExtraFaults;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;

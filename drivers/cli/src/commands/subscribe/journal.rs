@@ -130,7 +130,16 @@ fn append(mut output: &File, length: u64, bytes: &[u8]) -> io::Result<()> {
     if position < length {
         output.seek(SeekFrom::Start(position))?;
     }
-    super::output::sync(output)
+    sync(output)
+}
+
+/// Makes the output durable.
+pub(super) fn sync(file: &File) -> io::Result<()> {
+    file.sync_data().or_else(|error| match error.kind() {
+        // Some file systems cannot sync.
+        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// One write to the output.

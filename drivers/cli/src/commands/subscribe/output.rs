@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 
 use tokio::sync::mpsc;
 
-use super::journal::Journal;
+use super::journal::{Journal, sync};
 use crate::terminal::blocking::Blocking;
 use crate::terminal::exit::{Failure, write_failure};
 
@@ -246,14 +246,6 @@ fn whole_lines(bytes: &[u8]) -> Option<usize> {
         .iter()
         .rposition(|byte| *byte == b'\n')
         .map(|at| at + 1)
-}
-
-pub(super) fn sync(file: &File) -> io::Result<()> {
-    file.sync_data().or_else(|error| match error.kind() {
-        // Some file systems cannot sync.
-        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
-        _ => Err(error),
-    })
 }
 
 /// Writes whole lines of up to [`ATOMIC_PIPE_WRITE`] bytes at a time. A run that ends while the

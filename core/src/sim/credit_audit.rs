@@ -20,11 +20,11 @@ struct Account {
 
 /// The accounts by connection, by the station's side of it, and by request id.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct CreditAudit(BTreeMap<(usize, usize, u64), Account>);
+pub(super) struct CreditAudit(BTreeMap<(usize, usize, u64), Account>);
 
 impl CreditAudit {
     /// Records an observation. The error describes a violation.
-    pub(in crate::sim) fn observe(
+    pub(super) fn observe(
         &mut self,
         seen: &Observation,
         saboteur: &Saboteur,
