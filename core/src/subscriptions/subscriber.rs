@@ -179,6 +179,7 @@ impl Subscriber {
             && self.lanes.advance(cx.now, id, fact);
         if is_direct {
             self.stream.drops.settle(fact.id);
+            self.withheld.remove(&fact.delivery);
             self.stream.push(cx, Item::Fact(fact.delivery.clone()));
             self.sync(cx, id);
         }
@@ -295,6 +296,9 @@ impl Subscriber {
             let Some(item) = lane.poll(key, &cx.shared.topics) else {
                 continue;
             };
+            if let Item::Fact(fact) = &item {
+                self.withheld.remove(fact);
+            }
             self.stream.push(cx, item);
         }
     }

@@ -1,12 +1,13 @@
 //! The facts that a later run could deliver, with a new grant or after a passing failure. A commit
 //! stays before them.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::string::String;
 
 use super::checkpoint::LanePositions;
 use crate::NodeId;
 use crate::code::UnopenedReason;
+use crate::collections::RangeSet;
 use crate::delivery::Delivery;
 use crate::keyring::ACCEPT_MS;
 use crate::time::WallMs;
@@ -19,10 +20,26 @@ const MAX_SEQUENCES: usize = 4096;
 /// How long facts of history are withheld. A distributor keeps no key for longer.
 const HISTORY_MS: u64 = ACCEPT_MS + SKEW_MS;
 
+/// The withheld numbers of one publisher, topic and epoch.
+#[derive(Debug)]
+struct Numbers {
+    open: RangeSet<4>,
+    /// The lowest number that was ever withheld. It counts once `open` has overflowed.
+    lowest: u64,
+}
+
+impl Numbers {
+    fn first(&self) -> Option<u64> {
+        match self.open.floor() {
+            0 => self.open.as_slice().first().map(|(first, _)| *first),
+            _ => Some(self.lowest),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Withheld {
-    /// The lowest withheld number of each publisher, topic and epoch.
-    first: BTreeMap<(NodeId, String, u64), u64>,
+    sequences: BTreeMap<(NodeId, String, u64), Numbers>,
     /// When the last of the facts expires.
     until: WallMs,
     /// Whether a later run gets expired facts too.
@@ -38,7 +55,7 @@ impl Withheld {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.first.is_empty()
+        self.sequences.is_empty()
     }
 
     /// Whether a later run may open a fact that is unopened for this reason.
@@ -70,38 +87,62 @@ impl Withheld {
         if self.reads_history {
             self.until = self.until.max(now.saturating_add(HISTORY_MS));
         }
-        if self.first.len() <= MAX_SEQUENCES {
-            let epoch = fact.epoch().unwrap_or(0);
-            let first = self
-                .first
-                .entry((fact.publisher(), fact.topic().into(), epoch));
-            let first = first.or_insert(u64::MAX);
-            *first = fact.seq().min(*first);
+        if self.sequences.len() <= MAX_SEQUENCES {
+            let seq = fact.seq();
+            let numbers = self.sequences.entry(sequence(fact)).or_insert(Numbers {
+                open: RangeSet::default(),
+                lowest: seq,
+            });
+            numbers.open.insert(seq, seq);
+            numbers.lowest = numbers.lowest.min(seq);
+        }
+    }
+
+    /// Forgets a fact, because another copy of it is delivered.
+    #[inline]
+    pub(super) fn remove(&mut self, fact: &Delivery) {
+        // Beyond the limit, the number of sequences records that some are not tracked.
+        if (1..=MAX_SEQUENCES).contains(&self.sequences.len())
+            && !fact.anycast()
+            && let Entry::Occupied(mut numbers) = self.sequences.entry(sequence(fact))
+            && numbers.get_mut().open.remove(fact.seq())
+            && numbers.get().first().is_none()
+        {
+            numbers.remove();
         }
     }
 
     /// Forgets the facts once all of them have expired.
     pub(super) fn expire(&mut self, now: WallMs) {
         if now > self.until {
-            self.first.clear();
+            self.sequences.clear();
         }
     }
 
     /// Moves the lane positions back to just before the facts.
     pub(super) fn exclude_from<'a>(&'a self, lanes: &mut LanePositions<'a>) {
-        if self.first.len() > MAX_SEQUENCES {
+        if self.sequences.len() > MAX_SEQUENCES {
             *lanes = LanePositions::default();
         }
-        for ((publisher, topic, epoch), first) in &self.first {
-            lanes.move_before((*publisher, topic, *epoch), *first);
+        for ((publisher, topic, epoch), numbers) in &self.sequences {
+            let first = numbers.first().unwrap_or(numbers.lowest);
+            lanes.move_before((*publisher, topic, *epoch), first);
         }
     }
 
     pub(super) fn memory(&self) -> usize {
         let each = self
-            .first
+            .sequences
             .keys()
-            .map(|key| 2 * size_of_val(key) + key.1.capacity());
+            .map(|key| 2 * (size_of_val(key) + size_of::<Numbers>()) + key.1.capacity());
         each.sum()
     }
+}
+
+fn sequence(fact: &Delivery) -> (NodeId, String, u64) {
+    (
+        fact.publisher(),
+        fact.topic().into(),
+        fact.epoch().unwrap_or(0),
+    )
 }

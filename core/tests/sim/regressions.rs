@@ -10,6 +10,11 @@ const SEEDS: &[(u64, u64, &str)] = &[
         "a failed lookup drops the copy of a committed fact",
     ),
     (
+        23620,
+        0x0269_129b_5255_7160,
+        "a second station's copy replaces a fact that a failed lookup has dropped",
+    ),
+    (
         97107,
         0x6e99_9f45_7540_d401,
         "a node with room for two keys sleeps through more periods",
