@@ -15,6 +15,11 @@ const SEEDS: &[(u64, u64, &str)] = &[
         "a second station's copy replaces a fact that a failed lookup has dropped",
     ),
     (
+        47056,
+        0x95af_9ee7_176e_8690,
+        "a link returns while a stranger's facts wait for a lookup",
+    ),
+    (
         97107,
         0x6e99_9f45_7540_d401,
         "a node with room for two keys sleeps through more periods",

@@ -144,14 +144,15 @@ impl Holds {
         }
     }
 
-    /// Makes every retry due, and gives the strangers a new start.
+    /// Makes every retry due. Undecided strangers count as new again, but their time runs on.
     pub(super) fn retry_all(&mut self, now: Instant) {
         let waiting = self.holds.iter().filter(|(_, hold)| hold.lookup.is_none());
         for (key, hold) in waiting.map(|(key, hold)| (*key, *hold)).collect::<Vec<_>>() {
-            match hold.standing {
-                Standing::Known => self.retry_at(key, now, hold.since, Standing::Known),
-                _ => self.retry_at(key, now, None, Standing::New),
-            }
+            let standing = match hold.standing {
+                Standing::Known => Standing::Known,
+                _ => Standing::New,
+            };
+            self.retry_at(key, now, hold.since, standing);
         }
     }
 
