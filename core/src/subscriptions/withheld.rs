@@ -89,10 +89,13 @@ impl Withheld {
         }
         if self.sequences.len() <= MAX_SEQUENCES {
             let seq = fact.seq();
-            let numbers = self.sequences.entry(sequence(fact)).or_insert(Numbers {
-                open: RangeSet::default(),
-                lowest: seq,
-            });
+            let numbers = self
+                .sequences
+                .entry(sequence(fact))
+                .or_insert_with(|| Numbers {
+                    open: RangeSet::default(),
+                    lowest: seq,
+                });
             numbers.open.insert(seq, seq);
             numbers.lowest = numbers.lowest.min(seq);
         }
