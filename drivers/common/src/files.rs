@@ -11,19 +11,32 @@
 //!
 //! All of these calls block until the disk has answered.
 
+#[cfg(feature = "checkpoint-file")]
+pub(crate) mod checkpoint_file;
+pub(crate) mod epoch;
+#[cfg(feature = "files")]
 mod group_keys;
+#[cfg(feature = "files")]
 mod key;
+#[cfg(feature = "files")]
 mod key_store;
+#[cfg(feature = "files")]
 mod node;
+pub(crate) mod removed_file;
+#[cfg(feature = "files")]
 mod sources;
+pub(crate) mod state_file;
 
-pub use group_keys::{create_group_keys, load_group_keys};
-pub use key::{create_key, create_key_without_epochs, epoch_file, load_key};
-pub use key_store::KeyStore;
-pub use node::NodeConfig;
-pub use sources::SourcesFile;
-
-#[cfg(doc)]
+#[cfg(feature = "files")]
+pub use self::{
+    group_keys::{create_group_keys, load_group_keys},
+    key::{create_key, create_key_without_epochs, epoch_file, load_key},
+    key_store::KeyStore,
+    node::NodeConfig,
+    sources::SourcesFile,
+};
+#[cfg(all(doc, feature = "files"))]
 use crate::CheckpointFile;
+#[cfg(feature = "files")]
 #[doc(inline)]
 pub use crate::formats::FileError;

@@ -9,7 +9,7 @@ use tidings::diagnostic::Diagnostic;
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
 use tidings_tls::{NodeKey, Tls};
 
-use crate::epoch::LateClaim;
+use crate::files::epoch::LateClaim;
 use crate::{
     AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress,
     PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress, Stores,

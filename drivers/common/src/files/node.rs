@@ -8,7 +8,7 @@ use tidings::{Client, ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId,
 use super::group_keys::load_group_keys;
 use super::key::{epoch_file, load_key, prepare_epochs};
 use super::sources::SourcesFile;
-use crate::epoch::LateClaim;
+use crate::files::epoch::LateClaim;
 use crate::formats::node_limits::{self, SOURCE_LIMITS};
 use crate::formats::readers::{
     DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting, trust,

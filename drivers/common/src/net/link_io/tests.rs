@@ -1,7 +1,7 @@
 use std::io::{self, ErrorKind, IoSlice};
 
 use super::*;
-use crate::transport::tests::{Pipe, ends, sessions};
+use crate::net::transport::tests::{Pipe, ends, sessions};
 use crate::{StationParts, StationSettings};
 use tidings::crypto::SecretKey;
 use tidings::{LinkEvent, WallMs};

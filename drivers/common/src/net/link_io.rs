@@ -11,7 +11,7 @@ use tidings::{Instant, Intake, LinkId, Now, soonest};
 use tidings_tls::TlsFault;
 
 use self::coalescing::Coalescing;
-use crate::transport::SLICES;
+use crate::net::transport::SLICES;
 use crate::{IoCounters, Socket, Transport, timeouts, would_block};
 
 /// How often a blocked write is retried without a readiness event.

@@ -47,7 +47,7 @@ mod tests {
     use tidings::crypto::SecretKey;
 
     use super::*;
-    use crate::handlers::tests::logged;
+    use crate::node::handlers::tests::logged;
 
     #[test]
     fn a_link_is_logged_once_up_and_once_down() {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidings::{RealmId, Subscribe};
 
-use crate::state_file::{StateFile, StateFileError, StateFileLock};
+use crate::files::state_file::{StateFile, StateFileError, StateFileLock};
 
 const FORM: &str = "tidings-positions-v1";
 /// Enough for the largest positions in hex.

@@ -8,7 +8,7 @@ use tidings_tls::TlsFault;
 use super::wait::{self, Wait};
 use super::{Driver, join_with_grants};
 use crate::files::NodeConfig;
-use crate::node_error::link_failure;
+use crate::node::error::link_failure;
 use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 
 /// What `Node::open` opens. It converts from these values:

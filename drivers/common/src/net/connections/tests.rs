@@ -1,5 +1,5 @@
 use super::*;
-use crate::transport::tests::{Pipe, ends, sessions};
+use crate::net::transport::tests::{Pipe, ends, sessions};
 use crate::{NodeSettings, StationSettings};
 use tidings::crypto::SecretKey;
 use tidings::{Client, LinkState, Station};

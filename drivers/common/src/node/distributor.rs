@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use tidings::distributor::{DistributorConfig, DistributorStatus};
 use tidings::{Client, ConfigError, NodeId, Now};
 
-use crate::removed_file::HEADER;
+use crate::files::removed_file::HEADER;
 use crate::{ClientRef, RemovedFile, StateFileError};
 
 /// A key distributor that runs on a node. Dropping the handle stops it and wipes its keys.

@@ -91,7 +91,7 @@ impl<S: Socket> Connecting<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::tests::{Pipe, ends};
+    use crate::net::transport::tests::{Pipe, ends};
     use tidings::WallMs;
 
     fn second(n: u64) -> Now {
@@ -102,7 +102,7 @@ mod tests {
     fn each_phase_has_its_own_timeout() {
         let (mut here, _there) = ends();
         here.connected = false;
-        let (dialling, _) = crate::transport::tests::sessions();
+        let (dialling, _) = crate::net::transport::tests::sessions();
         let mut opening = Connecting::new(Transport::new(here, Some(dialling), None), second(0));
         assert_eq!(opening.step(second(0)), Ok(None));
         assert_eq!(opening.deadline(), second(10).mono);
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn bytes_that_trickle_in_do_not_make_it_last_longer() {
         let (here, mut there) = ends();
-        let (_, answering) = crate::transport::tests::sessions();
+        let (_, answering) = crate::net::transport::tests::sessions();
         let mut opening = Connecting::new(Transport::new(here, Some(answering), None), second(0));
         for n in 0..10 {
             there.say(&[0x16, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3][n..=n]);

@@ -10,7 +10,7 @@ use tidings::code::CloseReason;
 use tidings::{Action, Instant, LinkEvent, LinkId, Now, Ready, StationRef, soonest};
 use tidings_tls::{TlsFault, TlsFaults};
 
-use crate::ready_queue::ReadyQueue;
+use crate::net::ready_queue::ReadyQueue;
 use crate::{
     Clock, Connecting, IoCounters, LinkLog, LinkTask, Run, Socket, StationAddress, Transport,
     timeouts,

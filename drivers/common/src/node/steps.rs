@@ -1,0 +1,96 @@
+//! The drivers' `open`, `send`, `submit`, `flush` and `read`, apart from how a driver sleeps.
+//!
+//! A call that waits is a *step*: a closure that returns `None` until it has a result. The driver
+//! repeats it after every change of the node, and at least every [`TICK`].
+
+mod grants;
+mod log;
+mod position;
+mod read;
+mod reading;
+mod sending;
+mod target;
+mod wait;
+
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+
+use tidings::{Client, Group, Now, Publish, RealmId, Refused};
+use tidings_tls::TlsFaults;
+
+pub use self::grants::join_with_grants;
+pub use self::log::{Log, Subject};
+pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
+pub use self::reading::Reading;
+pub use self::sending::{enqueue, flush, keys, publication, submit};
+pub use self::target::{Target, connect};
+pub use self::wait::{LASTING, log_unanswered};
+use crate::requests::NodeHandle;
+use crate::{ClientRef, EpochFile, NodeError};
+
+/// The longest time between two attempts of a step.
+pub const TICK: Duration = Duration::from_millis(250);
+
+/// How long `finish` waits for outcomes. A node replaces a silent link within this time.
+pub const FINISH: Duration = Duration::from_secs(60);
+
+/// What the steps need from a driver's node.
+pub trait Driver: NodeHandle {
+    /// The driver's handle to an outcome.
+    type Pending;
+
+    fn context(&self) -> &Context;
+
+    fn epochs(&self) -> Option<&EpochFile>;
+
+    /// Like `with_client`, but no waiting step is repeated because of the call.
+    fn poll_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R;
+
+    /// Only locks the client, for a call that causes no action and sets no timer.
+    fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R;
+
+    /// A handle that does not keep the node open.
+    fn detached(&self) -> ClientRef;
+
+    fn is_closed(&self) -> bool;
+
+    fn try_publish(&self, request: Publish) -> Result<Self::Pending, Refused<Publish>>;
+
+    fn tls_faults(&self) -> TlsFaults;
+}
+
+/// A node's state outside its client.
+#[derive(Debug, Default)]
+pub struct Context {
+    pub(crate) log: Log,
+    /// The realm of every topic, if the configuration names one.
+    pub(crate) realm: Option<RealmId>,
+    /// Whether a resolver decides on members.
+    pub(crate) knows_members: bool,
+    /// Whether the configuration names a group, but no source for its keys.
+    pub(crate) lacks_keys: bool,
+    /// The group to join, and its grant file.
+    pub(crate) grant: Option<(Group, PathBuf)>,
+    /// Dropping a sender ends the thread that reloads a grant file.
+    reloaders: Mutex<Vec<Sender<()>>>,
+    /// Whether a failed submission has been logged since the last flush.
+    has_warned: AtomicBool,
+}
+
+impl Context {
+    fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
+        let realm = self.realm.or_else(|| RealmId::of_topic(topic));
+        realm.ok_or(NodeError::NoRealm)
+    }
+
+    /// Logs the failed submissions that no flush has returned. Call it after the client has closed.
+    pub fn handle_dropped(&self, failed: Option<tidings::NotAccepted>) {
+        if let Some(failed) = failed {
+            let text = format_args!("a node was dropped without `finish`: {failed}");
+            self.log.warn(Subject::Publications, text);
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! A station's databases: its kept logs and its records.
+
+#[cfg(feature = "log-store")]
+pub(crate) mod log_store;
+#[cfg(feature = "store")]
+pub(crate) mod record_store;
+pub(crate) mod store_threads;
