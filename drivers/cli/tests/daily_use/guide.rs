@@ -274,18 +274,24 @@ fn a_total_is_exact_after_kills_of_the_service_and_restarts_of_up() {
     const BATCH: u64 = 40;
     let (team, mut up) = Team::new();
     let order = |cents| format!("{{\"cents\":{cents}}}\n");
-    let publish = |flags: &str| {
-        let line = format!("pub demo/acme/orders --json --config bob/node.toml {flags}");
+    // Publishers that run at the same time need a key each.
+    team.0.start("invite team carol").exits(0);
+    let publish = |name: &str, flags: &str| {
+        let line = format!("pub demo/acme/orders --json --config {name}/node.toml {flags}");
         team.0.start(&line)
     };
+    let assert_no_error = |service: &Process| {
+        let log = service.err();
+        assert!(!log.contains("Error"), "the service failed: {log}");
+    };
     let scatter = setting("TIDINGS_SEED", 1);
-    let (mut stream, mut total) = (publish("--rate 200"), 0);
+    let (mut stream, mut total) = (publish("carol", "--rate 200"), 0);
     for kill in 0..KILLS {
         let service = team.run("totals", "alice/node.toml");
         stream = stream.feed(String::from_iter((1..=BATCH).map(order)));
         // Each of these runs begins an epoch, which a position must also remember.
         for cents in [1000, 2000, 3000] {
-            publish("").feed(order(cents)).exits(0);
+            publish("bob", "").feed(order(cents)).exits(0);
         }
         total += BATCH * (BATCH + 1) / 2 + 6000;
         if kill % 8 == 7 {
@@ -295,15 +301,17 @@ fn a_total_is_exact_after_kills_of_the_service_and_restarts_of_up() {
         sleep(Duration::from_millis(
             (kill * scatter * 2_654_435_761) % 150,
         ));
+        assert_no_error(&service);
         // Dropping a process sends SIGKILL.
         drop(service);
     }
     stream.exits(0);
-    publish("").feed(order(1_000_000)).exits(0);
+    publish("bob", "").feed(order(1_000_000)).exits(0);
     total += 1_000_000;
-    let _service = team.run("totals", "alice/node.toml").awaits("serving as");
+    let service = team.run("totals", "alice/node.toml").awaits("serving as");
     let alice = team.0.start("id alice/node.key").exits(0).out();
     let ask = || {
+        assert_no_error(&service);
         let answer = team.run("ask", &format!("bob/node.toml {alice}")).exits(0);
         answer.out().trim().parse::<u64>().unwrap()
     };
