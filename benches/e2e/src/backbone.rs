@@ -14,9 +14,9 @@ use crate::load::{Load, LoadName, System};
 use crate::message::payload;
 use crate::process::{STARTUP, cpu};
 use crate::server::{Programs, Servers};
-use crate::suite::commands::Tidings;
-use crate::suite::party::Party;
 use crate::{Result, report};
+use tidings_faults::commands::Tidings;
+use tidings_faults::party::Party;
 
 const TITLE: &str = "A station without subscribers";
 const TOPIC: &str = "bench/load/data";

@@ -15,11 +15,11 @@ use tokio::sync::mpsc::{Receiver, channel};
 
 use crate::load::System;
 use crate::load::WINDOW;
-use crate::suite::commands::{Commands, Tidings};
-use crate::suite::pipeline::{Layout, Pipeline, Tally};
-use crate::suite::scripts::{self, Fault};
 use crate::{Result, report, server};
 use brokers::Broker;
+use tidings_faults::commands::{Commands, Tidings};
+use tidings_faults::pipeline::{Layout, Pipeline, Tally};
+use tidings_faults::scripts::{self, Fault};
 
 const TITLE: &str = "Lost and repeated lines";
 const SYSTEMS: [System; 3] = [System::Tidings, System::Mosquitto, System::JetstreamFile];

@@ -18,9 +18,9 @@ use crate::client::{Publisher, REALM};
 use crate::load::{Load, LoadName};
 use crate::message::{Ledger, payload, percentiles};
 use crate::process::{cpu, peak_memory};
-use crate::suite::commands::Tidings;
-use crate::suite::party::{Ended, Party, Signal};
 use crate::{Result, report};
+use tidings_faults::commands::Tidings;
+use tidings_faults::party::{Ended, Party, Signal};
 
 const TITLE: &str = "Restarts and replays";
 const TOPICS: u64 = 1000;

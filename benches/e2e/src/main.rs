@@ -15,7 +15,6 @@ mod plot;
 mod process;
 mod report;
 mod server;
-mod suite;
 mod worker;
 
 use std::path::PathBuf;

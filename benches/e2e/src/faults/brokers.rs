@@ -7,7 +7,7 @@ use std::{env, fs};
 
 use crate::Result;
 use crate::load::System;
-use crate::suite::commands::{Commands, Targets};
+use tidings_faults::commands::{Commands, Targets};
 
 /// What a subscriber logs when the server has accepted it.
 pub(super) const SUBSCRIBED: &str = "subscribed";

@@ -2,15 +2,13 @@
 //! and each test checks that they arrive once and in order.
 //!
 //! To add a fault, start a [`pipeline::Pipeline`], act on its relays or processes, and finish it.
-//! A fault in [`scripts`] is also played against other brokers. For that, `benches/e2e` compiles
-//! the modules `commands`, `output`, `party`, `pipeline`, `relay` and `scripts`.
+//! A fault in [`scripts`] is also played against other brokers.
 //!
 //! Mark a test that takes longer than 20 s as ignored, with a reason. `.ci/run deep` runs those.
 #![cfg(target_os = "linux")]
 
 mod backbone;
 mod checks;
-mod commands;
 #[path = "../common/mod.rs"]
 mod common;
 mod history;
@@ -20,11 +18,8 @@ mod memory;
 #[allow(dead_code, reason = "the test `backbone` uses the rest")]
 #[path = "../backbone/nats.rs"]
 mod nats;
-mod output;
-mod party;
 mod pausing;
-mod pipeline;
 mod publisher;
-mod relay;
-mod scripts;
 mod storage;
+
+use tidings_faults::{commands, output, party, pipeline, relay, scripts};

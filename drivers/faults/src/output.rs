@@ -10,33 +10,33 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::party::comes_true;
+use crate::party::comes_true;
 
 /// The notices that report no loss.
 const HARMLESS: [&str; 4] = ["interrupted", "resumed", "caught_up", "ended"];
 
 /// What a subscriber has printed in all its runs.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Received {
+pub struct Received {
     /// The numbers in the order of their arrival.
-    pub(crate) numbers: Vec<u64>,
-    pub(crate) distinct: BTreeSet<u64>,
+    pub numbers: Vec<u64>,
+    pub distinct: BTreeSet<u64>,
     /// New numbers that followed a higher one.
-    pub(crate) out_of_order: u64,
+    pub out_of_order: u64,
     /// Those of them that were not marked as late.
-    pub(crate) unmarked: u64,
-    pub(crate) historic: u64,
-    pub(crate) sealed: u64,
+    pub unmarked: u64,
+    pub historic: u64,
+    pub sealed: u64,
     /// The notices that report a loss.
-    pub(crate) losses: Vec<Loss>,
+    pub losses: Vec<Loss>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Loss {
-    pub(crate) notice: String,
+pub struct Loss {
+    pub notice: String,
     /// How many facts came before it.
-    pub(crate) after: usize,
-    pub(crate) line: String,
+    pub after: usize,
+    pub line: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -50,11 +50,11 @@ struct Item {
 }
 
 impl Received {
-    pub(crate) fn repeated(&self) -> usize {
+    pub fn repeated(&self) -> usize {
         self.numbers.len() - self.distinct.len()
     }
 
-    pub(crate) fn record(&mut self, line: &str) {
+    pub fn record(&mut self, line: &str) {
         let item = match line.starts_with('{') {
             true => serde_json::from_str(line).expect(line),
             false => Item {
@@ -85,7 +85,7 @@ impl Received {
 
 /// The reader at the end of a subscriber's pipe.
 #[derive(Default)]
-pub(crate) struct Output {
+pub struct Output {
     received: Arc<Mutex<Received>>,
     is_slow: Arc<AtomicBool>,
     reader: Option<JoinHandle<()>>,
@@ -93,7 +93,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Reads the next run of the subscriber.
-    pub(crate) fn follow(&mut self, pipe: ChildStdout) {
+    pub fn follow(&mut self, pipe: ChildStdout) {
         self.drain();
         let (received, is_slow) = (self.received.clone(), self.is_slow.clone());
         self.reader = Some(thread::spawn(move || {
@@ -107,23 +107,23 @@ impl Output {
     }
 
     /// Waits for the last lines of a subscriber that has ended.
-    pub(crate) fn drain(&mut self) {
+    pub fn drain(&mut self) {
         if let Some(reader) = self.reader.take() {
             reader.join().unwrap();
         }
     }
 
     /// A slow reader takes 100 lines a second.
-    pub(crate) fn set_slow(&self, is_slow: bool) {
+    pub fn set_slow(&self, is_slow: bool) {
         self.is_slow.store(is_slow, Ordering::Relaxed);
     }
 
-    pub(crate) fn received(&self) -> MutexGuard<'_, Received> {
+    pub fn received(&self) -> MutexGuard<'_, Received> {
         self.received.lock().unwrap()
     }
 
     #[track_caller]
-    pub(crate) fn wait_for(&self, number: u64) {
+    pub fn wait_for(&self, number: u64) {
         let has_arrived = comes_true(|| self.received().distinct.contains(&number));
         assert!(has_arrived, "no {number}: {:?}", self.received().losses);
     }

@@ -6,14 +6,14 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-pub(crate) use rustix::process::Signal;
+pub use rustix::process::Signal;
 use rustix::process::{Pid, kill_process};
 
 /// The timeout for an expected event. It exceeds the five minutes for which publishers resend.
 const PATIENCE: Duration = Duration::from_secs(360);
 
 /// Returns whether `condition` came true in time.
-pub(crate) fn comes_true(mut condition: impl FnMut() -> bool) -> bool {
+pub fn comes_true(mut condition: impl FnMut() -> bool) -> bool {
     let started = Instant::now();
     while !condition() {
         if started.elapsed() > PATIENCE {
@@ -26,14 +26,14 @@ pub(crate) fn comes_true(mut condition: impl FnMut() -> bool) -> bool {
 
 /// The end of one run of a process.
 #[derive(Clone, Debug)]
-pub(crate) struct Ended {
+pub struct Ended {
     /// `None` if a signal ended the process.
-    pub(crate) code: Option<i32>,
-    pub(crate) log: String,
+    pub code: Option<i32>,
+    pub log: String,
 }
 
 /// The process is killed when this is dropped.
-pub(crate) struct Party {
+pub struct Party {
     child: Option<Child>,
     /// Collects the logs of all runs.
     log: PathBuf,
@@ -42,7 +42,7 @@ pub(crate) struct Party {
 }
 
 impl Party {
-    pub(crate) fn new(log: PathBuf) -> Self {
+    pub fn new(log: PathBuf) -> Self {
         Self {
             child: None,
             log,
@@ -51,13 +51,13 @@ impl Party {
     }
 
     /// Starts a run whose standard output goes to the log.
-    pub(crate) fn start(&mut self, mut command: Command) -> ChildStdin {
+    pub fn start(&mut self, mut command: Command) -> ChildStdin {
         command.stdout(self.open_log()).stdin(Stdio::piped());
         self.spawn(command).stdin.take().unwrap()
     }
 
     /// Starts a run whose standard output the caller reads.
-    pub(crate) fn start_piped(&mut self, mut command: Command) -> ChildStdout {
+    pub fn start_piped(&mut self, mut command: Command) -> ChildStdout {
         command.stdout(Stdio::piped()).stdin(Stdio::null());
         self.spawn(command).stdout.take().unwrap()
     }
@@ -77,31 +77,31 @@ impl Party {
     }
 
     /// The log of the latest run.
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap()[self.log_start..]).into_owned()
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.child.as_ref().unwrap().id()
     }
 
-    pub(crate) fn has_ended(&mut self) -> bool {
+    pub fn has_ended(&mut self) -> bool {
         self.child.as_mut().unwrap().try_wait().unwrap().is_some()
     }
 
     /// Waits until the process logs `text`. Returns false if it ends without that.
-    pub(crate) fn logs(&mut self, text: &str) -> bool {
+    pub fn logs(&mut self, text: &str) -> bool {
         comes_true(|| self.has_ended() || self.log().contains(text));
         self.log().contains(text)
     }
 
     #[track_caller]
-    pub(crate) fn wait_for_log(&mut self, text: &str) {
+    pub fn wait_for_log(&mut self, text: &str) {
         assert!(self.logs(text), "{text:?} is not in: {}", self.log());
     }
 
     /// Sends a signal and waits for the end.
-    pub(crate) fn stop(&mut self, signal: Signal) -> Ended {
+    pub fn stop(&mut self, signal: Signal) -> Ended {
         if !self.has_ended() {
             kill_process(Pid::from_raw(self.id() as i32).unwrap(), signal).unwrap();
         }
@@ -109,7 +109,7 @@ impl Party {
     }
 
     #[track_caller]
-    pub(crate) fn wait(&mut self) -> Ended {
+    pub fn wait(&mut self) -> Ended {
         assert!(comes_true(|| self.has_ended()), "no end: {}", self.log());
         Ended {
             code: self.child.take().unwrap().wait().unwrap().code(),

@@ -3,13 +3,13 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::party::Signal;
-use super::pipeline::{Layout, Pipeline};
-use super::relay::Frozen;
+use crate::party::Signal;
+use crate::pipeline::{Layout, Pipeline};
+use crate::relay::Frozen;
 
-pub(crate) struct Fault {
-    pub(crate) title: &'static str,
-    pub(crate) layout: Layout,
+pub struct Fault {
+    pub title: &'static str,
+    pub layout: Layout,
     steps: fn(&mut Run<'_>),
 }
 
@@ -23,26 +23,25 @@ impl Fault {
     }
 
     /// Plays the fault. Its durations and its number of lines are divided by `divisor`.
-    pub(crate) fn play(&self, pipeline: &mut Pipeline, divisor: u32) {
+    pub fn play(&self, pipeline: &mut Pipeline, divisor: u32) {
         (self.steps)(&mut Run { pipeline, divisor });
     }
 }
 
-pub(crate) const SERVER_KILLED: Fault = Fault::lone("The server gets SIGKILL 8 times", |run| {
+pub const SERVER_KILLED: Fault = Fault::lone("The server gets SIGKILL 8 times", |run| {
     run.restart_server(Signal::KILL)
 });
 
-pub(crate) const SERVER_STOPPED: Fault = Fault::lone("The server gets SIGTERM 8 times", |run| {
+pub const SERVER_STOPPED: Fault = Fault::lone("The server gets SIGTERM 8 times", |run| {
     run.restart_server(Signal::TERM)
 });
 
-pub(crate) const SERVER_LATE: Fault =
-    Fault::lone("The publisher starts 10 s before the server", |run| {
-        run.pipeline.servers[0].stop(Signal::TERM);
-        run.publish(4000, Some(200)).wait(10).start_server(0);
-    });
+pub const SERVER_LATE: Fault = Fault::lone("The publisher starts 10 s before the server", |run| {
+    run.pipeline.servers[0].stop(Signal::TERM);
+    run.publish(4000, Some(200)).wait(10).start_server(0);
+});
 
-pub(crate) const PUBLISHER_RESET: Fault = Fault::lone(
+pub const PUBLISHER_RESET: Fault = Fault::lone(
     "The publisher's link freezes for 12 s and is reset",
     |run| {
         run.publish(4000, Some(200)).wait(4);
@@ -51,14 +50,13 @@ pub(crate) const PUBLISHER_RESET: Fault = Fault::lone(
     },
 );
 
-pub(crate) const PUBLISHER_FROZEN: Fault =
-    Fault::lone("The publisher's link freezes for 45 s", |run| {
-        run.publish(11_000, Some(200)).wait(5);
-        run.pipeline.publisher_link.freeze(Frozen::Both);
-        run.wait(45).publisher_link.freeze(Frozen::Neither);
-    });
+pub const PUBLISHER_FROZEN: Fault = Fault::lone("The publisher's link freezes for 45 s", |run| {
+    run.publish(11_000, Some(200)).wait(5);
+    run.pipeline.publisher_link.freeze(Frozen::Both);
+    run.wait(45).publisher_link.freeze(Frozen::Neither);
+});
 
-pub(crate) const SUBSCRIBER_RESET: Fault = Fault::lone(
+pub const SUBSCRIBER_RESET: Fault = Fault::lone(
     "The subscriber's link freezes for 45 s and is reset",
     |run| {
         run.publish(11_000, Some(200)).wait(5);
@@ -67,29 +65,27 @@ pub(crate) const SUBSCRIBER_RESET: Fault = Fault::lone(
     },
 );
 
-pub(crate) const SUBSCRIBER_KILLED: Fault =
-    Fault::lone("The subscriber gets SIGKILL 4 times", |run| {
-        run.publish(10_000, Some(200));
-        for _ in 0..4 {
-            run.wait(8).stop_subscriber(Signal::KILL);
-            run.wait(2).start_subscriber();
-        }
-    });
+pub const SUBSCRIBER_KILLED: Fault = Fault::lone("The subscriber gets SIGKILL 4 times", |run| {
+    run.publish(10_000, Some(200));
+    for _ in 0..4 {
+        run.wait(8).stop_subscriber(Signal::KILL);
+        run.wait(2).start_subscriber();
+    }
+});
 
-pub(crate) const LONG_ABSENCE: Fault = Fault::lone("The subscriber is away for 150 s", |run| {
+pub const LONG_ABSENCE: Fault = Fault::lone("The subscriber is away for 150 s", |run| {
     run.publish(3200, Some(20));
     run.wait(5).stop_subscriber(Signal::TERM);
     run.wait(150).start_subscriber();
 });
 
-pub(crate) const BUSY_ABSENCE: Fault =
-    Fault::lone("The subscriber is away for 30,000 lines", |run| {
-        run.pipeline.stop_subscriber(Signal::TERM);
-        run.publish(30_000, Some(2000)).pipeline.end_publisher();
-        run.pipeline.start_subscriber();
-    });
+pub const BUSY_ABSENCE: Fault = Fault::lone("The subscriber is away for 30,000 lines", |run| {
+    run.pipeline.stop_subscriber(Signal::TERM);
+    run.publish(30_000, Some(2000)).pipeline.end_publisher();
+    run.pipeline.start_subscriber();
+});
 
-pub(crate) const SLOW_READER: Fault =
+pub const SLOW_READER: Fault =
     Fault::lone("The reader is slow for 6 s, under 200,000 lines", |run| {
         run.pipeline.output.set_slow(true);
         run.publish(200_000, None).pipeline.output.wait_for(0);
@@ -98,13 +94,13 @@ pub(crate) const SLOW_READER: Fault =
         run.pipeline.output.set_slow(false);
     });
 
-pub(crate) const MESH: Fault = Fault {
+pub const MESH: Fault = Fault {
     title: "Faults overlap in a mesh of two",
     layout: Layout::Across,
     steps: overlap,
 };
 
-pub(crate) const MESH_WITH_FAILOVER: Fault = Fault {
+pub const MESH_WITH_FAILOVER: Fault = Fault {
     title: "The same, and both clients know both servers",
     layout: Layout::Failover,
     steps: overlap,

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The addresses of some servers, each with its index.
-pub(crate) type Targets = [(usize, SocketAddr)];
+pub type Targets = [(usize, SocketAddr)];
 
 /// One system's server and clients. Each keeps its files in `folder`.
-pub(crate) trait Commands {
+pub trait Commands {
     /// What the server and the subscriber log when they are ready.
     fn ready(&self) -> [&'static str; 2];
 
@@ -29,17 +29,17 @@ pub(crate) trait Commands {
 
 /// The `tidings` command, and further flags for each subcommand.
 #[derive(Clone)]
-pub(crate) struct Tidings {
+pub struct Tidings {
     program: PathBuf,
-    pub(crate) station: String,
-    pub(crate) publisher: String,
-    pub(crate) subscriber: String,
-    pub(crate) environment: Vec<(&'static str, String)>,
+    pub station: String,
+    pub publisher: String,
+    pub subscriber: String,
+    pub environment: Vec<(&'static str, String)>,
 }
 
 impl Tidings {
     /// `program` must be an absolute path.
-    pub(crate) fn new(program: impl Into<PathBuf>, station: &str) -> Self {
+    pub fn new(program: impl Into<PathBuf>, station: &str) -> Self {
         Self {
             program: program.into(),
             station: station.to_owned(),
@@ -50,7 +50,7 @@ impl Tidings {
     }
 
     /// The command with the words of `line` as its arguments.
-    pub(crate) fn command(&self, folder: &Path, line: &str) -> Command {
+    pub fn command(&self, folder: &Path, line: &str) -> Command {
         let mut command = Command::new(&self.program);
         command.current_dir(folder).args(line.split_whitespace());
         command.envs(self.environment.iter().cloned());
@@ -58,7 +58,7 @@ impl Tidings {
     }
 
     /// Repeats `flag` with the address of each station.
-    pub(crate) fn each(&self, folder: &Path, flag: &str, stations: &Targets) -> String {
+    pub fn each(&self, folder: &Path, flag: &str, stations: &Targets) -> String {
         let flags = stations.iter().map(|(index, address)| {
             let line = format!("id {}", self.key(folder, *index));
             let id = self.command(folder, &line).output().unwrap().stdout;
@@ -69,7 +69,7 @@ impl Tidings {
     }
 
     /// Names the key file of a station, and creates it if necessary.
-    pub(crate) fn key(&self, folder: &Path, index: usize) -> String {
+    pub fn key(&self, folder: &Path, index: usize) -> String {
         let name = format!("key{index}");
         if !folder.join(&name).exists() {
             let created = self.command(folder, &format!("keygen {name}")).output();

@@ -10,23 +10,23 @@ use tokio::sync::watch;
 
 /// Which directions pass no bytes. The bytes wait in the relay and in the sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Frozen {
+pub enum Frozen {
     Neither,
     /// The station receives everything, but its answers do not get through.
     Answers,
     Both,
 }
 
-pub(crate) struct Relay {
+pub struct Relay {
     /// Where to connect for each of the targets.
-    pub(crate) addresses: Vec<SocketAddr>,
+    pub addresses: Vec<SocketAddr>,
     frozen: watch::Sender<Frozen>,
     resets: watch::Sender<()>,
     _runtime: Runtime,
 }
 
 impl Relay {
-    pub(crate) fn start(targets: &[SocketAddr]) -> Self {
+    pub fn start(targets: &[SocketAddr]) -> Self {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().unwrap();
         let (frozen, resets) = (watch::Sender::new(Frozen::Neither), watch::Sender::new(()));
@@ -50,12 +50,12 @@ impl Relay {
     }
 
     /// Freezes or thaws all connections, including those that are still to come.
-    pub(crate) fn freeze(&self, directions: Frozen) {
+    pub fn freeze(&self, directions: Frozen) {
         self.frozen.send_replace(directions);
     }
 
     /// Resets all connections, which loses their waiting bytes. New connections work.
-    pub(crate) fn reset(&self) {
+    pub fn reset(&self) {
         self.resets.send_replace(());
         self.freeze(Frozen::Neither);
     }

@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpSocket;
 
-use super::commands::Commands;
-use super::output::{Output, Received};
-use super::party::{Ended, Party, Signal};
-use super::relay::Relay;
+use crate::commands::Commands;
+use crate::output::{Output, Received};
+use crate::party::{Ended, Party, Signal};
+use crate::relay::Relay;
 
 /// Missing lines count as lost when no new line has arrived for this long.
 const SILENCE: Duration = Duration::from_secs(75);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layout {
+pub enum Layout {
     Lone,
     /// Two meshed servers. The publisher knows the first, and the subscriber the second.
     Across,
@@ -27,22 +27,22 @@ pub(crate) enum Layout {
     Failover,
 }
 
-pub(crate) struct Pipeline {
-    pub(crate) publisher: Party,
-    pub(crate) subscriber: Party,
-    pub(crate) servers: Vec<Party>,
-    pub(crate) publisher_link: Relay,
-    pub(crate) subscriber_link: Relay,
-    pub(crate) peer_link: Relay,
-    pub(crate) output: Output,
-    pub(crate) folder: PathBuf,
+pub struct Pipeline {
+    pub publisher: Party,
+    pub subscriber: Party,
+    pub servers: Vec<Party>,
+    pub publisher_link: Relay,
+    pub subscriber_link: Relay,
+    pub peer_link: Relay,
+    pub output: Output,
+    pub folder: PathBuf,
     /// The servers' own addresses, which bypass the relays.
-    pub(crate) addresses: Vec<SocketAddr>,
+    pub addresses: Vec<SocketAddr>,
     commands: Box<dyn Commands>,
     layout: Layout,
     input: Option<Sender<Range<u64>>>,
     /// How many lines the publishers were given.
-    pub(crate) lines: u64,
+    pub lines: u64,
     /// The finished runs of the publisher and the subscriber.
     ends: Vec<Ended>,
     /// These sockets never listen. They keep others from taking the port of a stopped server.
@@ -50,15 +50,15 @@ pub(crate) struct Pipeline {
 }
 
 /// The result of a pipeline.
-pub(crate) struct Tally {
-    pub(crate) lines: u64,
-    pub(crate) received: Received,
+pub struct Tally {
+    pub lines: u64,
+    pub received: Received,
     /// Each run of the publisher and the subscriber, in the order in which they ended.
-    pub(crate) ends: Vec<Ended>,
+    pub ends: Vec<Ended>,
 }
 
 impl Tally {
-    pub(crate) fn lost(&self) -> Vec<u64> {
+    pub fn lost(&self) -> Vec<u64> {
         let is_lost = |number: &u64| !self.received.distinct.contains(number);
         (0..self.lines).filter(is_lost).collect()
     }
@@ -66,7 +66,7 @@ impl Tally {
 
 impl Pipeline {
     /// Starts the servers and the subscriber, and waits until they are ready.
-    pub(crate) fn start(commands: Box<dyn Commands>, folder: PathBuf, layout: Layout) -> Self {
+    pub fn start(commands: Box<dyn Commands>, folder: PathBuf, layout: Layout) -> Self {
         let servers = 0..if layout == Layout::Lone { 1 } else { 2 };
         let ports: Vec<_> = servers.clone().map(|_| reserve_port()).collect();
         let addresses: Vec<_> = ports.iter().flat_map(TcpSocket::local_addr).collect();
@@ -97,31 +97,31 @@ impl Pipeline {
     }
 
     /// Starts a server and waits until it is ready.
-    pub(crate) fn start_server(&mut self, index: usize) {
+    pub fn start_server(&mut self, index: usize) {
         self.spawn_server(index);
         self.servers[index].wait_for_log(self.commands.ready()[0]);
     }
 
-    pub(crate) fn spawn_server(&mut self, index: usize) {
+    pub fn spawn_server(&mut self, index: usize) {
         let own = (index, self.addresses[index]);
         let peers = targets(&self.peer_link, |peer| peer != index);
         self.servers[index].start(self.commands.server(&self.folder, own, &peers));
     }
 
-    pub(crate) fn start_subscriber(&mut self) {
+    pub fn start_subscriber(&mut self) {
         let is_known = |index| self.layout != Layout::Across || index == 1;
         let servers = targets(&self.subscriber_link, is_known);
         let command = self.commands.subscriber(&self.folder, &servers);
         self.output.follow(self.subscriber.start_piped(command));
     }
 
-    pub(crate) fn stop_subscriber(&mut self, signal: Signal) {
+    pub fn stop_subscriber(&mut self, signal: Signal) {
         self.ends.push(self.subscriber.stop(signal));
         self.output.drain();
     }
 
     /// Starts a publisher that sends at most `rate` lines a second.
-    pub(crate) fn start_publisher(&mut self, rate: Option<u32>) {
+    pub fn start_publisher(&mut self, rate: Option<u32>) {
         let is_known = |index| self.layout != Layout::Across || index == 0;
         let servers = targets(&self.publisher_link, is_known);
         let command = self.commands.publisher(&self.folder, &servers, rate);
@@ -146,13 +146,13 @@ impl Pipeline {
     }
 
     /// Gives the publisher these numbers, a line each. Does not wait for it.
-    pub(crate) fn feed(&mut self, lines: Range<u64>) {
+    pub fn feed(&mut self, lines: Range<u64>) {
         self.lines = lines.end;
         self.input.as_ref().unwrap().send(lines).ok();
     }
 
     /// Ends the publisher's input, and waits for its exit.
-    pub(crate) fn end_publisher(&mut self) -> Ended {
+    pub fn end_publisher(&mut self) -> Ended {
         self.input = None;
         let ended = self.publisher.wait();
         self.ends.push(ended.clone());
@@ -160,7 +160,7 @@ impl Pipeline {
     }
 
     /// Ends the publisher, waits for all lines that still come, and stops the subscriber.
-    pub(crate) fn finish(&mut self) -> Tally {
+    pub fn finish(&mut self) -> Tally {
         if self.input.is_some() {
             self.end_publisher();
         }
@@ -176,7 +176,7 @@ impl Pipeline {
     }
 
     /// Stops the subscriber without waiting for missing lines.
-    pub(crate) fn stop(&mut self) -> Tally {
+    pub fn stop(&mut self) -> Tally {
         self.stop_subscriber(Signal::TERM);
         Tally {
             lines: self.lines,
