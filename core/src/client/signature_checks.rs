@@ -103,18 +103,19 @@ impl SignatureChecks {
         self.pending.len() == 0
     }
 
-    /// Whether a run must wait until the driver has answered. If so, this sets a timer to retry it.
+    /// Whether a run must wait until the driver has answered.
     ///
     /// One read can hold thousands of members. Those without room would overtake the pending ones,
     /// and overflow their lane. The other half of the room is for frames that cannot wait.
     #[inline]
-    pub(super) fn holds_back_runs(&mut self, now: Now) -> bool {
-        let is_busy = !self.is_idle()
-            && (self.pending.len() >= self.max_pending / 2 || self.bytes >= self.max_bytes / 2);
-        if is_busy {
-            self.timer = soonest(self.timer, Some(now.mono.saturating_add(RETRY_AFTER)));
-        }
-        is_busy
+    pub(super) fn is_crowded(&self) -> bool {
+        !self.is_idle()
+            && (self.pending.len() >= self.max_pending / 2 || self.bytes >= self.max_bytes / 2)
+    }
+
+    /// Sets the timer at which the driver tries a waiting run again.
+    pub(super) fn schedule_retry(&mut self, now: Now) {
+        self.timer = soonest(self.timer, Some(now.mono.saturating_add(RETRY_AFTER)));
     }
 
     /// The number and the bytes of the pending publications.

@@ -106,9 +106,10 @@ impl Client {
         link: LinkId,
         input: &mut &[u8],
     ) -> Result<Intake, LinkError> {
-        let mut in_run = None;
+        let mut run_pause = None;
         loop {
-            let (pause, connections) = (self.pause(link).or(in_run), &mut self.links.connections);
+            let pause = run_pause.or_else(|| self.pause(link));
+            let connections = &mut self.links.connections;
             let (body, len) =
                 match connections.next_frame(self.now, link, pause.is_some(), input)? {
                     NextFrame::Frame { body, taken } => (body, taken),
@@ -122,8 +123,8 @@ impl Client {
                 let frame = Frame::decode_with(body, self.links.connections.capabilities(link))?;
                 if !frame.is_run() {
                     self.handle_frame(link, &frame, None)?;
-                } else if !self.handle_run(link, &frame)? {
-                    in_run = Some(Intake::Later);
+                } else if let Some(pause) = self.handle_run(link, &frame)? {
+                    run_pause = Some(pause);
                     continue;
                 }
             }
@@ -131,22 +132,26 @@ impl Client {
         }
     }
 
-    /// Handles the frames of a run until the link must pause. Returns whether it handled all.
-    fn handle_run(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<bool, LinkError> {
-        let mut run = self.links.connections.open_run(link, frame)?;
-        if let Some((key, members)) = run.pending() {
+    /// Handles the frames of a run. If some are left, it says how the link must pause.
+    fn handle_run(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<Option<Intake>, LinkError> {
+        let (mut run, mut pause) = (self.links.connections.open_run(link, frame)?, None);
+        if let Some((key, members)) = run.new_members() {
             self.duplicates.prefetch(key, members);
         }
-        while let Some((frame, proof)) = run.next()
-            && self.pause(link).is_none()
-            && !(proof.is_some() && self.checks.holds_back_runs(self.now))
-        {
+        while let Some((frame, proof)) = run.next() {
+            pause = self.pause(link);
+            if pause.is_none() && proof.is_some() && self.checks.is_crowded() {
+                self.checks.schedule_retry(self.now);
+                pause = Some(Intake::Later);
+            }
+            if pause.is_some() {
+                break;
+            }
             self.handle_frame(link, &frame, proof)?;
             run.advance();
         }
-        let is_finished = run.next().is_none();
         self.links.connections.close_run(link, run);
-        Ok(is_finished)
+        Ok(pause)
     }
 
     #[cfg(feature = "sim")]

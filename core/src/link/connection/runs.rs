@@ -15,6 +15,8 @@ const RETAINED_BYTES: usize = 256 * 1024;
 pub(crate) struct OpenRun {
     run: Run,
     handled: u8,
+    /// Whether the run was expanded just now, and not kept from a pause.
+    is_new: bool,
 }
 
 impl OpenRun {
@@ -24,9 +26,10 @@ impl OpenRun {
         self.run.get(self.handled.into())
     }
 
-    /// The publisher's key, and the publications that have not been handled.
-    pub(crate) fn pending(&self) -> Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)> {
-        self.run.identities(self.handled.into())
+    /// The publisher's key and the unhandled publications, if the run was expanded just now.
+    pub(crate) fn new_members(&self) -> Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)> {
+        let members = self.run.identities(self.handled.into());
+        members.filter(|_| self.is_new)
     }
 
     /// Marks that frame as handled.
@@ -52,10 +55,15 @@ impl Runs {
         max_frame: u32,
     ) -> Result<OpenRun, LinkError> {
         let mut run = core::mem::take(&mut self.spare);
-        if self.paused.take() != Some(link) {
+        let is_new = self.paused.take() != Some(link);
+        if is_new {
             run.expand(frame, max_frame)?;
         }
-        Ok(OpenRun { run, handled })
+        Ok(OpenRun {
+            run,
+            handled,
+            is_new,
+        })
     }
 
     /// Takes a run back. Returns the number of its handled frames, or 0 if it is finished.
