@@ -8,7 +8,7 @@ use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
-use crate::station::types::Origin;
+use crate::station::types::{Origin, Rejection};
 use crate::time::Now;
 use crate::wire::{Publication, Via};
 
@@ -91,11 +91,11 @@ impl Station {
             self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
         }
         match result {
-            Some(Ok(routed)) => self.answer_if_live(link, id, routed.into()),
-            Some(Err(reason)) if self.is_live(link) => {
-                self.refuse_publish(now, link, id, reason.into())
+            Some(result) => {
+                let decided = result.map(u64::from).map_err(Rejection::from);
+                self.answer_later(now, (link, id), decided);
             }
-            _ => self.close_undecided(now, link),
+            None => self.close_undecided(now, link),
         }
     }
 

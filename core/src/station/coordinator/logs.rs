@@ -9,7 +9,7 @@ use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
 use crate::station::flow::Wait;
 use crate::station::logs::{Effect, LogId};
-use crate::station::types::{CursorId, Queue, Rejection, TopicId};
+use crate::station::types::{CursorId, Origin, Queue, Rejection, TopicId};
 use crate::store::{Event, Request};
 use crate::time::Now;
 use crate::wire::{Frame, Publication, Via};
@@ -150,18 +150,17 @@ impl Station {
         for effect in effects {
             match effect {
                 Effect::Stored {
-                    origin: (link, id),
+                    origin,
                     subscribers,
                 } => {
                     self.counts.admitted += 1;
-                    self.answer_if_live(link, id, subscribers);
+                    self.answer_later(now, origin, Ok(subscribers));
                 }
-                Effect::TooLarge((link, id), limit) if self.is_live(link) => {
+                Effect::TooLarge(origin, limit) => {
                     let rejection = Rejection::at_limit(PublishRefusal::TooLarge, limit);
-                    self.refuse_publish(now, link, id, rejection);
+                    self.answer_later(now, origin, Err(rejection));
                 }
-                Effect::TooLarge(..) => {}
-                Effect::Copy((link, id)) => self.answer_if_live(link, id, 1),
+                Effect::Copy(origin) => self.answer_later(now, origin, Ok(1)),
                 Effect::Forget(object) => {
                     if let Ok(lost) = Publication::parse(&object, self.config.signer.0.profile()) {
                         self.duplicates.forget(&lost);
@@ -184,16 +183,13 @@ impl Station {
         }
     }
 
-    pub(super) fn is_live(&self, link: LinkId) -> bool {
-        self.links
-            .connections
-            .get(link)
-            .is_some_and(|found| found.is_live())
-    }
-
-    pub(super) fn answer_if_live(&mut self, link: LinkId, id: u64, subscribers: u64) {
-        if self.is_live(link) {
-            self.links.answer_publish(link, id, Ok(subscribers));
+    /// Answers a `publish` that a log or the relay has decided, unless its link has ended.
+    pub(super) fn answer_later(&mut self, now: Now, (link, id): Origin, decided: Checked<u64>) {
+        let connection = self.links.connections.get(link);
+        match decided {
+            _ if !connection.is_some_and(|found| found.is_live()) => {}
+            Ok(subscribers) => self.links.answer_publish(link, id, Ok(subscribers)),
+            Err(rejection) => self.refuse_publish(now, link, id, rejection),
         }
     }
 

@@ -24,7 +24,7 @@ impl Station {
         (request, paced): Request<'_>,
     ) {
         match self.check_subscribe(now, link, node, (request, paced)) {
-            Ok(support) => self.subscribe(now, link, node, (request, paced), support),
+            Ok(()) => self.subscribe(now, link, node, (request, paced)),
             Err(rejection) => {
                 self.counts.subscriptions_refused += 1;
                 self.refuse_subscription(now, (link, request.id), request.filter, rejection);
@@ -55,7 +55,7 @@ impl Station {
         link: LinkId,
         node: NodeId,
         (request, paced): Request<'_>,
-    ) -> Result<Support, Rejection<SubscribeRefusal>> {
+    ) -> Result<(), Rejection<SubscribeRefusal>> {
         use SubscribeRefusal::{BadFilter, Draining, NotAllowed, NotKept};
         if self.draining {
             return Err(Draining.into());
@@ -87,8 +87,7 @@ impl Station {
         }
         self.links
             .check_subscribe(link, topic::has_wildcard(request.filter))?;
-        self.realms.check_subscribe(node, request)?;
-        Ok(support)
+        self.realms.check_subscribe(node, request)
     }
 
     pub(super) fn support(&self, link: LinkId) -> Support {
@@ -102,14 +101,8 @@ impl Station {
     }
 
     /// Registers a subscription with every part, and attaches its cursor to the realm's log.
-    fn subscribe(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        node: NodeId,
-        (request, paced): Request<'_>,
-        support: Support,
-    ) {
+    fn subscribe(&mut self, now: Now, link: LinkId, node: NodeId, (request, paced): Request<'_>) {
+        let support = self.support(link);
         if !self.realms.serves(&request.realm) {
             let (used, limit) = (self.realms.len() + 1, self.config.limits.subscribed_realms);
             self.reports
