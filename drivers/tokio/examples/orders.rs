@@ -27,7 +27,7 @@ pub(crate) async fn serve(config: &str, station: &str, path: &str) -> Result<(),
         tokio::spawn(pack(wiring.global["packer"].subscribe()?));
     }
 
-    let node = Node::connect(station).await?;
+    let node = Node::open(station).await?;
     let mut file = None;
     let mut routes = Routes::start(&wiring, &node, |_route, realm, filter| {
         let file = file.insert(CheckpointFile::open(path, realm, filter)?);

@@ -16,7 +16,7 @@ const ORDERS: u64 = 6;
 async fn main() -> Result<(), Error> {
     let station = StationServer::builder(generate_key()?);
     let station = station.listen("127.0.0.1:0")?.start().await?;
-    let node = Node::connect(&station.address()).await?;
+    let node = Node::open(station.address()).await?;
 
     let orders = Hub::new().create("orders", TopicOptions::new(Mode::Balanced))?;
     let mut workers = JoinSet::new();

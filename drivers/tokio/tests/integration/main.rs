@@ -11,7 +11,7 @@ mod deprecated;
 mod driver;
 #[cfg(feature = "hub")]
 mod hub;
-#[cfg(feature = "hub")]
+#[cfg(all(feature = "files", feature = "hub"))]
 mod hub_example;
 #[cfg(feature = "hub")]
 mod hub_holding;
