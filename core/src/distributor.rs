@@ -239,8 +239,8 @@ impl Distributor {
         let revision = self.keys.revision_of(prefix, &periods);
         let answer = match &mut self.storage {
             Some(storage) if !storage.has(revision) => {
-                let held = storage.hold(revision, request, answer);
-                held.ok_or_else(|| self.count(prefix, NoDistributor.text()))?;
+                let deferred = storage.defer(revision, request, answer);
+                deferred.ok_or_else(|| self.count(prefix, NoDistributor.text()))?;
                 None
             }
             _ => Some(answer),

@@ -5,7 +5,8 @@ mod station;
 
 pub use self::client::ClientLimits;
 pub(crate) use self::client::{
-    BURST_ENTRIES, CLEAR_RUNS, DISCARDED_RUNS, RECENT_DROPS, RECORD_REQUEST_BYTES, RECORD_REQUESTS,
+    BURST_ENTRIES, CLEAR_SPANS, DISCARDED_SPANS, RECENT_DROPS, RECORD_REQUEST_BYTES,
+    RECORD_REQUESTS,
 };
 pub use self::station::StationLimits;
 use crate::inbound::dedup::SHARES;

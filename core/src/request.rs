@@ -144,7 +144,7 @@ pub struct Subscribe {
     pub(crate) mode: Mode,
     pub(crate) on_full: OnFull,
     /// Whether live traffic waits for credit. `None` until the caller chooses.
-    holds_back: Option<bool>,
+    withholds_credit: Option<bool>,
     pub(crate) queue_capacity: Option<usize>,
     pub(crate) sparse: Vec<NodeId>,
     /// The positions of an earlier run. Empty positions only enable commits.
@@ -165,7 +165,7 @@ impl Subscribe {
             sources,
             mode: Mode::default(),
             on_full: OnFull::default(),
-            holds_back: None,
+            withholds_credit: None,
             queue_capacity: None,
             sparse: Vec::new(),
             resume: None,
@@ -219,7 +219,7 @@ impl Subscribe {
     #[must_use]
     pub fn on_full(mut self, on_full: OnFull) -> Self {
         self.on_full = on_full;
-        self.holds_back = Some(on_full == OnFull::Pause);
+        self.withholds_credit = Some(on_full == OnFull::Pause);
         self
     }
 
@@ -228,12 +228,12 @@ impl Subscribe {
     #[doc(hidden)]
     #[must_use]
     pub fn holding_back(mut self) -> Self {
-        self.holds_back.get_or_insert(true);
+        self.withholds_credit.get_or_insert(true);
         self
     }
 
-    pub(crate) fn holds_back(&self) -> bool {
-        self.holds_back == Some(true)
+    pub(crate) fn withholds_credit(&self) -> bool {
+        self.withholds_credit == Some(true)
     }
 
     /// The realm, the filter and the sources.
@@ -243,7 +243,7 @@ impl Subscribe {
     }
 
     pub(crate) fn patience(&self) -> Patience {
-        match (self.holds_back(), self.is_reading) {
+        match (self.withholds_credit(), self.is_reading) {
             (false, _) => Patience::None,
             (true, false) => Patience::Limited,
             (true, true) => Patience::Unlimited,
@@ -299,7 +299,7 @@ impl Subscribe {
     /// their copies itself. Other events would bypass its credit, and its replays would reach
     /// others.
     pub(crate) fn is_exclusive(&self) -> bool {
-        self.holds_back() || self.history.is_some() || self.has_saved_stations()
+        self.withholds_credit() || self.history.is_some() || self.has_saved_stations()
     }
 
     pub(crate) fn has_saved_stations(&self) -> bool {

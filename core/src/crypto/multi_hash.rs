@@ -1,6 +1,6 @@
 //! Hashes consecutive publications together, which halves the cost with the `simd` feature.
 
-#[cfg(avx2_hash)]
+#[cfg(simd_hash)]
 mod simd;
 
 use crate::PublicationHash;
@@ -25,7 +25,7 @@ pub(crate) fn hash_all<'a>(
 }
 
 /// Hashes `first` with some of the inputs after it. Returns `None` if it is cheaper alone.
-#[cfg(avx2_hash)]
+#[cfg(simd_hash)]
 fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
     let level = fearless_simd::Level::new();
     let avx2 = level.as_avx2()?;
@@ -45,7 +45,7 @@ fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Op
     Some(group)
 }
 
-#[cfg(not(avx2_hash))]
+#[cfg(not(simd_hash))]
 fn hash_group<'a>(_: &[u8], _: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
     None
 }

@@ -1,4 +1,4 @@
-//! Holds back answers until the driver has stored their keys.
+//! Defers answers until the driver has stored their keys.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 use crate::call::{RequestId, ServiceId};
 
 /// The most answers that wait. Further pulls are refused until the store has caught up.
-const MAX_HELD: usize = 1024;
+const MAX_DEFERRED: usize = 1024;
 
 /// An encoded answer, or an encoded snapshot.
 pub(crate) type Secret = Zeroizing<Vec<u8>>;
@@ -41,7 +41,7 @@ pub(super) struct Storage {
     /// The revision of the last stored snapshot.
     stored: u64,
     /// Each answer with the revision that it waits for.
-    held: Vec<(u64, RequestId, Secret)>,
+    deferred: Vec<(u64, RequestId, Secret)>,
 }
 
 impl Storage {
@@ -50,15 +50,23 @@ impl Storage {
     }
 
     /// Returns `None` if there is no room.
-    pub(super) fn hold(&mut self, revision: u64, request: RequestId, answer: Secret) -> Option<()> {
-        (self.held.len() < MAX_HELD).then(|| self.held.push((revision, request, answer)))
+    pub(super) fn defer(
+        &mut self,
+        revision: u64,
+        request: RequestId,
+        answer: Secret,
+    ) -> Option<()> {
+        (self.deferred.len() < MAX_DEFERRED)
+            .then(|| self.deferred.push((revision, request, answer)))
     }
 
     /// Returns the answers that a stored snapshot releases.
     pub(super) fn handle_stored(&mut self, revision: u64) -> Vec<(RequestId, Secret)> {
         self.stored = self.stored.max(revision);
-        let released = self.held.extract_if(.., |held| held.0 <= revision);
-        released.map(|held| (held.1, held.2)).collect()
+        let released = self
+            .deferred
+            .extract_if(.., |deferred| deferred.0 <= revision);
+        released.map(|deferred| (deferred.1, deferred.2)).collect()
     }
 }
 

@@ -114,14 +114,14 @@ pub(crate) const RECORD_REQUEST_BYTES: usize = 2048;
 /// the copies from a slower station are still recognised cheaply.
 pub(crate) const BURST_ENTRIES: usize = 1 << 14;
 
-/// Runs of refused unsealed facts that a status lists. A new run evicts the oldest.
-pub(crate) const CLEAR_RUNS: usize = 64;
+/// Spans of refused unsealed facts that a status lists. A new span evicts the oldest.
+pub(crate) const CLEAR_SPANS: usize = 64;
 
 /// Dropped publications that one subscription remembers, so that it does not count their copies.
 pub(crate) const RECENT_DROPS: usize = 4096;
 
-/// Runs of discarded numbers that one subscription remembers for publishers without a lane.
-pub(crate) const DISCARDED_RUNS: usize = 1024;
+/// Spans of discarded numbers that one subscription remembers for publishers without a lane.
+pub(crate) const DISCARDED_SPANS: usize = 1024;
 
 impl ClientLimits {
     /// The window that applies to small batch-signed publications.
@@ -166,7 +166,7 @@ impl ClientLimits {
             (self.lanes, 128),
             (self.resting_lanes, 144),
             (RECENT_DROPS, 32),
-            (DISCARDED_RUNS, 80 + TOPIC),
+            (DISCARDED_SPANS, 80 + TOPIC),
             // A carrier, a position and a pending answer.
             (self.links, 1024),
         ]);
@@ -206,7 +206,7 @@ impl ClientLimits {
             // Open requests for records.
             (RECORD_REQUESTS, RECORD_REQUEST_BYTES),
             // Refused unsealed facts.
-            (CLEAR_RUNS, 128 + TOPIC),
+            (CLEAR_SPANS, 128 + TOPIC),
             // Each lane may wait for a key.
             (self.lanes, 64),
         ])

@@ -13,7 +13,7 @@
 //! publication is parked, or it stays in the read buffer of its link.
 
 mod congestion;
-mod holds;
+mod fences;
 mod parked;
 mod patience;
 mod waiters;
@@ -23,8 +23,8 @@ use alloc::vec::Vec;
 use core::mem::discriminant;
 
 use self::congestion::{Answer, Congestion};
-pub(super) use self::holds::Cause;
-use self::holds::Holds;
+pub(super) use self::fences::Cause;
+use self::fences::Fences;
 use self::parked::Parked;
 use self::patience::{EXEMPTION, FAIRNESS_MARGIN, RETRY_INTERVAL};
 pub(super) use self::patience::{is_reading, may_pause_feed};
@@ -70,7 +70,7 @@ pub(super) struct Flow {
     /// Since when no anycast of a peer has found room. A stalled subscriber thus causes one wait.
     unqueued_since: BTreeMap<StationRef, Instant>,
     pub(super) parked: Parked,
-    pub(super) holds: Holds,
+    pub(super) fences: Fences,
     deadlines: Deadlines<Subject>,
     parked_deadline: Option<Instant>,
 }
@@ -81,7 +81,7 @@ impl Flow {
             waits_for_readers,
             window_fits_ring: limits.ring_items >= CLIENT_WINDOW,
             parked: Parked::new(limits.read_bytes),
-            holds: Holds::new(limits.publish_window),
+            fences: Fences::new(limits.publish_window),
             ..Self::default()
         }
     }
@@ -305,7 +305,7 @@ impl Flow {
         self.end_wait(link);
         self.exempt_until.remove(&Subject::Anycasts(link));
         self.parked.remove_link(link);
-        self.holds.remove_link(link);
+        self.fences.remove_link(link);
         for congestion in self.congestions.values_mut() {
             congestion.delayed.retain(|(_, ((to, _), _))| *to != link);
         }
@@ -389,7 +389,7 @@ impl Flow {
         self.deadlines.len()
     }
 
-    /// The bytes that the waits allocate, without the parked publications and the holds.
+    /// The bytes that the waits allocate, without the parked publications and the fences.
     pub(super) fn memory(&self) -> usize {
         let congestions: usize = self.congestions.values().map(Congestion::memory).sum();
         congestions + (self.waiters.len() + self.exempt_until.len()) * 64

@@ -10,11 +10,11 @@ use core::ops::Range;
 
 use super::types::Fact;
 use crate::NodeId;
-use crate::limits::DISCARDED_RUNS;
+use crate::limits::DISCARDED_SPANS;
 
 /// Consecutive numbers of one sequence.
 #[derive(Debug)]
-struct Run {
+struct Span {
     epoch: u64,
     publisher: NodeId,
     topic: Box<str>,
@@ -23,7 +23,7 @@ struct Run {
     set_aside: bool,
 }
 
-impl Run {
+impl Span {
     fn has_sequence_of(&self, fact: &Fact) -> bool {
         self.epoch == fact.offer.epoch
             && self.publisher == fact.key.publisher
@@ -31,36 +31,36 @@ impl Run {
     }
 }
 
-/// The most recent runs. The numbers of an evicted run may be reported a second time.
+/// The most recent spans. The numbers of an evicted span may be reported a second time.
 #[derive(Debug, Default)]
 pub(super) struct DiscardedNumbers {
-    runs: VecDeque<Run>,
+    spans: VecDeque<Span>,
 }
 
 impl DiscardedNumbers {
     pub(super) fn insert(&mut self, fact: &Fact) {
-        // Without an epoch, the number could hide a gap in a later run of the publisher.
+        // Without an epoch, the number could hide a gap in a later epoch of the publisher.
         if fact.delivery.epoch().is_none() {
             return;
         }
         let seq = fact.offer.seq;
-        let touches = |run: &&mut Run| {
-            !run.set_aside
-                && run.has_sequence_of(fact)
-                && (run.numbers.start..=run.numbers.end).contains(&seq)
+        let touches = |span: &&mut Span| {
+            !span.set_aside
+                && span.has_sequence_of(fact)
+                && (span.numbers.start..=span.numbers.end).contains(&seq)
         };
-        if let Some(run) = self.runs.iter_mut().rfind(touches) {
-            run.numbers.end = run.numbers.end.max(seq + 1);
+        if let Some(span) = self.spans.iter_mut().rfind(touches) {
+            span.numbers.end = span.numbers.end.max(seq + 1);
             return;
         }
         self.push(fact, seq..seq + 1, false);
     }
 
     fn push(&mut self, fact: &Fact, numbers: Range<u64>, set_aside: bool) {
-        if self.runs.len() == DISCARDED_RUNS {
-            self.runs.pop_front();
+        if self.spans.len() == DISCARDED_SPANS {
+            self.spans.pop_front();
         }
-        self.runs.push_back(Run {
+        self.spans.push_back(Span {
             epoch: fact.offer.epoch,
             publisher: fact.key.publisher,
             topic: fact.delivery.topic().into(),
@@ -86,12 +86,12 @@ impl DiscardedNumbers {
         self.take(fact, true).into_iter().flatten()
     }
 
-    /// Splits runs at `fact`. Takes the upper part of those set aside, or the lower part of others.
+    /// Splits spans at `fact`. Takes the upper part of those set aside, or the lower part of others.
     fn take(&mut self, fact: &Fact, set_aside: bool) -> Vec<Range<u64>> {
         let (seq, mut taken) = (fact.offer.seq, Vec::new());
-        self.runs.retain_mut(|run| {
-            if run.set_aside == set_aside && run.has_sequence_of(fact) {
-                let Range { start, end } = run.numbers;
+        self.spans.retain_mut(|span| {
+            if span.set_aside == set_aside && span.has_sequence_of(fact) {
+                let Range { start, end } = span.numbers;
                 let (lower, upper) = (start..end.min(seq), start.max(seq + 1)..end);
                 let (take, keep) = if set_aside {
                     (upper, lower)
@@ -99,16 +99,16 @@ impl DiscardedNumbers {
                     (lower, upper)
                 };
                 taken.extend((!take.is_empty()).then_some(take));
-                run.numbers = keep;
+                span.numbers = keep;
             }
-            !run.numbers.is_empty()
+            !span.numbers.is_empty()
         });
         taken.sort_unstable_by_key(|numbers| numbers.start);
         taken
     }
 
     pub(super) fn memory(&self) -> usize {
-        let topics: usize = self.runs.iter().map(|run| run.topic.len()).sum();
-        self.runs.capacity() * size_of::<Run>() + topics
+        let topics: usize = self.spans.iter().map(|span| span.topic.len()).sum();
+        self.spans.capacity() * size_of::<Span>() + topics
     }
 }

@@ -167,13 +167,13 @@ impl Stream {
     }
 
     /// Keeps a `Gap` back until `release_gap`, and sets a timer for that.
-    pub(super) fn hold_gap(&mut self, cx: &mut Context<'_>, gap: Notice) {
+    pub(super) fn defer_gap(&mut self, cx: &mut Context<'_>, gap: Notice) {
         let until = cx.now.mono.saturating_add(GAP_WAIT);
         cx.shared.timers.insert(until, Timer::Gap(self.id));
         self.gap = Some((until, Box::new(gap)));
     }
 
-    pub(super) fn holds_gap(&self) -> bool {
+    pub(super) fn has_deferred_gap(&self) -> bool {
         self.gap.is_some()
     }
 

@@ -263,7 +263,9 @@ impl Subscriber {
         self.drain(cx, id);
         self.lanes.store(cx, id);
         let end = self.stream.queue().places().end;
-        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end)) || self.stream.holds_gap() {
+        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end))
+            || self.stream.has_deferred_gap()
+        {
             self.checkpoint(cx);
         }
     }
@@ -318,7 +320,7 @@ impl Subscriber {
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
         self.stream.release_gap(cx);
         if self.marks.is_some() && matches!(notice, Notice::Gap { .. }) {
-            self.stream.hold_gap(cx, notice);
+            self.stream.defer_gap(cx, notice);
             self.checkpoint(cx);
         } else {
             self.stream.notify(cx, notice);

@@ -9,15 +9,15 @@ use tidings::{Binding, Entropy, Instant, Now, Seed};
 use tidings_tls::TlsFault;
 
 use crate::{
-    Connecting, ConnectionLimiter, ConnectionLimits, ConnectionPermit, Connections, LimitReached,
-    LinkTask, NodeSettings, Resolver, ResolverThread, Run, Socket, StartError, StationSettings,
-    Transport,
+    Connecting, ConnectionLimiter, ConnectionLimits, ConnectionPermit, Connections, Hosted,
+    LimitReached, LinkTask, NodeSettings, Resolver, ResolverThread, Socket, StartError,
+    StationSettings, Transport,
 };
 
 // A type alias cannot stand for a trait, a unit value or `use Enum::*`.
 #[doc(hidden)]
 pub use crate::{
-    LimitReached as Crowd, NoResolver as Nobody, Resolver as Answers, Step as Did,
+    Hosted as Run, LimitReached as Crowd, NoResolver as Nobody, Resolver as Answers, Step as Did,
     timeouts as patience,
 };
 
@@ -124,7 +124,7 @@ impl ConnectionPermit {
     }
 }
 
-impl<M: Run, S: Socket> Connections<M, S> {
+impl<M: Hosted, S: Socket> Connections<M, S> {
     /// The former name of [`new_token`](Self::new_token).
     #[deprecated(note = "renamed to `new_token`")]
     pub fn number(&mut self) -> usize {

@@ -12,12 +12,12 @@ mod files;
 #[cfg(feature = "files")]
 #[doc(hidden)]
 pub mod formats;
+mod machine;
 mod net;
 #[doc(hidden)]
 pub mod node;
 mod random;
 mod report;
-mod run;
 mod settings;
 mod store;
 pub mod timeouts;
@@ -63,6 +63,7 @@ pub use tidings_json as json;
 // Plumbing of the tokio and mio drivers. It stays public for programs that already use it.
 #[doc(hidden)]
 pub use self::{
+    machine::{Hosted, keys_pending, links_up, log_subscription},
     net::connecting::Connecting,
     net::connections::{Connections, Dial, Step},
     net::link_io::LinkTask,
@@ -76,7 +77,6 @@ pub use self::{
     node::requests,
     node::resolver::ResolverThread,
     report::Reporter,
-    run::{Run, keys_pending, links_up, log_subscription},
     settings::{NodeParts, StationParts},
     store::store_threads::{StoreMessage, StoreThreads, Stores},
 };

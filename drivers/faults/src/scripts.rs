@@ -10,11 +10,11 @@ use crate::relay::Frozen;
 pub struct Fault {
     pub title: &'static str,
     pub layout: Layout,
-    steps: fn(&mut Run<'_>),
+    steps: fn(&mut Play<'_>),
 }
 
 impl Fault {
-    const fn lone(title: &'static str, steps: fn(&mut Run<'_>)) -> Self {
+    const fn lone(title: &'static str, steps: fn(&mut Play<'_>)) -> Self {
         Self {
             title,
             layout: Layout::Lone,
@@ -24,74 +24,74 @@ impl Fault {
 
     /// Plays the fault. Its durations and its number of lines are divided by `divisor`.
     pub fn play(&self, pipeline: &mut Pipeline, divisor: u32) {
-        (self.steps)(&mut Run { pipeline, divisor });
+        (self.steps)(&mut Play { pipeline, divisor });
     }
 }
 
-pub const SERVER_KILLED: Fault = Fault::lone("The server gets SIGKILL 8 times", |run| {
-    run.restart_server(Signal::KILL)
+pub const SERVER_KILLED: Fault = Fault::lone("The server gets SIGKILL 8 times", |play| {
+    play.restart_server(Signal::KILL)
 });
 
-pub const SERVER_STOPPED: Fault = Fault::lone("The server gets SIGTERM 8 times", |run| {
-    run.restart_server(Signal::TERM)
+pub const SERVER_STOPPED: Fault = Fault::lone("The server gets SIGTERM 8 times", |play| {
+    play.restart_server(Signal::TERM)
 });
 
-pub const SERVER_LATE: Fault = Fault::lone("The publisher starts 10 s before the server", |run| {
-    run.pipeline.servers[0].stop(Signal::TERM);
-    run.publish(4000, Some(200)).wait(10).start_server(0);
+pub const SERVER_LATE: Fault = Fault::lone("The publisher starts 10 s before the server", |play| {
+    play.pipeline.servers[0].stop(Signal::TERM);
+    play.publish(4000, Some(200)).wait(10).start_server(0);
 });
 
 pub const PUBLISHER_RESET: Fault = Fault::lone(
     "The publisher's link freezes for 12 s and is reset",
-    |run| {
-        run.publish(4000, Some(200)).wait(4);
-        run.pipeline.publisher_link.freeze(Frozen::Both);
-        run.wait(12).publisher_link.reset();
+    |play| {
+        play.publish(4000, Some(200)).wait(4);
+        play.pipeline.publisher_link.freeze(Frozen::Both);
+        play.wait(12).publisher_link.reset();
     },
 );
 
-pub const PUBLISHER_FROZEN: Fault = Fault::lone("The publisher's link freezes for 45 s", |run| {
-    run.publish(11_000, Some(200)).wait(5);
-    run.pipeline.publisher_link.freeze(Frozen::Both);
-    run.wait(45).publisher_link.freeze(Frozen::Neither);
+pub const PUBLISHER_FROZEN: Fault = Fault::lone("The publisher's link freezes for 45 s", |play| {
+    play.publish(11_000, Some(200)).wait(5);
+    play.pipeline.publisher_link.freeze(Frozen::Both);
+    play.wait(45).publisher_link.freeze(Frozen::Neither);
 });
 
 pub const SUBSCRIBER_RESET: Fault = Fault::lone(
     "The subscriber's link freezes for 45 s and is reset",
-    |run| {
-        run.publish(11_000, Some(200)).wait(5);
-        run.pipeline.subscriber_link.freeze(Frozen::Both);
-        run.wait(45).subscriber_link.reset();
+    |play| {
+        play.publish(11_000, Some(200)).wait(5);
+        play.pipeline.subscriber_link.freeze(Frozen::Both);
+        play.wait(45).subscriber_link.reset();
     },
 );
 
-pub const SUBSCRIBER_KILLED: Fault = Fault::lone("The subscriber gets SIGKILL 4 times", |run| {
-    run.publish(10_000, Some(200));
+pub const SUBSCRIBER_KILLED: Fault = Fault::lone("The subscriber gets SIGKILL 4 times", |play| {
+    play.publish(10_000, Some(200));
     for _ in 0..4 {
-        run.wait(8).stop_subscriber(Signal::KILL);
-        run.wait(2).start_subscriber();
+        play.wait(8).stop_subscriber(Signal::KILL);
+        play.wait(2).start_subscriber();
     }
 });
 
-pub const LONG_ABSENCE: Fault = Fault::lone("The subscriber is away for 150 s", |run| {
-    run.publish(3200, Some(20));
-    run.wait(5).stop_subscriber(Signal::TERM);
-    run.wait(150).start_subscriber();
+pub const LONG_ABSENCE: Fault = Fault::lone("The subscriber is away for 150 s", |play| {
+    play.publish(3200, Some(20));
+    play.wait(5).stop_subscriber(Signal::TERM);
+    play.wait(150).start_subscriber();
 });
 
-pub const BUSY_ABSENCE: Fault = Fault::lone("The subscriber is away for 30,000 lines", |run| {
-    run.pipeline.stop_subscriber(Signal::TERM);
-    run.publish(30_000, Some(2000)).pipeline.end_publisher();
-    run.pipeline.start_subscriber();
+pub const BUSY_ABSENCE: Fault = Fault::lone("The subscriber is away for 30,000 lines", |play| {
+    play.pipeline.stop_subscriber(Signal::TERM);
+    play.publish(30_000, Some(2000)).pipeline.end_publisher();
+    play.pipeline.start_subscriber();
 });
 
 pub const SLOW_READER: Fault =
-    Fault::lone("The reader is slow for 6 s, under 200,000 lines", |run| {
-        run.pipeline.output.set_slow(true);
-        run.publish(200_000, None).pipeline.output.wait_for(0);
+    Fault::lone("The reader is slow for 6 s, under 200,000 lines", |play| {
+        play.pipeline.output.set_slow(true);
+        play.publish(200_000, None).pipeline.output.wait_for(0);
         // A server tolerates a shorter time anyway, so this one is never divided.
         sleep(Duration::from_secs(6));
-        run.pipeline.output.set_slow(false);
+        play.pipeline.output.set_slow(false);
     });
 
 pub const MESH: Fault = Fault {
@@ -107,35 +107,35 @@ pub const MESH_WITH_FAILOVER: Fault = Fault {
 };
 
 /// Restarts, frozen links and absences, with two or three of them at most times.
-fn overlap(run: &mut Run<'_>) {
-    run.publish(24_000, Some(200));
-    run.wait(5).peer_link.freeze(Frozen::Both);
-    run.wait(5).servers[0].stop(Signal::KILL);
-    run.wait(5).stop_subscriber(Signal::TERM);
-    run.wait(5).start_server(0);
-    run.wait(5).servers[1].stop(Signal::KILL);
-    run.wait(5).start_subscriber();
-    run.wait(5).start_server(1);
-    run.wait(5).publisher_link.freeze(Frozen::Answers);
-    run.wait(10).peer_link.reset();
-    run.wait(2).publisher_link.reset();
-    run.wait(8).subscriber_link.freeze(Frozen::Both);
-    run.wait(5).servers[1].stop(Signal::TERM);
-    run.wait(5).servers[0].stop(Signal::KILL);
-    run.wait(5).start_server(1);
-    run.wait(5).subscriber_link.reset();
-    run.wait(5).start_server(0);
-    run.wait(10).peer_link.freeze(Frozen::Both);
-    run.wait(15).peer_link.freeze(Frozen::Neither);
+fn overlap(play: &mut Play<'_>) {
+    play.publish(24_000, Some(200));
+    play.wait(5).peer_link.freeze(Frozen::Both);
+    play.wait(5).servers[0].stop(Signal::KILL);
+    play.wait(5).stop_subscriber(Signal::TERM);
+    play.wait(5).start_server(0);
+    play.wait(5).servers[1].stop(Signal::KILL);
+    play.wait(5).start_subscriber();
+    play.wait(5).start_server(1);
+    play.wait(5).publisher_link.freeze(Frozen::Answers);
+    play.wait(10).peer_link.reset();
+    play.wait(2).publisher_link.reset();
+    play.wait(8).subscriber_link.freeze(Frozen::Both);
+    play.wait(5).servers[1].stop(Signal::TERM);
+    play.wait(5).servers[0].stop(Signal::KILL);
+    play.wait(5).start_server(1);
+    play.wait(5).subscriber_link.reset();
+    play.wait(5).start_server(0);
+    play.wait(10).peer_link.freeze(Frozen::Both);
+    play.wait(15).peer_link.freeze(Frozen::Neither);
 }
 
 /// A pipeline under a fault.
-struct Run<'a> {
+struct Play<'a> {
     pipeline: &'a mut Pipeline,
     divisor: u32,
 }
 
-impl Run<'_> {
+impl Play<'_> {
     fn publish(&mut self, lines: u64, rate: Option<u32>) -> &mut Self {
         self.pipeline.start_publisher(rate);
         self.pipeline.feed(0..lines / u64::from(self.divisor));

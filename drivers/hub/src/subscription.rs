@@ -69,7 +69,7 @@ impl<T: Payload> Subscription<T> {
     /// Takes up to `limit` ready events, lends each to `read`, and returns their number. A
     /// broadcast payload is normally not cloned.
     ///
-    /// `read` runs under the topic's lock. It must be quick, and it must not panic or use the topic.
+    /// `read` runs under the topic's lock. It must be quick, and must not panic or use the topic.
     pub fn try_recv_with(&mut self, limit: usize, mut read: impl FnMut(Event<&T>)) -> usize {
         self.shared.with(|state| {
             for count in 0..limit {

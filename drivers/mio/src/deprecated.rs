@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_common::Run;
+use tidings_common::Hosted;
 
 use crate::{
     ConnectionCounts, PollDriver, RejectedConnections, StationServer, Subscription, WaitError,
@@ -16,7 +16,7 @@ pub use tidings_common::{Answers, Crowd, DoorLimits, DoorStatus, Nobody, Table, 
 #[deprecated(note = "renamed to `PollDriver`")]
 pub type Driven<M> = PollDriver<M>;
 
-impl<M: Run> PollDriver<M> {
+impl<M: Hosted> PollDriver<M> {
     /// The former name of [`connection_counts`](Self::connection_counts).
     #[deprecated(note = "renamed to `connection_counts`")]
     pub fn doors(&self) -> ConnectionCounts {

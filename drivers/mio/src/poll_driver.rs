@@ -9,9 +9,9 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 use tidings::{Action, Now, StationRef};
 use tidings_common::{
-    Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, IoCounters,
-    PeerTable, RejectedConnections, Reporter, Run, StartError, StationAddress, Step, Transport,
-    dial_failure, timeouts,
+    Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, Hosted,
+    IoCounters, PeerTable, RejectedConnections, Reporter, StartError, StationAddress, Step,
+    Transport, dial_failure, timeouts,
 };
 use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
 
@@ -42,7 +42,7 @@ pub struct PollDriver<M> {
     left: usize,
 }
 
-impl<M: Run> PollDriver<M> {
+impl<M: Hosted> PollDriver<M> {
     pub(crate) fn new(
         machine: M,
         clock: Clock,

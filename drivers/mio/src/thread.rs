@@ -8,7 +8,7 @@ use std::time::{Duration, Instant as Host};
 
 use mio::{Events, Poll, Registry, Token, Waker};
 use tidings::{Action, AskId, Client, Instant, Now, Outcome, Question, Ready, Ticket};
-use tidings_common::{ResolverThread, Run, StartError, Step, StoreThreads, timeouts};
+use tidings_common::{Hosted, ResolverThread, StartError, Step, StoreThreads, timeouts};
 
 use crate::poll_driver::{PollDriver, STEPS};
 
@@ -42,7 +42,7 @@ impl State<Client> {
     }
 }
 
-impl<M: Run> State<M> {
+impl<M: Hosted> State<M> {
     /// Takes one step. Outcomes arrive by the hundred and are cheap, so they do not count as steps.
     fn step(&mut self) -> Step {
         // The step polls the actions that this queues.
@@ -75,7 +75,7 @@ pub(crate) struct Shared<M> {
     pub(crate) changed: Condvar,
 }
 
-impl<M: Run + Send + 'static> Shared<M> {
+impl<M: Hosted + Send + 'static> Shared<M> {
     /// Starts the thread with the driver that `make` creates. Also returns the second value of
     /// `make`.
     pub(crate) fn start<T>(
@@ -267,9 +267,9 @@ impl<M> fmt::Debug for Shared<M> {
 }
 
 /// Releases all waiters when the thread exits or panics.
-struct End<'a, M: Run + Send + 'static>(&'a Shared<M>);
+struct End<'a, M: Hosted + Send + 'static>(&'a Shared<M>);
 
-impl<M: Run + Send + 'static> Drop for End<'_, M> {
+impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.driver.kill();

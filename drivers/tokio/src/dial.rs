@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidings::StationRef;
-use tidings_common::{Run, StationAddress, dial_failure, tcp, timeouts};
+use tidings_common::{Hosted, StationAddress, dial_failure, tcp, timeouts};
 use tidings_tls::{Session, Tls, TlsFault};
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;

@@ -15,7 +15,7 @@ use tidings::{
     Action, Binding, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready,
     StationRef, Turn,
 };
-use tidings_common::{Clock, IoCounters, LinkTask, Reporter, Run, StoreThreads, timeouts};
+use tidings_common::{Clock, Hosted, IoCounters, LinkTask, Reporter, StoreThreads, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -47,7 +47,7 @@ impl AfterUnlock {
 
 /// The behaviour that differs between a node and a station.
 pub(crate) trait Host: Send + Sized + 'static {
-    type Machine: Run + Send + 'static;
+    type Machine: Hosted + Send + 'static;
 
     fn machine(&mut self) -> &mut Self::Machine;
 

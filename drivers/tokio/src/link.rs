@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tidings::{LinkVerifier, Misuse, Now, StationRef};
-use tidings_common::{IoCounters, LinkLog, LinkTask, Run, Socket, Transport};
+use tidings_common::{Hosted, IoCounters, LinkLog, LinkTask, Socket, Transport};
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;

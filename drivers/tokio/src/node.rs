@@ -16,7 +16,7 @@ use tidings::{
 };
 use tidings_common::requests::{CountWait, NodeHandle};
 use tidings_common::{
-    LinkTask, NodeSettings, Resolver, ResolverThread, Run, StationAddress, links_up,
+    Hosted, LinkTask, NodeSettings, Resolver, ResolverThread, StationAddress, links_up,
 };
 use tidings_tls::TlsFaults;
 use tokio::sync::oneshot;

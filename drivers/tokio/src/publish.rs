@@ -104,7 +104,7 @@ impl Node {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);
         let publish = |request: Publish, kept: Option<u64>| {
-            // No waiter learns anything from this call, and a caller that retries would wake itself.
+            // This call tells no waiter anything, and a caller that retries would wake itself.
             self.engine().read(|state| {
                 let (host, now) = (&mut state.host, self.engine().clock.now());
                 match requests::publish(&mut host.client, now, request, kept) {

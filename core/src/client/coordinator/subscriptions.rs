@@ -16,7 +16,7 @@ impl Client {
         let limits = &self.config.limits;
         // A reader that withholds credit holds whole bursts for the driver's resolver too.
         let resolves = matches!(request.sources, Sources::Members | Sources::Org(_))
-            && (self.realm_key(request.realm).is_some() || request.holds_back());
+            && (self.realm_key(request.realm).is_some() || request.withholds_credit());
         let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
         let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);
         let Some(burst) = per_verdict.max(pulls.then_some(QUEUED_PER_KEY)) else {
@@ -24,7 +24,7 @@ impl Client {
         };
         // A pausing stream leaves the burst in its lanes. A longer queue would exhaust `held_bytes`
         // before it pauses.
-        if !request.holds_back() {
+        if !request.withholds_credit() {
             let capacity = limits.queue_capacity + burst.min(limits.facts_per_share());
             request.queue_capacity.get_or_insert(capacity);
         }

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use crate::client::status::RefusedUnsealed;
 use crate::delivery::Delivery;
-use crate::limits::CLEAR_RUNS;
+use crate::limits::CLEAR_SPANS;
 
-/// Runs of consecutive numbers, oldest first.
+/// Spans of consecutive numbers, oldest first.
 #[derive(Debug, Default)]
 pub(in crate::client) struct Unsealed(VecDeque<RefusedUnsealed>);
 
@@ -15,19 +15,19 @@ impl Unsealed {
     /// Records the number of a refused fact.
     pub(in crate::client) fn record(&mut self, fact: &Delivery) {
         let seq = fact.seq();
-        let continues = |run: &&mut RefusedUnsealed| {
-            (run.first..=run.last + 1).contains(&seq)
-                && (run.realm, run.publisher) == (fact.realm(), fact.publisher())
-                && (&*run.topic, run.epoch) == (fact.topic(), fact.epoch())
+        let continues = |span: &&mut RefusedUnsealed| {
+            (span.first..=span.last + 1).contains(&seq)
+                && (span.realm, span.publisher) == (fact.realm(), fact.publisher())
+                && (&*span.topic, span.epoch) == (fact.topic(), fact.epoch())
         };
         if fact.anycast() {
             return;
         }
-        if let Some(run) = self.0.iter_mut().rfind(continues) {
-            run.last = run.last.max(seq);
+        if let Some(span) = self.0.iter_mut().rfind(continues) {
+            span.last = span.last.max(seq);
             return;
         }
-        if self.0.len() == CLEAR_RUNS {
+        if self.0.len() == CLEAR_SPANS {
             self.0.pop_front();
         }
         self.0.push_back(RefusedUnsealed {
@@ -45,7 +45,7 @@ impl Unsealed {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let topics: usize = self.0.iter().map(|run| run.topic.capacity()).sum();
+        let topics: usize = self.0.iter().map(|span| span.topic.capacity()).sum();
         topics + self.0.capacity() * size_of::<RefusedUnsealed>()
     }
 }

@@ -1,6 +1,6 @@
 //! Notices that a group's distributor has restarted, and may have lost its keys.
 //!
-//! A distributor keeps the version of its advertisement for a whole run. Members therefore watch
+//! A distributor keeps the version of its advertisement until it restarts. Members therefore watch
 //! that record at their stations, which costs the distributor nothing.
 
 use alloc::vec::Vec;
@@ -14,7 +14,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(45);
 #[derive(Debug, Default)]
 pub(super) struct DistributorWatch {
     /// The distributors that were advertised at the last pull, each with its version.
-    runs: Vec<(KeyId, u64)>,
+    starts: Vec<(KeyId, u64)>,
     check_at: Option<Instant>,
     /// Whether the advertisements are yet to be looked up.
     pub(super) needs_lookup: bool,
@@ -31,11 +31,11 @@ impl DistributorWatch {
 
     /// Remembers the advertisements with which a pull starts.
     pub(super) fn remember(&mut self, advertisements: &[Record]) {
-        self.runs = runs(advertisements).collect();
+        self.starts = starts(advertisements).collect();
     }
 
     pub(super) fn has_changed(&self, advertisements: &[Record]) -> bool {
-        !runs(advertisements).eq(self.runs.iter().copied())
+        !starts(advertisements).eq(self.starts.iter().copied())
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -52,7 +52,7 @@ impl DistributorWatch {
     }
 }
 
-fn runs(advertisements: &[Record]) -> impl Iterator<Item = (KeyId, u64)> {
+fn starts(advertisements: &[Record]) -> impl Iterator<Item = (KeyId, u64)> {
     let records = advertisements.iter();
     records.map(|record| (record.signer(), record.version()))
 }

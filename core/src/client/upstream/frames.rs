@@ -310,7 +310,7 @@ impl Upstream {
         let request = request.filter(|request| request.pending.is_none())?;
         request.is_replayed = true;
         request.is_caught_up |= is_caught_up;
-        if is_caught_up && !subscription.pacing.holds_back {
+        if is_caught_up && !subscription.pacing.withholds_credit {
             request.credit = None;
         }
         if let Some(plan) = &mut subscription.history {

@@ -45,7 +45,7 @@ impl Room {
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
     /// Whether the reader paces live traffic too, and not only replays.
-    pub(super) holds_back: bool,
+    pub(super) withholds_credit: bool,
     /// Whether its queue waits even at a station without credit.
     pauses: bool,
     /// Whether a station has used up its credit.
@@ -58,7 +58,7 @@ pub(super) struct Pacing {
 impl Pacing {
     pub(super) fn new(request: &Subscribe) -> Self {
         Self {
-            holds_back: request.holds_back(),
+            withholds_credit: request.withholds_credit(),
             pauses: request.on_full == OnFull::Pause,
             ..Self::default()
         }

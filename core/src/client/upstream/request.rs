@@ -89,8 +89,9 @@ impl Upstream {
         let continuity = &subscription.continuity;
         let predecessor = backbone.and_then(|mesh| continuity.predecessor(&mesh));
         let saved = predecessor.or_else(|| continuity.saved_carrier(&to.station));
-        let holds_back = subscription.pacing.holds_back;
-        let is_paced = to.has_credit() && (holds_back || saved.is_some() || history.is_some());
+        let withholds_credit = subscription.pacing.withholds_credit;
+        let is_paced =
+            to.has_credit() && (withholds_credit || saved.is_some() || history.is_some());
         let credit = is_paced.then(|| Credit::new(room.limits()));
         let level = saved.map(|carrier| continuity.shown(carrier.level(), now));
         let since = level.unwrap_or(WallMs::new(0)).saturating_sub(to.behind_ms);
@@ -125,7 +126,7 @@ impl Upstream {
         Some(Frame::SubscribePaced(wire::SubscribePaced {
             subscribe,
             limits: credit.limits(),
-            paced: if holds_back {
+            paced: if withholds_credit {
                 Pace::Always
             } else {
                 Pace::Replay

@@ -36,7 +36,7 @@ fn mixed_lengths_match_sha2() {
 }
 
 #[test]
-#[cfg(avx2_hash)]
+#[cfg(simd_hash)]
 fn avx2_matches_sha2_where_avx512_is_preferred() {
     let (noise, avx2) = (noise(800), fearless_simd::Level::new().as_avx2());
     for (avx2, len) in avx2
@@ -50,7 +50,7 @@ fn avx2_matches_sha2_where_avx512_is_preferred() {
 }
 
 #[test]
-#[cfg(avx2_hash)]
+#[cfg(simd_hash)]
 fn only_similar_lengths_form_groups() {
     let noise = noise(4000);
     let group = |lengths: &[usize]| {

@@ -14,7 +14,7 @@ use crate::time::{Duration, Instant, Now, WallMs};
 pub const REST_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// Flag bits of [`IdleLane::until`], one per epoch: an earlier run delivered up to its edge.
-const EARLIER_RUN: [u64; 2] = [1, 2];
+const RESUMED: [u64; 2] = [1, 2];
 const FLAGS: u32 = 2;
 
 /// The progress of one epoch.
@@ -140,7 +140,7 @@ impl IdleLane {
         EpochSummary {
             edge,
             unreported: self.unreported(at),
-            delivered_before: (self.until & EARLIER_RUN[at] != 0).then_some(edge),
+            delivered_before: (self.until & RESUMED[at] != 0).then_some(edge),
             history_lost: false,
         }
     }
@@ -229,10 +229,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             let Some(edge) = order.edge().filter(|_| self.tracked[index].is_some()) else {
                 continue;
             };
-            idle.until |= order
-                .history()
-                .delivered_before
-                .map_or(0, |_| EARLIER_RUN[at]);
+            idle.until |= order.history().delivered_before.map_or(0, |_| RESUMED[at]);
             let unreported = match order.history().unreported.as_slice() {
                 [] => Some(0),
                 [(1, last)] => u32::try_from(below(edge, *last)).ok(),

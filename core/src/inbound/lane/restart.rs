@@ -12,18 +12,18 @@ const RESTART_FACTS: u8 = 3;
 
 /// Fresh facts with rising numbers at or below the edge of one epoch.
 #[derive(Clone, Copy, Debug)]
-struct Run {
+struct Streak {
     epoch: u64,
     last: u64,
     count: u8,
-    /// The lane's latest expiry before the first fact of the run.
+    /// The lane's latest expiry before the first fact of the streak.
     expiry_before: WallMs,
 }
 
 /// A lane's evidence of restarts, in addition to the edges of its epochs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RestartEvidence {
-    run: Option<Run>,
+    streak: Option<Streak>,
     /// The lane's latest expiry before the last synthetic epoch began.
     expiry_before: WallMs,
     /// Synthetic epochs from this one on have brought only old facts.
@@ -48,38 +48,39 @@ impl RestartEvidence {
 
     /// Whether a possible restart is being counted.
     pub(super) fn is_pending(&self) -> bool {
-        self.run.is_some()
+        self.streak.is_some()
     }
 
     fn is_unconfirmed(&self, epoch: u64) -> bool {
         EpochGuess::made_up(epoch) && self.unconfirmed_from.is_some_and(|from| epoch >= from)
     }
 
-    /// Counts a fact at or below the edge and returns its run if it is fresh. `reused` means that
+    /// Counts a fact at or below the edge and returns its streak if it is fresh. `reused` means that
     /// its number was already delivered, and `latest` is the lane's latest expiry.
-    fn count(&mut self, epoch: u64, offer: &Offer, reused: bool, latest: WallMs) -> Option<Run> {
-        let run = self
-            .run
-            .filter(|run| run.epoch == epoch && run.last < offer.seq);
-        let (count, expiry_before) =
-            run.map_or((1, latest), |run| (run.count + 1, run.expiry_before));
+    fn count(&mut self, epoch: u64, offer: &Offer, reused: bool, latest: WallMs) -> Option<Streak> {
+        let streak = self
+            .streak
+            .filter(|streak| streak.epoch == epoch && streak.last < offer.seq);
+        let (count, expiry_before) = streak.map_or((1, latest), |streak| {
+            (streak.count + 1, streak.expiry_before)
+        });
         if offer.until <= expiry_before && !(reused && is_first_sighting(offer)) {
             self.end_run(epoch, offer);
             return None;
         }
-        self.run = Some(Run {
+        self.streak = Some(Streak {
             epoch,
             last: offer.seq,
             count,
             expiry_before,
         });
-        self.run
+        self.streak
     }
 
     /// Records a fact that continues `epoch` in the ordinary way.
     fn end_run(&mut self, epoch: u64, offer: &Offer) {
-        self.run
-            .take_if(|run| run.epoch == epoch && is_first_sighting(offer));
+        self.streak
+            .take_if(|streak| streak.epoch == epoch && is_first_sighting(offer));
     }
 }
 
@@ -95,10 +96,10 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let reused = self.was_delivered(epoch, offer.seq);
         if !self.covers(epoch, offer.seq) {
             self.restart.end_run(epoch, &offer);
-        } else if let Some(run) = self.restart.count(epoch, &offer, reused, self.until) {
+        } else if let Some(streak) = self.restart.count(epoch, &offer, reused, self.until) {
             offer.copy_possible = false;
-            if run.count == RESTART_FACTS {
-                epoch = self.restart_at(run);
+            if streak.count == RESTART_FACTS {
+                epoch = self.restart_at(streak);
             }
         }
         let result = self.judge_in(epoch, &offer, item);
@@ -136,16 +137,16 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         epoch
     }
 
-    /// Begins a new epoch at the last number of `run` and returns it.
-    fn restart_at(&mut self, run: Run) -> u64 {
+    /// Begins a new epoch at the last number of `streak` and returns it.
+    fn restart_at(&mut self, streak: Streak) -> u64 {
         let epoch = self.guess.next_epoch();
-        (self.restart.run, self.restart.expiry_before) = (None, run.expiry_before);
+        (self.restart.streak, self.restart.expiry_before) = (None, streak.expiry_before);
         self.restart.confirm(epoch);
         if self.config.mode != Mode::LatestOnly
             && let Some(index) = self.track(epoch)
         {
             // The epoch needs an edge at once, or its next facts would go to the old epoch.
-            let begun = self.orders[index].begin_with(epoch, History::starting_at(run.last));
+            let begun = self.orders[index].begin_with(epoch, History::starting_at(streak.last));
             debug_assert!(begun, "the order has just begun");
         }
         epoch

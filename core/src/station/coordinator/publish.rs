@@ -1,10 +1,10 @@
 //! The path of a publication through a station:
 //!
 //! ```text
-//! check ─► hold? ─► obstacle? ─► copy? ─► verify ─► route ─► append ─► answer
-//!                      │ ▲
-//!                      ▼ │
-//!                      Flow
+//! check ─► fence? ─► obstacle? ─► copy? ─► verify ─► route ─► append ─► answer
+//!                       │ ▲
+//!                       ▼ │
+//!                       Flow
 //! ```
 //!
 //! The functions stand in that order. A peer's publication joins the path at the obstacle, and one
@@ -56,7 +56,7 @@ impl Station {
         verified: bool,
     ) -> Intake {
         // A client widens its window for batches without knowing the station's limit. A refusal
-        // could not hold a resending node's sequence, because the publication is not parsed yet.
+        // could not fence a resending node's sequence, because the publication is not parsed yet.
         if self.links.check_window(link).is_err()
             && (self.links.has_batches(link) || self.links.resends(link))
         {
@@ -124,13 +124,13 @@ impl Station {
         if place == Place::Behind && input.is_some_and(|input| self.must_follow(now, link, input)) {
             return Some(Wait::Line);
         }
-        let hold = input.and_then(|input| self.check_holds(link, input));
+        let fence = input.and_then(|input| self.check_fences(link, input));
         if place == Place::First
-            && let Some(wait) = self.wait(now, link, input.filter(|_| hold.is_none()))
+            && let Some(wait) = self.wait(now, link, input.filter(|_| fence.is_none()))
         {
             return Some(wait);
         }
-        let admitted = match (checked, hold) {
+        let admitted = match (checked, fence) {
             (Err(rejection), _) => Err(*rejection),
             (Ok(_), Some(Cause::Refused(reason))) => Err(reason.into()),
             (Ok(_), Some(Cause::BatchSigned)) => {
@@ -144,9 +144,9 @@ impl Station {
     }
 
     /// Returns why a publication must go back to its publisher, if it must.
-    fn check_holds(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
+    fn check_fences(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
         let publication = &input.publication;
-        if let Some(cause) = self.flow.holds.check(link, publication) {
+        if let Some(cause) = self.flow.fences.check(link, publication) {
             return Some(cause);
         }
         let unreadable = publication.batch.is_some()
@@ -155,7 +155,7 @@ impl Station {
                 || input.claimants.iter().any(|claimant| claimant.terms.single));
         unreadable.then(|| {
             self.flow
-                .holds
+                .fences
                 .insert(link, publication, Cause::BatchSigned);
             Cause::BatchSigned
         })
@@ -187,7 +187,7 @@ impl Station {
             true => self.route_anycast(now, input)?,
             false => self
                 .route(now, input)
-                .map_err(|rejection| self.hold(input, rejection))?,
+                .map_err(|rejection| self.fence(input, rejection))?,
         };
         let subscribers = match &destination {
             Destination::Nowhere => remote,
@@ -202,7 +202,7 @@ impl Station {
                     .insert(now, publication, fingerprint, input.via, subscribers);
             if remembered.is_err() && input.floor.is_none() {
                 let rejection = self.dedup_full();
-                return Err(self.hold(input, rejection));
+                return Err(self.fence(input, rejection));
             }
         }
         // The station that takes a relayed anycast counts it.
@@ -231,7 +231,7 @@ impl Station {
             Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
                 return Err(rejection);
             }
-            Some(passing) => return Err(self.hold(input, passing)),
+            Some(passing) => return Err(self.fence(input, passing)),
             None => {}
         }
         let freshness = Freshness::at(now.wall);
@@ -385,8 +385,8 @@ impl Station {
         self.links.answer_publish(link, id, Err(rejection));
     }
 
-    /// Holds the sequence behind a passing refusal, if its publisher will resend it.
-    fn hold(
+    /// Fences the sequence behind a passing refusal, if its publisher will resend it.
+    fn fence(
         &mut self,
         input: &Submission<'_>,
         passing: Rejection<PublishRefusal>,
@@ -396,7 +396,7 @@ impl Station {
             && self.links.resends(link)
         {
             self.flow
-                .holds
+                .fences
                 .insert(link, &input.publication, Cause::Refused(passing.reason));
         }
         passing

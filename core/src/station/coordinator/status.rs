@@ -125,7 +125,7 @@ impl Station {
         report.add("realms", realms.len(), limits.subscribed_realms, bytes);
         let (capacity, bytes) = (
             subscriptions.saturating_add(limits.topics),
-            realms.interest_memory() + self.fallback.memory() + self.flow.holds.memory(),
+            realms.interest_memory() + self.fallback.memory() + self.flow.fences.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
         let timers =

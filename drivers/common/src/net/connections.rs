@@ -12,7 +12,7 @@ use tidings_tls::{TlsFault, TlsFaults};
 
 use crate::net::ready_queue::ReadyQueue;
 use crate::{
-    Clock, Connecting, IoCounters, LinkLog, LinkTask, Run, Socket, StationAddress, Transport,
+    Clock, Connecting, Hosted, IoCounters, LinkLog, LinkTask, Socket, StationAddress, Transport,
     timeouts,
 };
 
@@ -92,7 +92,7 @@ pub struct Connections<M, S> {
     closing: bool,
 }
 
-impl<M: Run, S: Socket> Connections<M, S> {
+impl<M: Hosted, S: Socket> Connections<M, S> {
     /// Creates an empty set whose tokens start at `first`.
     pub fn new(machine: M, clock: Clock, first: usize) -> Self {
         Self {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tidings::call::{Call, CallError, CallId, Request};
 use tidings::{Client, NodeId, Now};
 
-use crate::Run;
+use crate::Hosted;
 
 type Visitor<'a> = &'a mut dyn FnMut(&mut Client, Now);
 

@@ -12,7 +12,7 @@ use tidings::{
     SubscriptionId, Ticket,
 };
 
-use crate::{ClientRef, EpochFile, IncomingCall, NodeError, Run, WaitError, timeouts};
+use crate::{ClientRef, EpochFile, Hosted, IncomingCall, NodeError, WaitError, timeouts};
 
 /// The number of items that a subscriber reads between retries of paused links.
 const RETRY_EVERY: u32 = 32;

@@ -28,9 +28,9 @@ const MAX_QUEUED: usize = 1024;
 /// struct Slow(StaticResolver);
 ///
 /// impl Resolver for Slow {
-///     fn keys(&mut self, question: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
+///     fn keys(&mut self, asked: KeyQuestion, reply: Reply<Result<KeyPeriods, UnopenedReason>>) {
 ///         let mut table = self.0.clone();
-///         std::thread::spawn(move || table.keys(question, reply));
+///         std::thread::spawn(move || table.keys(asked, reply));
 ///     }
 /// }
 /// ```

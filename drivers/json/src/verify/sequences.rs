@@ -1,6 +1,6 @@
 //! Finds missing, repeated and reused sequence numbers.
 //!
-//! Memory holds only *runs* of consecutive numbers. The hash of each number lies in a file. A run
+//! Memory holds only *spans* of consecutive numbers. The hash of each number lies in a file. A span
 //! takes space there in extents that double in size, so its index grows with the logarithm of its
 //! length.
 
@@ -17,8 +17,8 @@ use super::error::VerifyError;
 const HASH_BYTES: usize = 32;
 /// The hashes stay in memory up to this size.
 const SPOOL_BYTES: usize = 1 << 20;
-/// The most runs in one file. Each sequence has one, and a fact out of order may begin another.
-const MAX_RUNS: usize = 1 << 20;
+/// The most spans in one file. Each sequence has one, and a fact out of order may begin another.
+const MAX_SPANS: usize = 1 << 20;
 
 /// The numbers of one publisher, topic and epoch that a file holds without a hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(super) enum Arrival {
 type SequenceKey = (RealmId, String, NodeId, u64);
 
 /// Consecutive numbers that appeared in ascending order.
-struct Run {
+struct Span {
     /// The line of its first number.
     line: u64,
     length: u64,
@@ -59,9 +59,9 @@ struct Run {
 }
 
 pub(super) struct Sequences {
-    /// The runs of each sequence, by their first number.
-    sequences: BTreeMap<SequenceKey, BTreeMap<u64, Run>>,
-    runs: usize,
+    /// The spans of each sequence, by their first number.
+    sequences: BTreeMap<SequenceKey, BTreeMap<u64, Span>>,
+    spans: usize,
     hashes: Hashes,
 }
 
@@ -69,7 +69,7 @@ impl Default for Sequences {
     fn default() -> Self {
         Self {
             sequences: BTreeMap::new(),
-            runs: 0,
+            spans: 0,
             hashes: Hashes {
                 file: SpooledTempFile::new(SPOOL_BYTES),
                 end: 0,
@@ -96,14 +96,14 @@ impl Sequences {
             publication.publisher,
             epoch,
         );
-        let runs = self.sequences.entry(key).or_default();
-        let arrival = match runs.range(seq + 1..).next() {
+        let spans = self.sequences.entry(key).or_default();
+        let arrival = match spans.range(seq + 1..).next() {
             Some(_) => Arrival::Late,
             None => Arrival::Highest,
         };
-        let run = match runs.range_mut(..=seq).next_back() {
-            Some((first, run)) if seq - first < run.length => {
-                let stored = self.hashes.read(run, seq - first);
+        let span = match spans.range_mut(..=seq).next_back() {
+            Some((first, span)) if seq - first < span.length => {
+                let stored = self.hashes.read(span, seq - first);
                 return match stored.map_err(VerifyError::TemporaryFile)? == hash {
                     true => Ok(Arrival::Repeated),
                     false => Err(VerifyError::at(
@@ -114,31 +114,31 @@ impl Sequences {
                     )),
                 };
             }
-            Some((first, run)) if seq - first == run.length => run,
-            _ if self.runs == MAX_RUNS => {
+            Some((first, span)) if seq - first == span.length => span,
+            _ if self.spans == MAX_SPANS => {
                 let why = "the file has over a million sequences and facts out of order. verify it in parts, such as by topic";
                 return Err(VerifyError::at(line, why));
             }
             _ => {
-                self.runs += 1;
-                runs.entry(seq).or_insert(Run {
+                self.spans += 1;
+                spans.entry(seq).or_insert(Span {
                     line,
                     length: 0,
                     extents: Vec::new(),
                 })
             }
         };
-        let appended = self.hashes.append(run, hash);
+        let appended = self.hashes.append(span, hash);
         appended.map_err(VerifyError::TemporaryFile)?;
         Ok(arrival)
     }
 
     /// Returns the range of each sequence, or the earliest line that follows a hole.
     pub(super) fn finish(self) -> Result<Vec<SequenceRange>, VerifyError> {
-        let holes = self.sequences.iter().flat_map(|(key, runs)| {
-            let pairs = runs.iter().zip(runs.iter().skip(1));
-            pairs.filter_map(move |((first, run), (next, after))| {
-                let missing = first + run.length;
+        let holes = self.sequences.iter().flat_map(|(key, spans)| {
+            let pairs = spans.iter().zip(spans.iter().skip(1));
+            pairs.filter_map(move |((first, span), (next, after))| {
+                let missing = first + span.length;
                 (missing < *next).then_some((after.line, missing, next - 1, key))
             })
         });
@@ -150,23 +150,23 @@ impl Sequences {
             let why = format!("{numbers} missing before it, on {topic:?} from {publisher}");
             return Err(VerifyError::at(line, why));
         }
-        let ranges = self.sequences.into_iter().filter_map(|(key, runs)| {
+        let ranges = self.sequences.into_iter().filter_map(|(key, spans)| {
             let (realm, topic, publisher, epoch) = key;
-            let (start, run) = runs.last_key_value()?;
+            let (start, span) = spans.last_key_value()?;
             Some(SequenceRange {
                 realm,
                 topic,
                 publisher,
                 epoch,
-                first: *runs.first_key_value()?.0,
-                last: start + run.length - 1,
+                first: *spans.first_key_value()?.0,
+                last: start + span.length - 1,
             })
         });
         Ok(ranges.collect())
     }
 }
 
-/// The hashes of all runs.
+/// The hashes of all spans.
 struct Hashes {
     file: SpooledTempFile,
     /// The end of the last extent.
@@ -174,28 +174,28 @@ struct Hashes {
 }
 
 impl Hashes {
-    fn append(&mut self, run: &mut Run, hash: &[u8]) -> io::Result<()> {
-        let index = run.length;
-        run.length += 1;
-        if run.length.is_power_of_two() {
-            run.extents.push(self.end);
-            self.end += run.length * HASH_BYTES as u64;
+    fn append(&mut self, span: &mut Span, hash: &[u8]) -> io::Result<()> {
+        let index = span.length;
+        span.length += 1;
+        if span.length.is_power_of_two() {
+            span.extents.push(self.end);
+            self.end += span.length * HASH_BYTES as u64;
         }
-        self.seek(run, index)?;
+        self.seek(span, index)?;
         self.file.write_all(hash)
     }
 
-    fn read(&mut self, run: &Run, index: u64) -> io::Result<[u8; HASH_BYTES]> {
+    fn read(&mut self, span: &Span, index: u64) -> io::Result<[u8; HASH_BYTES]> {
         let mut hash = [0; HASH_BYTES];
-        self.seek(run, index)?;
+        self.seek(span, index)?;
         self.file.read_exact(&mut hash)?;
         Ok(hash)
     }
 
-    fn seek(&mut self, run: &Run, index: u64) -> io::Result<()> {
+    fn seek(&mut self, span: &Span, index: u64) -> io::Result<()> {
         let extent = (index + 1).ilog2();
         let place = index + 1 - (1 << extent);
-        let offset = run.extents[extent as usize] + place * HASH_BYTES as u64;
+        let offset = span.extents[extent as usize] + place * HASH_BYTES as u64;
         self.file.seek(SeekFrom::Start(offset)).map(drop)
     }
 }
@@ -207,23 +207,23 @@ mod tests {
     #[test]
     fn interleaved_runs_keep_their_hashes_when_they_move_to_the_disk() {
         let mut hashes = Sequences::default().hashes;
-        let mut runs = [0, 1, 2].map(|line| Run {
+        let mut spans = [0, 1, 2].map(|line| Span {
             line,
             length: 0,
             extents: Vec::new(),
         });
-        let hash = |run: &Run, index: u64| (index * 3 + run.line).to_be_bytes().repeat(4);
+        let hash = |span: &Span, index: u64| (index * 3 + span.line).to_be_bytes().repeat(4);
         for index in 0..12_000 {
-            for run in &mut runs {
-                let hash = hash(run, index);
-                hashes.append(run, &hash).unwrap();
+            for span in &mut spans {
+                let hash = hash(span, index);
+                hashes.append(span, &hash).unwrap();
             }
         }
         assert!(hashes.file.is_rolled());
-        for run in &runs {
-            assert_eq!(run.extents.len(), 14);
+        for span in &spans {
+            assert_eq!(span.extents.len(), 14);
             for index in 0..12_000 {
-                assert_eq!(hashes.read(run, index).unwrap(), hash(run, index)[..]);
+                assert_eq!(hashes.read(span, index).unwrap(), hash(span, index)[..]);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidings::{Action, LinkId, LinkVerifier, Now, Station};
-use tidings_common::{LinkTask, PeerTable, Run};
+use tidings_common::{Hosted, LinkTask, PeerTable};
 
 use super::verified::Verified;
 use crate::dial::Dialler;

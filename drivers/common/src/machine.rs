@@ -9,7 +9,7 @@ use crate::StoreThreads;
 use crate::random::top_up;
 
 /// A state machine that a driver can run.
-pub trait Run: Machine {
+pub trait Hosted: Machine {
     /// Closes all links and ends all streams.
     fn close(&mut self, now: Now);
 
@@ -43,7 +43,7 @@ pub trait Run: Machine {
     fn poll_stores(&mut self, _stores: &StoreThreads) {}
 }
 
-impl Run for Client {
+impl Hosted for Client {
     #[inline]
     fn has_actions(&self) -> bool {
         Self::has_actions(self)
@@ -72,7 +72,7 @@ impl Run for Client {
     }
 }
 
-impl Run for Station {
+impl Hosted for Station {
     fn peer_of(&self, link: LinkId) -> Option<NodeId> {
         Self::peer_of(self, link)
     }
